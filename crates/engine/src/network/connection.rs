@@ -4,7 +4,7 @@
 //! every packet. Sites and addresses are therefore stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
-use crate::network::kernel::Segments;
+use crate::network::kernel::{Segments, TimerWheel};
 use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::nagle::{Nagle, Pass};
@@ -13,7 +13,7 @@ use crate::network::send_buffers::HeldList;
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
 use sim_store::rng::{SmallStream, SmoothNoise};
-use sim_store::time::Time;
+use sim_store::time::{Span, Time};
 
 /// The start of Linux's default ephemeral port range.
 const EPHEMERAL_FIRST: u16 = 32_768;
@@ -124,8 +124,10 @@ pub(crate) struct TcpConnection {
 impl TcpConnection {
     pub(crate) fn new(
         kind: Kind,
-        (from, to): (Option<Site>, Option<Site>),
-        (opener_ip, dialled): (AddressIx, PortIx),
+        from: Option<Site>,
+        to: Option<Site>,
+        opener_ip: AddressIx,
+        dialled: PortIx,
     ) -> TcpConnection {
         TcpConnection {
             last_arrivals: Default::default(),
@@ -151,12 +153,11 @@ impl TcpConnection {
     }
 
     /// Returns a placeholder for an unused connection ID.
-    pub(crate) fn none() -> TcpConnection {
-        let nowhere = (AddressIx(0), PortIx(0));
-        let mut none = TcpConnection::new(Kind::Call, (None, None), nowhere);
-        none.ends[0].state = EndState::Absent;
-        none.retired = true;
-        none
+    pub(crate) fn placeholder() -> TcpConnection {
+        let mut connection = TcpConnection::new(Kind::Call, None, None, AddressIx(0), PortIx(0));
+        connection.ends[0].state = EndState::Absent;
+        connection.retired = true;
+        connection
     }
 
     /// Returns the one-way latency of messages sent from the given end. All connections between two
@@ -164,8 +165,9 @@ impl TcpConnection {
     /// other.
     #[inline]
     pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> SmoothNoise {
-        let (from, to) = (self.end(from), self.end(from.other()));
-        latencies.between(from.number(), to.number())
+        let sender = self.end(from);
+        let receiver = self.end(from.other());
+        latencies.between(sender.number(), receiver.number())
     }
 
     #[inline]
@@ -213,10 +215,31 @@ impl TcpConnection {
     /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
-        match self.uses_nagle() && from.is_opener() {
-            true => self.nagle.may_send_at(pass),
-            false => pass.at,
+        if self.uses_nagle() && from.is_opener() { self.nagle.may_send_at(pass) } else { pass.at }
+    }
+
+    /// Records a message that leaves now and takes `delay`, and returns its arrival time.
+    #[inline(always)]
+    pub(super) fn record_send(
+        &mut self,
+        from: LinkId,
+        pass: Pass,
+        delay: Span,
+        wheel: TimerWheel,
+    ) -> Time {
+        let arrival = self.in_order(from, pass.at + delay);
+        if !self.uses_nagle() {
+            return arrival;
         }
+
+        if from.is_opener() {
+            // Assume that the ACK has the same latency as the message.
+            self.nagle.sent(pass, arrival, delay, wheel);
+        } else {
+            let last_received = self.last_arrival(from.other());
+            self.nagle.answered(pass.at, last_received, arrival);
+        }
+        arrival
     }
 
     /// Returns true if the connecting side has data that was waiting for an ACK and can now be

@@ -61,32 +61,40 @@ impl SendContext {
         if self.receiver == Receiver::Gone {
             return SendDecision::Drop;
         }
-        let has_stopped = |since| self.now >= self.resending.stalls_at(since);
-        if self.path.is_closed()
-            || self.behind_others
-            || self.unanswered_since.is_some_and(has_stopped)
-        {
+        if self.path.is_closed() || self.behind_others || self.is_stalled() {
             return SendDecision::Hold;
         }
+
         let mut delay = message_delay(self.path, network, self.latency, self.now);
         if self.path.loss_per_mille != 0 {
             delay = delay + self.loss_delay();
         }
-        match self.receiver {
-            Receiver::Forgetful => SendDecision::Reject(delay + delay),
-            _ => SendDecision::Deliver(delay),
+
+        if self.receiver == Receiver::Forgetful {
+            // The RST arrives after a round trip.
+            return SendDecision::Reject(delay + delay);
         }
+        SendDecision::Deliver(delay)
+    }
+
+    /// Returns true if the sender has stopped sending because it receives no ACKs.
+    #[inline(always)]
+    fn is_stalled(&self) -> bool {
+        self.unanswered_since.is_some_and(|since| self.now >= self.resending.stalls_at(since))
     }
 
     /// Returns the extra delay caused by retransmitting lost segments.
     fn loss_delay(self) -> Span {
         let mut rng = self.latency.stream_at(self.now);
-        let mut lost_for = Span::ZERO;
-        let mut times = self.resending.times(self.now);
-        while lost_for < RETRANSMIT_LONGEST && is_lost(self.path, &mut rng) {
-            lost_for = times.next().map_or(lost_for, |again| again.elapsed_since(self.now));
+        let mut retransmissions = self.resending.times(self.now);
+
+        let mut delay = Span::ZERO;
+        while delay < RETRANSMIT_LONGEST && is_lost(self.path, &mut rng) {
+            if let Some(resent_at) = retransmissions.next() {
+                delay = resent_at.elapsed_since(self.now);
+            }
         }
-        lost_for
+        delay
     }
 }
 
@@ -98,8 +106,8 @@ pub(crate) fn message_delay(
     latency: SmoothNoise,
     now: Time,
 ) -> Span {
-    let (low, high) =
-        (network.latency_low + path.delay.low, network.latency_high + path.delay.high);
+    let low = network.latency_low + path.delay.low;
+    let high = network.latency_high + path.delay.high;
     latency.at(now, low, high)
 }
 

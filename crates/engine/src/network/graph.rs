@@ -49,9 +49,10 @@ impl From<Span> for Delay {
 
 impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.low == self.high {
-            true => write!(f, "{}", self.low),
-            false => write!(f, "{}..{}", self.low, self.high),
+        if self.low == self.high {
+            write!(f, "{}", self.low)
+        } else {
+            write!(f, "{}..{}", self.low, self.high)
         }
     }
 }
@@ -99,7 +100,9 @@ impl SiteHasher {
 
 impl Hasher for SiteHasher {
     fn write(&mut self, bytes: &[u8]) {
-        bytes.iter().for_each(|&byte| self.mix(byte.into()));
+        for &byte in bytes {
+            self.mix(byte.into());
+        }
     }
 
     #[inline]
@@ -170,14 +173,21 @@ impl Paths {
     /// Returns the index of a path in the dense matrix, if it is stored there.
     #[inline]
     fn matrix_index(&self, from: Site, to: Site) -> Option<usize> {
-        let number = |site| match site {
+        if self.rows.is_empty() {
+            return None;
+        }
+        let row = self.site_index(from)?;
+        let column = self.site_index(to)?;
+        Some(row * self.sites + column)
+    }
+
+    /// Returns a site's row and column in the dense matrix, if it has one.
+    #[inline]
+    fn site_index(&self, site: Site) -> Option<usize> {
+        match site {
             Site::Clients => Some(0),
-            Site::Node(node) => Some(node.index() + 1).filter(|&number| number < self.sites),
+            Site::Node(node) => Some(node.index() + 1).filter(|&index| index < self.sites),
             Site::Beside(_) => None,
-        };
-        match self.rows.is_empty() {
-            true => None,
-            false => Some(number(from)? * self.sites + number(to)?),
         }
     }
 
@@ -223,6 +233,7 @@ impl Paths {
                 group_of[node.index()] = number;
             }
         }
+
         for &from in &nodes {
             for &to in &nodes {
                 if group_of[from.index()] != group_of[to.index()] {
@@ -234,13 +245,15 @@ impl Paths {
 
     /// Restores all cut paths, keeping any delay and packet loss.
     pub fn heal(&mut self) {
-        let slow: Vec<(Site, Site, Path)> = self
+        let still_impaired: Vec<(Site, Site, Path)> = self
             .impaired()
             .map(|(from, to, path)| (from, to, Path { cut: false, ..path }))
             .filter(|(_, _, path)| *path != Path::INTACT)
             .collect();
+
+        // Every site except `Site::Clients` is a node.
         *self = Paths::new(self.sites as u32 - 1);
-        for (from, to, path) in slow {
+        for (from, to, path) in still_impaired {
             self.set(from, to, path);
         }
     }
@@ -266,50 +279,63 @@ impl Paths {
     /// by a plain line. An impaired path is drawn as a labelled arrow.
     #[must_use]
     pub fn dot(&self, name: impl Fn(Site) -> String) -> String {
-        let mut graph = DiGraph::new();
-        let sites: Vec<_> = self.graph.nodes().map(|site| (site, graph.add_node(site))).collect();
-        for (at, &(a, a_ix)) in sites.iter().enumerate() {
-            for &(b, b_ix) in &sites[at + 1..] {
-                let (forward, back) = (self.between(a, b), self.between(b, a));
-                graph.add_edge(a_ix, b_ix, forward);
-                if (forward, back) != (Path::INTACT, Path::INTACT) {
-                    graph.add_edge(b_ix, a_ix, back);
-                }
-            }
-        }
-        let two_way =
-            |edge: EdgeReference<'_, Path>| graph.find_edge(edge.target(), edge.source()).is_none();
-        let edge_attributes = |_: &DiGraph<Site, Path>, edge: EdgeReference<'_, Path>| {
-            let path = edge.weight();
-            match path {
-                _ if two_way(edge) => "dir = none color = gray".to_owned(),
-                path if *path == Path::INTACT => "color = gray".to_owned(),
-                Path { cut: true, .. } => format!("label = \"{path}\" color = red style = dashed"),
-                _ => format!("label = \"{path}\" color = orange"),
-            }
-        };
+        let graph = self.graph_to_draw();
         let node_attributes = |_: &DiGraph<Site, Path>, (_, site): (_, &Site)| {
             format!("label = \"{}\"", name(*site).escape_default())
         };
         let config = [Config::EdgeNoLabel, Config::NodeNoLabel];
-        let dot = Dot::with_attr_getters(&graph, &config, &edge_attributes, &node_attributes);
+        let dot =
+            Dot::with_attr_getters(&graph, &config, &Paths::edge_attributes, &node_attributes);
         format!("{dot:?}")
+    }
+
+    /// Returns a graph with one edge for each healthy pair of sites, and two for any other pair.
+    fn graph_to_draw(&self) -> DiGraph<Site, Path> {
+        let mut graph = DiGraph::new();
+        let sites: Vec<_> = self.graph.nodes().map(|site| (site, graph.add_node(site))).collect();
+
+        for (index, &(from, from_ix)) in sites.iter().enumerate() {
+            for &(to, to_ix) in &sites[index + 1..] {
+                let forward = self.between(from, to);
+                let back = self.between(to, from);
+                graph.add_edge(from_ix, to_ix, forward);
+                if forward != Path::INTACT || back != Path::INTACT {
+                    graph.add_edge(to_ix, from_ix, back);
+                }
+            }
+        }
+        graph
+    }
+
+    /// Returns the DOT attributes for an edge of `graph_to_draw`.
+    fn edge_attributes(graph: &DiGraph<Site, Path>, edge: EdgeReference<'_, Path>) -> String {
+        let path = *edge.weight();
+        let is_healthy_pair = graph.find_edge(edge.target(), edge.source()).is_none();
+        if is_healthy_pair {
+            "dir = none color = gray".to_owned()
+        } else if path == Path::INTACT {
+            "color = gray".to_owned()
+        } else if path.cut {
+            format!("label = \"{path}\" color = red style = dashed")
+        } else {
+            format!("label = \"{path}\" color = orange")
+        }
     }
 
     /// Returns the strongly connected components of the node graph, in sorted order. A single
     /// component means there is no partition.
     #[must_use]
     pub fn sides(&self) -> Vec<Vec<NodeNo>> {
+        // Leave out the client sites and the cut paths.
         let reachable =
             self.complete().filter_map(|_, site| site.node(), |_, path| (!path.cut).then_some(()));
-        let mut sides: Vec<Vec<NodeNo>> = tarjan_scc(&reachable)
-            .into_iter()
-            .map(|side| {
-                let mut side: Vec<NodeNo> = side.into_iter().map(|ix| reachable[ix]).collect();
-                side.sort_unstable();
-                side
-            })
-            .collect();
+
+        let mut sides = Vec::new();
+        for component in tarjan_scc(&reachable) {
+            let mut side: Vec<NodeNo> = component.into_iter().map(|ix| reachable[ix]).collect();
+            side.sort_unstable();
+            sides.push(side);
+        }
         sides.sort_unstable();
         sides
     }

@@ -86,12 +86,15 @@ impl TimerWheel {
     #[inline]
     #[must_use]
     pub fn fires(self, now: Time, after: Span) -> Time {
-        let mut grain = JIFFY.0;
-        while after.0 >= grain * 64 {
-            grain *= 8;
+        let mut granularity = JIFFY.0;
+        while after.0 >= granularity * 64 {
+            granularity *= 8;
         }
+
+        // Round up to the next slot of the wheel, on the kernel's clock.
         let due = now.0.saturating_add(after.0).saturating_add(self.phase.0);
-        Time((due / grain).saturating_add(1).saturating_mul(grain) - self.phase.0)
+        let next_slot = (due / granularity).saturating_add(1);
+        Time(next_slot.saturating_mul(granularity) - self.phase.0)
     }
 }
 
@@ -121,20 +124,22 @@ impl RetransmitSchedule {
     /// retransmission is a tail loss probe. From the third retransmission onwards, the interval
     /// doubles each time.
     pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
-        let probe = match self.segments {
+        let mut last_sent = sent;
+        let mut timeout = match self.segments {
             Segments::OneAtATime | Segments::One => RETRANSMIT_FIRST,
             Segments::Several => LOSS_PROBE,
         };
-        let (mut at, mut wait, mut after) = (sent, probe, RETRANSMIT_FIRST);
+        let mut next_timeout = RETRANSMIT_FIRST;
+
         std::iter::from_fn(move || {
             if self.back_off {
-                at = self.wheel.fires(at, wait);
-                wait = after;
-                after = Span((after.0 * 2).min(RETRANSMIT_LONGEST.0));
+                last_sent = self.wheel.fires(last_sent, timeout);
+                timeout = next_timeout;
+                next_timeout = Span(next_timeout.0 * 2).min(RETRANSMIT_LONGEST);
             } else {
-                at += STEADY_RETRANSMIT;
+                last_sent += STEADY_RETRANSMIT;
             }
-            Some(at)
+            Some(last_sent)
         })
     }
 
@@ -153,10 +158,12 @@ impl RetransmitSchedule {
     /// retransmission timeout, but with Nagle's algorithm the sender stalls immediately.
     #[must_use]
     pub fn stalls_at(self, sent: Time) -> Time {
-        match self.segments {
-            Segments::OneAtATime => sent + Span::micros(1),
-            _ => self.times(sent).nth(usize::from(self.back_off)).unwrap_or(sent),
+        if self.segments == Segments::OneAtATime {
+            return sent + Span::micros(1);
         }
+        // With backoff, a tail loss probe precedes the first timeout.
+        let loss_probes = usize::from(self.back_off);
+        self.times(sent).nth(loss_probes).unwrap_or(sent)
     }
 }
 

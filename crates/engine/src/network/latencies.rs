@@ -25,12 +25,15 @@ impl Latencies {
     /// Returns the latency between two sites, which are identified by their numbers.
     #[inline]
     pub(crate) fn between(&mut self, from: u64, to: u64) -> SmoothNoise {
-        let key = from << 32 | to;
-        let known = &mut self.recent[(from << 4 ^ to) as usize % CACHE_SIZE];
-        if known.0 != key {
-            *known = (key, self.all.for_subject(key));
+        let key = (from << 32) | to;
+        let index = ((from << 4) ^ to) as usize % CACHE_SIZE;
+
+        let (cached_key, latency) = &mut self.recent[index];
+        if *cached_key != key {
+            *cached_key = key;
+            *latency = self.all.for_subject(key);
         }
-        known.1
+        *latency
     }
 }
 

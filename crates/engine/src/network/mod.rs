@@ -31,7 +31,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 pub use crate::network::transport::Network;
 
-use crate::network::kernel::Kernel;
+use crate::network::kernel::{Kernel, Segments};
 use crate::network::message::{Kind, Message};
 use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
@@ -120,6 +120,21 @@ pub struct NetworkConfig {
     pub back_off: bool,
 }
 
+impl NetworkConfig {
+    /// Returns how bus packets are split into segments. A packet exceeds the MTU between hosts,
+    /// and on one host it is small enough for Nagle's algorithm to delay it.
+    #[inline]
+    fn bus_segments(&self, is_same_host: bool) -> Segments {
+        if !is_same_host {
+            Segments::Several
+        } else if self.nagle {
+            Segments::OneAtATime
+        } else {
+            Segments::One
+        }
+    }
+}
+
 impl Default for NetworkConfig {
     fn default() -> NetworkConfig {
         NetworkConfig {
@@ -150,6 +165,16 @@ pub enum Sent {
     Lost(Message),
     /// The message is dropped, and the sender gets a reset at the given time.
     Rejected(Time, Message),
+}
+
+/// A pending retransmission of the data in a send buffer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Retransmission {
+    /// The sending end.
+    pub(crate) link: LinkId,
+    pub(crate) at: Time,
+    /// The send time of the oldest buffered message.
+    pub(crate) since: Time,
 }
 
 /// The outcome of a TCP keepalive probe.

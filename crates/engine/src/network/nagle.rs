@@ -37,8 +37,8 @@ impl Nagle {
     /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
-        let is_same = (pass.at, pass.number) == (self.written, self.pass);
-        if is_same { pass.at } else { self.acknowledged().max(pass.at) }
+        let joins_last_write = pass.at == self.written && pass.number == self.pass;
+        if joins_last_write { pass.at } else { self.acknowledged().max(pass.at) }
     }
 
     fn acknowledged(&self) -> Time {
@@ -53,10 +53,12 @@ impl Nagle {
     #[inline]
     pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
         self.expire_delayed_ack(pass.at);
-        (self.written, self.pass) = (pass.at, pass.number);
+        self.written = pass.at;
+        self.pass = pass.number;
+
         self.ack_pending = self.delays_acks;
-        let at = if self.ack_pending { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
-        self.acknowledged_at(at + back);
+        let ack_sent = if self.ack_pending { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
+        self.acknowledged_at(ack_sent + back);
     }
 
     /// Records a message from the accepting side. If the connecting side's last write has already

@@ -115,7 +115,8 @@ impl Ports {
 
     /// Returns true if no machine has this address any more.
     pub(crate) fn is_silent(&self, ip: IpAddr, port: u16) -> bool {
-        self.numbers.get_index_of(&(bits(ip), port)).is_some_and(|at| self.all[at].is_silent)
+        let index = self.numbers.get_index_of(&(bits(ip), port));
+        index.is_some_and(|index| self.all[index].is_silent)
     }
 
     /// Returns true if the port routes to `node`.
@@ -125,18 +126,26 @@ impl Ports {
 
     /// Routes the given ports to `node` and releases all of its other ports.
     pub(crate) fn move_to(&mut self, ip: IpAddr, ports: [u16; 2], node: NodeNo) {
-        self.all.iter_mut().for_each(|port| {
-            port.owner.take_if(|owner| *owner == node);
-        });
-        for port in ports {
-            let port = self.port_mut(ip, port);
-            (port.owner, port.is_silent) = (Some(node), false);
+        for port in &mut self.all {
+            if port.owner == Some(node) {
+                port.owner = None;
+            }
+        }
+
+        for number in ports {
+            let port = self.port_mut(ip, number);
+            port.owner = Some(node);
+            port.is_silent = false;
         }
     }
 
     /// Makes a node's ports drop connection attempts until they get a new owner.
     pub(crate) fn silence(&mut self, node: NodeNo) {
-        self.all.iter_mut().for_each(|port| port.is_silent |= port.owner == Some(node));
+        for port in &mut self.all {
+            if port.owner == Some(node) {
+                port.is_silent = true;
+            }
+        }
     }
 
     /// Registers a node as the listener on a port.

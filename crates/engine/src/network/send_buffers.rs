@@ -6,21 +6,23 @@ use sim_store::time::{EventId, Time};
 
 const NONE: u32 = u32::MAX;
 
-/// The send buffer of one end of a connection. The buffer is a circular list, and this is the slab
-/// index of its tail.
+/// The send buffer of one end of a connection. The buffer is a circular list, identified by the
+/// slab index of its tail.
 #[derive(Debug, Clone)]
-pub(crate) struct HeldList(u32);
+pub(crate) struct HeldList {
+    tail: u32,
+}
 
 impl Default for HeldList {
     fn default() -> HeldList {
-        HeldList(NONE)
+        HeldList { tail: NONE }
     }
 }
 
 impl HeldList {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.0 == NONE
+        self.tail == NONE
     }
 }
 
@@ -53,23 +55,28 @@ impl Held {
         sent_by: EventId,
         message: Message,
     ) {
-        let entry = HeldEntry { message: Some(message), sent, sent_by, next: NONE };
-        let at = match self.free.pop() {
-            Some(at) => {
-                self.entries[at as usize] = entry;
-                at
-            }
-            None => {
-                self.entries.push(entry);
-                self.entries.len() as u32 - 1
-            }
-        };
-        let first = match list.0 {
-            NONE => at,
-            last => std::mem::replace(&mut self.entries[last as usize].next, at),
-        };
-        self.entries[at as usize].next = first;
-        list.0 = at;
+        let new_tail = self.store(HeldEntry { message: Some(message), sent, sent_by, next: NONE });
+
+        // The list is circular, so its tail points to its head.
+        let mut head = new_tail;
+        if !list.is_empty() {
+            let old_tail = &mut self.entries[list.tail as usize];
+            head = old_tail.next;
+            old_tail.next = new_tail;
+        }
+        self.entries[new_tail as usize].next = head;
+        list.tail = new_tail;
+    }
+
+    /// Stores an entry in the slab and returns its index.
+    #[inline]
+    fn store(&mut self, entry: HeldEntry) -> u32 {
+        if let Some(index) = self.free.pop() {
+            self.entries[index as usize] = entry;
+            return index;
+        }
+        self.entries.push(entry);
+        self.entries.len() as u32 - 1
     }
 
     /// Removes the oldest message and returns it with the event that sent it.
@@ -77,14 +84,20 @@ impl Held {
         if list.is_empty() {
             return None;
         }
-        let first = self.entries[list.0 as usize].next;
-        let entry = &mut self.entries[first as usize];
-        let (sent_by, message, second) = (entry.sent_by, entry.message.take(), entry.next);
-        match first == list.0 {
-            true => list.0 = NONE,
-            false => self.entries[list.0 as usize].next = second,
+
+        // The list is circular, so its tail points to its head.
+        let head = self.entries[list.tail as usize].next;
+        let entry = &mut self.entries[head as usize];
+        let sent_by = entry.sent_by;
+        let message = entry.message.take();
+        let new_head = entry.next;
+
+        if head == list.tail {
+            list.tail = NONE;
+        } else {
+            self.entries[list.tail as usize].next = new_head;
         }
-        self.free.push(first);
+        self.free.push(head);
         Some((sent_by, message?))
     }
 
@@ -95,8 +108,8 @@ impl Held {
 
     /// Returns the send time of the oldest message in a list.
     pub(crate) fn oldest(&self, list: &HeldList) -> Option<Time> {
-        let last = self.entries.get(list.0 as usize)?;
-        Some(self.entries[last.next as usize].sent)
+        let head = self.entries.get(list.tail as usize)?.next;
+        Some(self.entries[head as usize].sent)
     }
 
     /// Returns the number of messages in all lists.
@@ -109,10 +122,11 @@ impl Held {
         if list.is_empty() {
             return 0;
         }
+
         let mut len = 1;
-        let mut at = self.entries[list.0 as usize].next;
-        while at != list.0 {
-            at = self.entries[at as usize].next;
+        let mut index = self.entries[list.tail as usize].next;
+        while index != list.tail {
+            index = self.entries[index as usize].next;
             len += 1;
         }
         len

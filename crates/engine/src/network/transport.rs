@@ -19,7 +19,7 @@ use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
 use crate::network::ports::{PortListener, Ports};
 use crate::network::send_buffers::{Held, HeldList};
-use crate::network::{NetworkConfig, NodeNo, Sent, Site};
+use crate::network::{NetworkConfig, NodeNo, Retransmission, Sent, Site};
 use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{EventId, Span, Time};
@@ -64,8 +64,10 @@ impl Network {
         let clients_address = addresses.intern(config.client_ip);
         let node_addresses: Vec<AddressIx> =
             nodes.into_iter().map(|ip| addresses.intern(ip)).collect();
+
         // Randomise the timer wheel's phase, as if the machines had been up for a while.
         let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
+
         Network {
             config,
             latencies: Latencies::new(seed),
@@ -130,13 +132,15 @@ impl Network {
         let connection = self.connection(link);
         let opener_ip = self.addresses.ip(connection.opener_ip);
         let dialled = self.ports.get(connection.dialled);
+
         if link.is_opener() {
+            let peer = match connection.kind {
+                Kind::Bus(peer) => Some(peer),
+                Kind::Replication | Kind::Client(_) | Kind::Call => None,
+            };
             LinkEnd {
                 id: link,
-                peer: match connection.kind {
-                    Kind::Bus(peer) => Some(peer),
-                    Kind::Replication | Kind::Client(_) | Kind::Call => None,
-                },
+                peer,
                 local_ip: opener_ip,
                 remote_ip: dialled.ip,
                 remote_port: dialled.number,
@@ -150,6 +154,17 @@ impl Network {
                 remote_port: connection.opener_port,
             }
         }
+    }
+
+    /// Returns the site at the other end of a link, or `None` if no node owns the dialled port.
+    #[inline(always)]
+    pub(crate) fn peer_site(&self, link: LinkId) -> Option<Site> {
+        self.connection(link).end(link.other()).site()
+    }
+
+    #[inline(always)]
+    pub(crate) fn state(&self, link: LinkId) -> EndState {
+        self.connection(link).end(link).state
     }
 
     /// Reserves capacity for `count` more connections.
@@ -187,28 +202,36 @@ impl Network {
             self.hold(now, by, from, message);
             return Sent::Held;
         }
-        let (mut path, mut unanswered_since) = (Path::INTACT, None);
+
+        // Look up the path only if a fault affects this connection.
+        let mut path = Path::INTACT;
+        let mut unanswered_since = None;
         if connection.end(from).impaired {
             path = path_of(&self.paths, connection, from);
             if connection.end(from).return_blocked {
                 // This entry is removed when the return path reopens.
-                unanswered_since = Some(*self.unacked_since.entry(from).or_insert(now));
+                let first_unacked = self.unacked_since.entry(from).or_insert(now);
+                unanswered_since = Some(*first_unacked);
             }
+            // Record the connection's first use of the impaired path.
             if path != Path::INTACT && !connection.end(from).hit {
                 connection.end_mut(from).hit = true;
                 note_hit(&mut self.hits, connection, from, now);
             }
         }
-        let other = connection.end(from.other());
-        let receiver = match other.state {
-            state if state.is_in_use() => Receiver::There,
+
+        let peer = connection.end(from.other());
+        let receiver = match peer.state {
+            EndState::Connecting | EndState::Open => Receiver::There,
             EndState::Vanished => Receiver::Forgetful,
-            _ => Receiver::Gone,
+            EndState::Absent | EndState::Closed => Receiver::Gone,
         };
         // A powered-off machine sends no ACKs, so it behaves like a cut path.
-        path.cut |= receiver == Receiver::Forgetful && lacks_power(&self.powered_off, other.site());
-        let may_send_at = connection.may_send_at(from, pass);
-        let rule = SendContext {
+        if receiver == Receiver::Forgetful && lacks_power(&self.powered_off, peer.site()) {
+            path.cut = true;
+        }
+
+        let context = SendContext {
             now,
             path,
             latency: connection.latency(from, &mut self.latencies),
@@ -217,23 +240,15 @@ impl Network {
             behind_others: !connection.held(from).is_empty(),
             resending: retransmit_schedule(&self.config, self.wheel, connection, from),
         };
-        match rule.decide(&self.config) {
-            SendDecision::Deliver(_)
-                if may_send_at > now && !matches!(message, Message::Close | Message::Reset) =>
-            {
-                self.hold(now, by, from, message);
-                Sent::HeldUntil(may_send_at)
-            }
+        match context.decide(&self.config) {
             SendDecision::Deliver(delay) => {
-                let arrival = connection.in_order(from, now + delay);
-                if connection.uses_nagle() {
-                    let received = connection.last_arrival(from.other());
-                    match from.is_opener() {
-                        // Assume that the ACK has the same latency as the message.
-                        true => connection.nagle.sent(pass, arrival, delay, self.wheel),
-                        false => connection.nagle.answered(now, received, arrival),
-                    }
+                // Nagle's algorithm can delay data, but not a FIN or RST.
+                let may_send_at = connection.may_send_at(from, pass);
+                if may_send_at > now && !matches!(message, Message::Close | Message::Reset) {
+                    self.hold(now, by, from, message);
+                    return Sent::HeldUntil(may_send_at);
                 }
+                let arrival = connection.record_send(from, pass, delay, self.wheel);
                 Sent::Arrives(arrival, message)
             }
             SendDecision::Drop => Sent::Lost(message),
@@ -303,12 +318,14 @@ impl Network {
 
     /// Returns the stopped connection ends on the path from one site to another.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
-        let matches_sites = |link: &&LinkId| {
-            let connection = self.connection(**link);
-            connection.end(**link).site() == Some(from)
-                && connection.end(link.other()).site() == Some(to)
-        };
-        self.stopped.iter().filter(matches_sites).copied().collect()
+        let mut links = Vec::new();
+        for &link in &self.stopped {
+            let site = self.connection(link).end(link).site();
+            if site == Some(from) && self.peer_site(link) == Some(to) {
+                links.push(link);
+            }
+        }
+        links
     }
 
     /// Returns true if a message sent now would be buffered because the connection is still being
@@ -341,63 +358,64 @@ impl Network {
         Some(since + life)
     }
 
-    /// Returns the next retransmission time and the send time of the oldest buffered message.
-    /// Returns `None` if there is nothing to send or the peer is unreachable.
-    pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
+    /// Returns the next retransmission, or `None` if there is nothing to send or the peer is
+    /// unreachable.
+    fn next_retransmission(&self, now: Time, from: LinkId) -> Option<Retransmission> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
-        let is_connecting = connection.end(from).state == EndState::Connecting;
-        let peer_is_off = self.lacks_power(connection.end(from.other()).site());
-        if is_connecting || peer_is_off || self.is_stopped(from) || self.is_closed_either_way(from)
-        {
+        if self.lacks_power(self.peer_site(from)) || self.is_held_back(from) {
             return None;
         }
-        Some((
-            retransmit_schedule(&self.config, self.wheel, connection, from).next(since, now),
-            since,
-        ))
+
+        let schedule = retransmit_schedule(&self.config, self.wheel, connection, from);
+        Some(Retransmission { link: from, at: schedule.next(since, now), since })
     }
 
-    /// Modifies the paths. Returns the connection ends that can now retransmit, along with their
-    /// `resends_at` times.
+    /// Returns true if the data that was buffered at time `since` is still waiting and can be sent.
+    pub(crate) fn should_retransmit(&self, now: Time, from: LinkId, since: Time) -> bool {
+        self.next_retransmission(now, from).is_some_and(|next| next.since == since)
+    }
+
+    /// Modifies the paths, and returns the retransmissions that can now get through.
     pub(crate) fn change_paths(
         &mut self,
         now: Time,
         change: impl FnOnce(&mut Paths),
-    ) -> Vec<(LinkId, Time, Time)> {
+    ) -> Vec<Retransmission> {
         change(&mut self.paths);
-        let mut resends = Vec::new();
-        for opener in (0..self.connections.len() as u32).map(|at| LinkId(at * 2)) {
+
+        let mut retransmissions = Vec::new();
+        for index in 0..self.connections.len() as u32 {
+            let opener = LinkId(index * 2);
             self.refresh_paths(opener);
             for link in [opener, opener.other()] {
-                if let Some((at, since)) = self.resends_at(now, link) {
-                    resends.push((link, at, since));
+                if let Some(retransmission) = self.next_retransmission(now, link) {
+                    retransmissions.push(retransmission);
                 }
             }
         }
-        resends
+        retransmissions
     }
 
     pub(crate) fn power_off(&mut self, node: NodeNo) {
         self.powered_off.insert(node);
     }
 
-    /// Powers a machine on. Returns the connection ends that will retransmit to it, along with
-    /// their `resends_at` times.
-    pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
-        if !self.powered_off.remove(&node) {
+    /// Powers a machine on, and returns the retransmissions that can now reach it.
+    pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<Retransmission> {
+        let was_off = self.powered_off.remove(&node);
+        if !was_off {
             return Vec::new();
         }
-        let links = (0..self.connections.len() as u32 * 2).map(LinkId);
-        let targets_node = |link: &LinkId| {
-            let other = self.connection(*link).end(link.other());
-            other.state == EndState::Vanished && other.site() == Some(Site::from(node))
-        };
-        let resends = links.filter(targets_node).filter_map(|link| {
-            let (at, since) = self.resends_at(now, link)?;
-            Some((link, at, since))
-        });
-        resends.collect()
+
+        let mut retransmissions = Vec::new();
+        for link in (0..self.connections.len() as u32 * 2).map(LinkId) {
+            let peer = self.connection(link).end(link.other());
+            if peer.state == EndState::Vanished && peer.site() == Some(Site::Node(node)) {
+                retransmissions.extend(self.next_retransmission(now, link));
+            }
+        }
+        retransmissions
     }
 
     /// Routes the given ports to `node`. If its machine is off, its previous address stays silent,
@@ -436,7 +454,8 @@ impl Network {
     }
 
     fn refresh_paths(&mut self, link: LinkId) {
-        let (forward, back) = (self.path(link), self.path(link.other()));
+        let forward = self.path(link);
+        let back = self.path(link.other());
         let is_impaired = forward != Path::INTACT || back != Path::INTACT;
         self.refresh_end(link, is_impaired, back);
         self.refresh_end(link.other(), is_impaired, forward);
@@ -461,7 +480,7 @@ impl Network {
         self.connections
             .iter()
             .enumerate()
-            .map(|(at, connection)| (LinkId(at as u32 * 2), connection))
+            .map(|(index, connection)| (LinkId(index as u32 * 2), connection))
     }
 
     /// Asserts that the cached path states and the send buffers are consistent.
@@ -505,29 +524,27 @@ fn retransmit_schedule(
 
 #[inline]
 fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
-    match paths.all_intact() {
-        true => Path::INTACT,
-        false => path_between(paths, connection, from),
-    }
+    if paths.all_intact() { Path::INTACT } else { path_between(paths, connection, from) }
 }
 
 /// The slow path of `path_of`, used when some path is impaired.
 fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
-    match (connection.end(from).site(), connection.end(from.other()).site()) {
-        // A colocated client can always reach its own node.
-        (Some(from), Some(to)) => match (from.routing_site(), to.routing_site()) {
-            (from, to) if from == to => Path::INTACT,
-            (from, to) => paths.between(from, to),
-        },
-        _ => Path::INTACT,
+    let Some(sender) = connection.end(from).site() else { return Path::INTACT };
+    let Some(receiver) = connection.end(from.other()).site() else { return Path::INTACT };
+
+    // A colocated client can always reach its own node.
+    if sender.routing_site() == receiver.routing_site() {
+        return Path::INTACT;
     }
+    paths.between(sender.routing_site(), receiver.routing_site())
 }
 
 /// Records that a connection sent traffic over an impaired path.
 fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now: Time) {
-    let ends = (connection.end(from).site(), connection.end(from.other()).site());
-    if let (Some(from), Some(to)) = ends {
-        hits.insert((from, to), now);
+    if let Some(sender) = connection.end(from).site()
+        && let Some(receiver) = connection.end(from.other()).site()
+    {
+        hits.insert((sender, receiver), now);
     }
 }
 

@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::network::NodeNo;
 use crate::world::{Fault, FaultError, Program, World};
-use sim_store::id::Endpoint;
 
 impl<P: Program> World<P> {
     /// Changes the address of a stopped node. If another node previously had the address, this node
@@ -17,8 +16,10 @@ impl<P: Program> World<P> {
         if self.machines[node.index()].running.is_some() {
             return Err(FaultError::AlreadyRunning);
         }
-        self.check_address(node, SocketAddr::new(ip, port))?;
-        self.begin_fault(&Fault::Move(node, SocketAddr::new(ip, port)));
+        let address = SocketAddr::new(ip, port);
+        self.check_address(node, address)?;
+
+        self.begin_fault(&Fault::Move(node, address));
         let setup = &mut self.machines[node.index()].setup;
         setup.ip = ip;
         setup.config.port = port;
@@ -30,13 +31,10 @@ impl<P: Program> World<P> {
     /// Routes traffic for a node's address to that node. Another node may have taken over the
     /// address while this node was down.
     pub(super) fn claim_address(&mut self, node: NodeNo) {
-        let address = self.address(node);
-        let (ip, port) = (address.ip(), address.port());
-        self.network.set_address(node, ip);
-        let ports = self.network.ports_mut();
-        if !ports.belongs_to(ip, port, node) {
-            let bus_port = port.saturating_add(Endpoint::BUS_PORT_OFFSET);
-            self.network.move_ports(ip, [port, bus_port], node);
+        let setup = &self.machines[node.index()].setup;
+        self.network.set_address(node, setup.ip);
+        if !self.network.ports_mut().belongs_to(setup.ip, setup.config.port, node) {
+            self.network.move_ports(setup.ip, [setup.config.port, setup.bus_port()], node);
         }
     }
 
@@ -60,11 +58,12 @@ impl<P: Program> World<P> {
     /// Returns an error if the address is in use.
     pub fn check_address(&self, node: NodeNo, address: SocketAddr) -> Result<(), FaultError> {
         // A running node always owns its address, so checking the owner is enough.
-        let owner = self.network.ports().owner(address.ip(), address.port());
-        let runs = |other: NodeNo| self.machines[other.index()].running.is_some();
-        match owner.is_some_and(|other| other != node && runs(other)) {
-            true => Err(FaultError::AddressInUse),
-            false => Ok(()),
+        if let Some(owner) = self.network.ports().owner(address.ip(), address.port())
+            && owner != node
+            && self.machines[owner.index()].running.is_some()
+        {
+            return Err(FaultError::AddressInUse);
         }
+        Ok(())
     }
 }

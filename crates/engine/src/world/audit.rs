@@ -80,9 +80,10 @@ impl<P: Program> World<P> {
         // Counting for each connection would allocate, so compare sums weighted by connection.
         let weight = |link: LinkId| link.connection() as u64 + 1;
 
+        // References are held by real servers, queued events and unread inputs.
         let mut held: u64 = self.remote.links().map(weight).sum();
         for event in self.queue.items() {
-            if let WorldEvent::Link(link, _) = event.what {
+            if let WorldEvent::Link(link, _) = event.kind {
                 held += weight(link);
             }
         }
@@ -115,16 +116,13 @@ impl<P: Program> World<P> {
     /// Asserts that each bus and replication link of a node is one of its sockets.
     fn audit_links_of(&self, number: NodeNo) {
         let Some(node) = self.node_without_pending_effects(number) else { return };
+
         for &peer in node.bus.table.order() {
-            if let Some(link) = node.bus.table.link(peer) {
-                self.audit_socket(number, link);
-                assert_eq!(
-                    self.network.connection(link).kind,
-                    Kind::Bus(peer),
-                    "wrong peer of a link"
-                );
-            }
+            let Some(link) = node.bus.table.link(peer) else { continue };
+            self.audit_socket(number, link);
+            assert_eq!(self.network.connection(link).kind, Kind::Bus(peer), "wrong peer of a link");
         }
+
         if let Some(link) = node.replication.upstream.link()
             && link != LinkId::ENDED
         {

@@ -1,9 +1,7 @@
 //! Blocking calls from one node to another, as made by `MIGRATE` (§11.16).
 
-use std::net::IpAddr;
-
+use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
-use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::ProcessTimer;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Pending, ProcessInput, SyncCall};
@@ -18,7 +16,6 @@ impl<P: Program> World<P> {
     /// Sends requests to another server and blocks the process until the replies arrive.
     pub(super) fn call(&mut self, node: NodeNo, to: Endpoint, requests: Vec<Args>, timeout: Span) {
         let link = self.out.new_link();
-        let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
         let call = SyncCall {
             link,
             connected: false,
@@ -30,8 +27,9 @@ impl<P: Program> World<P> {
         };
         self.make_busy(node, Busy::Calling(call));
         self.report_stall(node, true);
-        let (kind, from) = (Kind::Call, Site::Node(node));
-        self.dial(Dial { link, kind, from, to_ip, to_port: to.port });
+
+        // The requests wait in the send buffer until the handshake completes.
+        self.dial_from(node, link, Kind::Call, to);
         for request in requests {
             self.transmit(link, Message::Request(request.into()));
         }
@@ -44,8 +42,10 @@ impl<P: Program> World<P> {
         let Busy::Calling(call) = &mut running.busy else { return };
         running.call_timeouts += 1;
         call.timeout_id = running.call_timeouts;
-        let (timeout, limit) = (call.timeout, call.timeout_id);
-        self.set_timer(node, timeout, ProcessTimer::CallTimeout(limit));
+
+        let timeout = call.timeout;
+        let timer = ProcessTimer::CallTimeout(call.timeout_id);
+        self.set_timer(node, timeout, timer);
     }
 
     fn calling(&mut self, node: NodeNo) -> Option<&mut SyncCall> {
@@ -65,36 +65,38 @@ impl<P: Program> World<P> {
     pub(super) fn call_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
         self.fingerprint.absorb_event(EventTag::CallAnswer, link.0);
         let Some(call) = self.calling(node) else { return };
-        match message {
-            Message::Reply(reply) => {
-                call.replies.push(*reply);
-                if call.replies.len() == call.expected {
-                    self.close(link);
-                    self.end_call(node, None);
-                } else {
-                    self.reset_call_timeout(node);
-                }
-            }
-            _ => {
-                self.forget_end(link);
-                self.end_call(node, Some(CallError::Lost));
-            }
+        let Message::Reply(reply) = message else {
+            self.forget_end(link);
+            self.end_call(node, Some(CallError::Lost));
+            return;
+        };
+
+        call.replies.push(*reply);
+        if call.replies.len() == call.expected {
+            self.close(link);
+            self.end_call(node, None);
+        } else {
+            self.reset_call_timeout(node);
         }
     }
 
-    pub(super) fn call_timeout(&mut self, node: NodeNo, limit: u32) {
+    /// Handles the timeout of a blocking call, unless a newer timeout has replaced it.
+    pub(super) fn call_timeout(&mut self, node: NodeNo, timeout_id: u32) {
         self.fingerprint.absorb_event(EventTag::CallTimeout, node.0);
         let release = self.machines[node.index()].setup.config.version.release();
         let Some(call) = self.calling(node) else { return };
-        if call.timeout_id != limit {
+        if call.timeout_id != timeout_id {
             return;
         }
-        if !call.connected && !call.connect_timed_out && !REPORTS_CONNECT_TIMEOUT.is_in(release) {
-            // The server ignores the connect timeout, so the subsequent write waits for a second
-            // timeout.
+
+        // Some releases ignore the connect timeout, so the subsequent write waits for a second one.
+        let is_connect_timeout = !call.connected && !call.connect_timed_out;
+        if is_connect_timeout && !REPORTS_CONNECT_TIMEOUT.is_in(release) {
             call.connect_timed_out = true;
-            return self.reset_call_timeout(node);
+            self.reset_call_timeout(node);
+            return;
         }
+
         let error = if call.connected { CallError::Timeout } else { CallError::Connect };
         let link = call.link;
         self.close(link);

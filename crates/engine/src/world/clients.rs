@@ -164,21 +164,27 @@ impl<P: Program> World<P> {
     ) -> ClientNo {
         let client = ClientNo(self.clients.opened);
         self.clients.opened += 1;
+
         self.begin_client_act(ExternalTag::ClientConnect, client);
         if self.observers.wants.commands {
-            let to = SocketAddr::new(ip, port);
-            self.record(RecordPayload::ClientDials { client, to });
-            let owner = match sink {
-                ClientEventSink::Owner(owner) => Some(owner),
-                ClientEventSink::Mailbox(_) => None,
-            };
-            let node = (0..self.node_count() as u32).map(NodeNo).find(|&it| self.address(it) == to);
-            self.record(RecordPayload::Traffic(TrafficRecord::Opened { client, owner, node }));
+            self.record_open(client, SocketAddr::new(ip, port), &sink);
         }
+
         let link = self.out.new_link();
         self.clients.present.insert(client, OpenClient { link: Some(link), port: None, sink });
         self.dial(Dial { link, kind: Kind::Client(client), from, to_ip: ip, to_port: port });
         client
+    }
+
+    fn record_open(&mut self, client: ClientNo, to: SocketAddr, sink: &ClientEventSink) {
+        self.record(RecordPayload::ClientDials { client, to });
+
+        let owner = match *sink {
+            ClientEventSink::Owner(owner) => Some(owner),
+            ClientEventSink::Mailbox(_) => None,
+        };
+        let node = (0..self.node_count() as u32).map(NodeNo).find(|&node| self.address(node) == to);
+        self.record(RecordPayload::Traffic(TrafficRecord::Opened { client, owner, node }));
     }
 
     /// Overrides a client's source port, so that the server reports the port of the client's real
@@ -196,24 +202,27 @@ impl<P: Program> World<P> {
     /// Returns the site that a client's open connection leads to.
     pub(crate) fn client_peer(&self, client: ClientNo) -> Option<Site> {
         let link = self.clients.present.get(&client)?.link?;
-        self.network.connection(link).end(link.other()).site()
+        self.network.peer_site(link)
     }
 
     /// Sends a command. It is silently dropped if the connection is closed.
     pub fn client_send(&mut self, client: ClientNo, args: impl Into<Arc<Args>>) {
         self.begin_client_act(ExternalTag::ClientSend, client);
-        if let Some(link) = self.clients.present.get(&client).and_then(|state| state.link) {
-            let args = args.into();
-            if self.observers.wants.commands {
-                self.record(RecordPayload::ClientSends { client, args: &args });
-                if self.observers.want_rehearsal() {
-                    self.out.rehearsals.insert(&args);
-                }
+        let Some(link) = self.clients.present.get(&client).and_then(|state| state.link) else {
+            return;
+        };
+
+        let args = args.into();
+        if self.observers.wants.commands {
+            self.record(RecordPayload::ClientSends { client, args: &args });
+            if self.observers.want_rehearsal() {
+                self.out.rehearsals.insert(&args);
             }
-            self.out.memory.charge(args.footprint());
-            self.transmit(link, Message::Request(args));
-            self.enforce_memory_budget();
         }
+
+        self.out.memory.charge(args.footprint());
+        self.transmit(link, Message::Request(args));
+        self.enforce_memory_budget();
     }
 
     /// Begins a new event for a client action. Its cause is `World::reason`.
@@ -280,12 +289,13 @@ impl<P: Program> World<P> {
 
     /// Removes and returns the next event of a redis-cli client, leaving other events queued.
     pub(crate) fn take_tool_notification(&mut self) -> Option<(ToolNo, ClientNotification)> {
-        let tool = |(at, (owner, _)): (usize, &(ClientOwner, ClientNotification))| match *owner {
-            ClientOwner::Tool(tool) => Some((at, tool)),
-            ClientOwner::Workload(_) | ClientOwner::External(_) => None,
-        };
-        let (at, tool) = self.clients.notifications.iter().enumerate().find_map(tool)?;
-        Some((tool, self.clients.notifications.remove(at)?.1))
+        for (index, &(owner, _)) in self.clients.notifications.iter().enumerate() {
+            if let ClientOwner::Tool(tool) = owner {
+                let (_, notification) = self.clients.notifications.remove(index)?;
+                return Some((tool, notification));
+            }
+        }
+        None
     }
 
     /// Runs until a `ClientOwner` has an event or a node emits a notice. View changes do not count.
@@ -337,28 +347,30 @@ impl<P: Program> World<P> {
         Ok(false)
     }
 
+    /// Queues an event in a client's mailbox, or for the owner of its connection.
     pub(super) fn client_event(&mut self, client: ClientNo, event: ClientEvent) {
         self.fingerprint.absorb_event(EventTag::Client, client.0);
         self.clients.events += 1;
         if self.observers.wants.commands {
             self.record(RecordPayload::ClientHears { client, event: &event });
         }
-        let during = self.current;
-        let notification = self.clients.update(client, |state| {
-            if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
-                state.link = None;
+
+        let Some(state) = self.clients.present.get_mut(&client) else { return };
+        if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
+            state.link = None;
+        }
+
+        match &mut state.sink {
+            ClientEventSink::Mailbox(events) => events.push_back((self.current, event)),
+            ClientEventSink::Owner(owner) => {
+                let notification = ClientNotification { client, event, during: self.current };
+                self.clients.notifications.push_back((*owner, notification));
             }
-            match &mut state.sink {
-                ClientEventSink::Mailbox(events) => {
-                    events.push_back((during, event));
-                    None
-                }
-                &mut ClientEventSink::Owner(owner) => {
-                    Some((owner, ClientNotification { client, event, during }))
-                }
-            }
-        });
-        self.clients.notifications.extend(notification);
+        }
+
+        if state.is_finished() {
+            self.clients.present.remove(&client);
+        }
     }
 
     /// Returns the owner of a client's connection.

@@ -107,7 +107,10 @@ impl VirtualDisk {
         self.write_back(now);
         self.files.nodes_conf = Some(text);
         self.dirty_since.get_or_insert(now);
-        self.sync_ends = sync.filter(|_| self.config.syncs).map(|takes| now + takes);
+        self.sync_ends = match sync {
+            Some(duration) if self.config.syncs => Some(now + duration),
+            _ => None,
+        };
     }
 
     /// Completes any `fsync` in progress immediately.
@@ -132,16 +135,16 @@ impl VirtualDisk {
 
     /// Returns true if both disks have the same visible contents.
     pub(crate) fn has_same_contents(&self, other: &VirtualDisk) -> bool {
-        let formed = |disk: &VirtualDisk| disk.files.formed.is_some();
         self.files.nodes_conf == other.files.nodes_conf
             && self.files.keys == other.files.keys
-            && formed(self) == formed(other)
+            && self.files.formed.is_some() == other.files.formed.is_some()
     }
 
     /// Deletes all files. Returns false if there were none.
     pub(crate) fn lose_everything(&mut self) -> bool {
         let had_keys = self.files.keys.take().is_some();
-        self.lose_config() || had_keys
+        let had_config = self.lose_config();
+        had_keys || had_config
     }
 
     /// Deletes nodes.conf. Returns false if it did not exist.
@@ -173,12 +176,17 @@ impl VirtualDisk {
         if !self.config.loses_unsynced {
             return Death::Killed;
         }
+
         self.write_back(now);
-        let torn = self.files.nodes_conf.as_deref().and_then(first_half);
-        match torn.filter(|_| self.config.tears && self.dirty_since.is_some()) {
-            Some(torn) => self.files.nodes_conf = Some(torn.into()),
-            None => self.files.nodes_conf.clone_from(&self.synced),
+        if self.config.tears
+            && self.dirty_since.is_some()
+            && let Some(torn) = self.files.nodes_conf.as_deref().and_then(first_half)
+        {
+            self.files.nodes_conf = Some(torn.into());
+        } else {
+            self.files.nodes_conf.clone_from(&self.synced);
         }
+
         self.sync();
         Death::PowerFailure(clock)
     }
@@ -187,10 +195,10 @@ impl VirtualDisk {
 /// Truncates a file after the second word of its middle line.
 #[must_use]
 pub fn first_half(text: &str) -> Option<&str> {
-    let line = text.bytes().take(text.len() / 2).rposition(|byte| byte == b'\n');
-    let line = line.map_or(0, |end| end + 1);
-    let (end, _) = text[line..].match_indices(' ').take(2).last()?;
-    Some(&text[..line + end])
+    let last_newline = text.bytes().take(text.len() / 2).rposition(|byte| byte == b'\n');
+    let line_start = last_newline.map_or(0, |newline| newline + 1);
+    let (words_len, _) = text[line_start..].match_indices(' ').take(2).last()?;
+    Some(&text[..line_start + words_len])
 }
 
 #[cfg(test)]

@@ -1,9 +1,7 @@
 //! Executes the effects that processes emit.
 
-use std::net::IpAddr;
-
+use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
-use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::{ProcessTimer, WorldEvent};
 use crate::world::interception::MessageMatch;
 use crate::world::machine::Busy;
@@ -15,6 +13,7 @@ use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_store::id::Endpoint;
 use sim_store::resp3::Frame;
+use sim_store::text::file::FileText;
 use sim_store::time::Span;
 
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
@@ -40,6 +39,11 @@ fn is_for_observers(effect: &Effect) -> bool {
     )
 }
 
+#[inline]
+fn writes_to_disk(effect: &Effect) -> bool {
+    matches!(effect, Effect::SaveConfig { .. } | Effect::SyncKeys)
+}
+
 impl<P: Program> World<P> {
     /// Executes a node's pending effects in order.
     pub(super) fn execute_effects(&mut self, node: NodeNo) {
@@ -47,45 +51,57 @@ impl<P: Program> World<P> {
             self.record_dataset(node);
         }
 
-        // The most common batch is a single ping or pong.
-        if self.armed.is_empty()
-            && let [Effect::Send(..)] = self.out.effects[..]
-            && let Some(Effect::Send(link, packet)) = self.out.effects.pop()
-        {
+        // Fast path: the most common batch is a single ping or pong, with no crash point armed.
+        if self.armed.is_empty() && matches!(self.out.effects[..], [Effect::Send(..)]) {
             self.pass = 0;
-            return self.send_packet(node, link, packet);
+            if let Some(Effect::Send(link, packet)) = self.out.effects.pop() {
+                self.send_packet(node, link, packet);
+            }
+            return;
+        }
+
+        // Each batch counts its event loop iterations from zero. The count affects Nagle's
+        // algorithm, so a batch that exists only because of an observer must leave it alone.
+        if self.pass != 0 && !self.out.effects.iter().all(is_for_observers) {
+            self.pass = 0;
         }
 
         let mut effects = std::mem::take(&mut self.out.effects);
-        // The number outlives this call and affects Nagle's algorithm, so a batch that exists only
-        // because of an observer must leave it alone.
-        if self.pass != 0 && !effects.iter().all(is_for_observers) {
-            self.pass = 0;
-        }
         let death = self.prepare_effects(node, &mut effects);
+        self.drain_effects(node, &mut effects, death.is_some());
+        // Reuse the allocation for the next batch.
+        self.out.effects = effects;
+
+        if let Some(death) = death {
+            self.kill_at_crash_point(node, death);
+        }
+    }
+
+    /// Executes effects until the process blocks or exits. If it blocks, the rest are deferred.
+    #[inline(always)]
+    fn drain_effects(
+        &mut self,
+        node: NodeNo,
+        effects: &mut Vec<Effect>,
+        reaches_crash_point: bool,
+    ) {
         let mut remaining = effects.drain(..);
         while let Some(effect) = remaining.next() {
             match self.execute_effect(node, effect) {
                 EffectFlow::Continue => {}
                 // The process will be killed later in this event loop iteration, so treat its
                 // blocking calls as already complete.
-                EffectFlow::Defer if death.is_some() => {
+                EffectFlow::Defer if reaches_crash_point => {
                     self.machines[node.index()].disk.end_sync(self.now);
                 }
                 EffectFlow::Defer => {
-                    let deferred = remaining.by_ref().collect();
                     if let Some(running) = &mut self.machines[node.index()].running {
-                        running.deferred = deferred;
+                        running.deferred = remaining.by_ref().collect();
                     }
-                    break;
+                    return;
                 }
-                EffectFlow::Stop => break,
+                EffectFlow::Stop => return,
             }
-        }
-        drop(remaining);
-        self.out.effects = effects;
-        if let Some(death) = death {
-            self.kill_at_crash_point(node, death);
         }
     }
 
@@ -93,9 +109,7 @@ impl<P: Program> World<P> {
     /// the effects that come after the crash point.
     #[inline]
     fn prepare_effects(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
-        let writes =
-            |effect: &Effect| matches!(effect, Effect::SaveConfig { .. } | Effect::SyncKeys);
-        if effects.len() > 1 && effects.iter().any(writes) {
+        if effects.len() > 1 && effects.iter().any(writes_to_disk) {
             write_before_sending(effects, self.disk_config.save_first);
         }
         if self.armed.is_empty() { None } else { self.apply_crash_point(node, effects) }
@@ -104,6 +118,7 @@ impl<P: Program> World<P> {
     #[inline]
     fn execute_effect(&mut self, node: NodeNo, effect: Effect) -> EffectFlow {
         match effect {
+            // The cluster bus.
             Effect::Send(link, packet) => self.send_packet(node, link, packet),
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, to),
             Effect::Close(link) => self.close_bus_link(node, link),
@@ -111,80 +126,96 @@ impl<P: Program> World<P> {
                 self.drop_held(link);
                 self.close_bus_link(node, link);
             }
-            Effect::ReplConnect { link, to } => {
-                let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
-                let (kind, from) = (Kind::Replication, Site::Node(node));
-                self.dial(Dial { link, kind, from, to_ip, to_port: to.port });
-            }
+
+            // Replication.
+            Effect::ReplConnect { link, to } => self.dial_from(node, link, Kind::Replication, to),
             Effect::ReplSend(link, message) => {
                 self.stats.replication += 1;
-                let message = self.spare_messages.pack(message);
-                let message = Message::Replication(message);
+                let message = Message::Replication(self.spare_messages.pack(message));
                 self.transmit_unless_intercepted(node, link, MessageMatch::Replication, message);
             }
             Effect::ReplClose(link) => self.close(link),
             Effect::Transfer { number, takes } => {
                 self.set_timer(node, takes, ProcessTimer::TransferDone(number));
             }
+
+            // Clients.
+            Effect::Frame(link, frame) => self.reply(node, link, frame),
+            Effect::Reply(link, reply) => self.reply(node, link, reply.into()),
+            Effect::CloseClient(link) => self.close(link),
+
+            // The process and its event loop.
+            Effect::BootStepIn(span) => self.set_timer(node, span, ProcessTimer::BootStep),
+            Effect::Listen => self.listen(node),
+            Effect::PassEnds => self.pass = self.pass.saturating_add(1),
             Effect::Fork { pid, runs } => {
                 self.set_timer(node, runs, ProcessTimer::ChildExit(pid));
                 self.review_bulk_change();
             }
-            Effect::Frame(link, frame) => self.reply(node, link, frame),
-            Effect::Reply(link, reply) => self.reply(node, link, reply.into()),
-            Effect::CloseClient(link) => self.close(link),
-            Effect::BootStepIn(span) => self.set_timer(node, span, ProcessTimer::BootStep),
-            Effect::Listen => self.listen(node),
-            Effect::SaveConfig { text, fsync } => {
-                let (busy, takes) =
-                    if fsync { self.begin_sync(node) } else { self.begin_write(node) };
-                let sync = fsync.then_some(takes);
-                self.machines[node.index()].disk.write_config(text, sync, self.now);
-                if self.observers.wants.disk {
-                    self.record(RecordPayload::Saved { node, fsync, takes });
-                }
-                return self.wait(node, busy, takes);
+            Effect::Exit(exit) => {
+                self.exit(node, exit);
+                return EffectFlow::Stop;
             }
+
+            // Operations that block the process.
+            Effect::SaveConfig { text, fsync } => return self.save_config(node, text, fsync),
             Effect::SyncKeys => {
-                let (busy, takes) = self.begin_sync(node);
-                return self.wait(node, busy, takes);
-            }
-            Effect::Milestone(_) => {}
-            Effect::Admission(admission) => {
-                self.record(RecordPayload::Service(node, ServiceUpdate::Admission(&admission)));
-            }
-            Effect::Rehearsed(client, rehearsal) => self.record_rehearsal(client, &rehearsal),
-            Effect::Wrote { client, offset } => self.record_write(node, client, offset),
-            Effect::PassEnds => self.pass = self.pass.saturating_add(1),
-            Effect::Log { level, role, text } => {
-                let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
-                let wall = self.clock(node);
-                self.record(RecordPayload::Log { node, pid, wall, level, role, text: &text });
-            }
-            Effect::Notice(notice) => {
-                let is_unlinked = notice == Notice::MasterLink { up: false };
-                self.notices += u64::from(!notice.is_view_notice() || is_unlinked);
-                self.record(RecordPayload::Notice { node, notice });
+                let (busy, duration) = self.begin_sync(node);
+                return self.wait(node, busy, duration);
             }
             Effect::Sleep(span) => return self.wait(node, Busy::Sleeping, span),
             Effect::LoadFor(span) => {
                 self.load_for(node, span);
                 return EffectFlow::Defer;
             }
-            Effect::ReadFrom(link, limit) => {
-                self.read_from(node, link, limit);
+            Effect::ReadFrom(link, timeout) => {
+                self.read_from(node, link, timeout);
                 return EffectFlow::Defer;
             }
             Effect::Call { to, requests, timeout } => {
                 self.call(node, to, requests, timeout);
                 return EffectFlow::Defer;
             }
-            Effect::Exit(exit) => {
-                self.exit(node, exit);
-                return EffectFlow::Stop;
+
+            // Records for observers.
+            Effect::Admission(admission) => {
+                self.record(RecordPayload::Service(node, ServiceUpdate::Admission(&admission)));
             }
+            Effect::Rehearsed(client, rehearsal) => self.record_rehearsal(client, &rehearsal),
+            Effect::Wrote { client, offset } => self.record_write(node, client, offset),
+            Effect::Log { level, role, text } => {
+                let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
+                let wall = self.clock(node);
+                self.record(RecordPayload::Log { node, pid, wall, level, role, text: &text });
+            }
+            Effect::Notice(notice) => self.record_notice(node, notice),
+
+            // A milestone only marks a position for crash points.
+            Effect::Milestone(_) => {}
         }
         EffectFlow::Continue
+    }
+
+    /// Writes nodes.conf, and blocks the process until the write and any `fsync` complete.
+    fn save_config(&mut self, node: NodeNo, text: FileText, fsync: bool) -> EffectFlow {
+        let (busy, duration) = if fsync { self.begin_sync(node) } else { self.begin_write(node) };
+        let sync_duration = fsync.then_some(duration);
+        self.machines[node.index()].disk.write_config(text, sync_duration, self.now);
+
+        if self.observers.wants.disk {
+            self.record(RecordPayload::Saved { node, fsync, takes: duration });
+        }
+        self.wait(node, busy, duration)
+    }
+
+    #[inline(always)]
+    fn record_notice(&mut self, node: NodeNo, notice: Notice) {
+        // `run_until_notification` returns when this count changes.
+        let lost_master_link = matches!(notice, Notice::MasterLink { up: false });
+        if lost_master_link || !notice.is_view_notice() {
+            self.notices += 1;
+        }
+        self.record(RecordPayload::Notice { node, notice });
     }
 
     /// Blocks a process for the given duration.
@@ -206,7 +237,7 @@ impl<P: Program> World<P> {
         self.stats.bytes += u64::from(packet.wire_bytes());
         self.stats.gossip_entries += packet.gossip.len() as u64;
         if self.observers.wants.packets {
-            let to = self.network.connection(link).end(link.other()).site();
+            let to = self.network.peer_site(link);
             self.record(RecordPayload::Sent { link, from: node, to, packet: &packet });
         }
         let messages = MessageMatch::Bus(packet.kind);
@@ -218,24 +249,22 @@ impl<P: Program> World<P> {
         &mut self,
         node: NodeNo,
         link: LinkId,
-        messages: MessageMatch,
+        kind: MessageMatch,
         message: Message,
     ) {
-        let message = match self.interceptors.is_empty() {
-            true => Some(message),
-            false => self.apply_interception(node, link, messages, message),
-        };
-        if let Some(message) = message {
-            self.transmit(link, message);
+        if !self.interceptors.is_empty()
+            && let Some((filter, action)) = self.find_interception(node, link, kind)
+        {
+            self.apply_interception(filter, action, link, message);
+            return;
         }
+        self.transmit(link, message);
     }
 
     fn connect(&mut self, node: NodeNo, link: LinkId, peer: PeerIx, to: Endpoint) {
-        let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
-        let (kind, from) = (Kind::Bus(peer), Site::Node(node));
-        self.dial(Dial { link, kind, from, to_ip, to_port: to.cport });
+        self.dial_from(node, link, Kind::Bus(peer), to);
         if self.observers.wants.links {
-            let to = self.network.connection(link).end(link.other()).site();
+            let to = self.network.peer_site(link);
             self.record(RecordPayload::Connecting { link, from: node, to });
         }
     }
@@ -247,36 +276,42 @@ impl<P: Program> World<P> {
         self.close(link);
     }
 
+    /// Sends a reply or an out-of-band message to a client.
     pub(super) fn reply(&mut self, node: NodeNo, link: LinkId, mut frame: Frame) {
         if !self.network.is_open(link) {
             return;
         }
+
         self.admit_reply(link, &mut frame.reply);
         if self.observers.wants.commands {
             self.record_answer(node, link, frame.ends_command);
         }
-        let is_plain = frame.ends_command && !frame.is_resp3;
-        if !is_plain
+
+        // Only redis-cli and external clients distinguish RESP3 and out-of-band messages.
+        let is_resp2_reply = frame.ends_command && !frame.is_resp3;
+        if !is_resp2_reply
             && let Some(ClientOwner::Tool(_) | ClientOwner::External(_)) = self.owner_of(link)
         {
             if self.observers.wants.commands {
-                let reply = &frame.reply.clone().into_resp2();
-                self.record(RecordPayload::Reply { node, client: link, reply });
+                let reply = frame.reply.clone().into_resp2();
+                self.record(RecordPayload::Reply { node, client: link, reply: &reply });
             }
-            return self.transmit(link, Message::Frame(Box::new(frame)));
+            self.transmit(link, Message::Frame(Box::new(frame)));
+            return;
         }
+
         let reply = frame.reply.into_resp2();
         if self.observers.wants.commands {
             self.record(RecordPayload::Reply { node, client: link, reply: &reply });
         }
-        let reply = self.spare_replies.pack(reply);
-        self.transmit(link, Message::Reply(reply));
+        let boxed = self.spare_replies.pack(reply);
+        self.transmit(link, Message::Reply(boxed));
     }
 
-    pub(super) fn set_timer(&mut self, node: NodeNo, span: Span, due: ProcessTimer) {
+    pub(super) fn set_timer(&mut self, node: NodeNo, delay: Span, timer: ProcessTimer) {
         let Some(running) = &self.machines[node.index()].running else { return };
-        let what = WorldEvent::Timer(node, running.incarnation, due);
-        self.schedule(self.now + span, what);
+        let event = WorldEvent::Timer(node, running.incarnation, timer);
+        self.schedule(self.now + delay, event);
     }
 
     pub(super) fn make_busy(&mut self, node: NodeNo, busy: Busy) {

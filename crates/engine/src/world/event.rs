@@ -12,7 +12,7 @@ use sim_store::time::Time;
 #[derive(Debug, Clone)]
 pub(crate) struct QueuedEvent {
     pub(crate) cause: EventId,
-    pub(crate) what: WorldEvent,
+    pub(crate) kind: WorldEvent,
 }
 
 #[derive(Debug, Clone)]

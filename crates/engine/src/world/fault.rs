@@ -105,10 +105,6 @@ impl Fault {
     /// Returns the nodes that the fault refers to. The list is empty for `Heal`.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
-        let ends = |pairs: &[(Site, Site)]| {
-            let sites = pairs.iter().flat_map(|&(from, to)| [from, to]);
-            sites.filter_map(Site::node).collect()
-        };
         match self {
             Fault::Start(node)
             | Fault::Kill(node)
@@ -130,9 +126,9 @@ impl Fault {
             | Fault::LoseDisk(node)
             | Fault::Move(node, _) => vec![*node],
             Fault::Partition(groups) => groups.concat(),
-            Fault::Cut(pairs) | Fault::Mend(pairs) => ends(pairs),
+            Fault::Cut(pairs) | Fault::Mend(pairs) => nodes_on_paths(pairs),
             Fault::Heal => Vec::new(),
-            Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => ends(&[(*from, *to)]),
+            Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => nodes_on_paths(&[(*from, *to)]),
             Fault::Trap((from, to, _), _) | Fault::Release(from, to) => vec![*from, *to],
         }
     }
@@ -166,11 +162,7 @@ impl Fault {
     #[doc(hidden)]
     #[must_use]
     pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
-        let was_open = |path: &&(Site, Site)| match (path.0.node(), path.1.node()) {
-            (Some(from), Some(to)) => !baseline.cut.contains(&(from, to)),
-            _ => true,
-        };
-        Some(match *self {
+        let inverse = match *self {
             Fault::Kill(node)
             | Fault::Crash(node)
             | Fault::Terminate(node)
@@ -183,11 +175,16 @@ impl Fault {
                 let paths = baseline.between(groups).into_iter();
                 Fault::Mend(paths.map(|(from, to)| (from.into(), to.into())).collect())
             }
-            Fault::Cut(ref paths) => Fault::Mend(paths.iter().filter(was_open).copied().collect()),
+            Fault::Cut(ref paths) => {
+                let newly_cut = paths.iter().filter(|&&(from, to)| !baseline.is_cut(from, to));
+                Fault::Mend(newly_cut.copied().collect())
+            }
             Fault::Delay(from, to, _) => Fault::Delay(from, to, Delay::NONE),
             Fault::Loss(from, to, _) => Fault::Loss(from, to, 0),
             Fault::Trap((from, to, _), Interception::Hold) => Fault::Release(from, to),
             Fault::SlowDisk(node, _) => Fault::SlowDisk(node, Span::ZERO),
+
+            // These are repairs, or have no inverse.
             Fault::Start(_)
             | Fault::Resume(_)
             | Fault::Disarm(_)
@@ -202,7 +199,8 @@ impl Fault {
             | Fault::Restore(_)
             | Fault::LoseDisk(_)
             | Fault::Move(..) => return None,
-        })
+        };
+        Some(inverse)
     }
 
     /// Returns the tag and ID that represent this fault in the run's fingerprint.
@@ -217,11 +215,6 @@ impl Fault {
             Fault::PowerOff(node) => (ExternalTag::PowerOff, node),
             Fault::Clock(node, _) | Fault::ClockJump(node, _) => (ExternalTag::Clock, node),
             Fault::Drift(node, _) => (ExternalTag::Drift, node),
-            Fault::Cut(_) => return (ExternalTag::Cuts, 1),
-            Fault::Mend(_) => return (ExternalTag::Cuts, 0),
-            Fault::Partition(_) | Fault::Heal | Fault::Delay(..) | Fault::Loss(..) => {
-                return (ExternalTag::Paths, 0);
-            }
             Fault::Trap((from, ..), _) => (ExternalTag::Trap, from),
             Fault::Release(from, _) => (ExternalTag::Release, from),
             Fault::Arm(node, _) => (ExternalTag::Arm, node),
@@ -233,9 +226,20 @@ impl Fault {
             Fault::Restore(node) => (ExternalTag::Restore, node),
             Fault::LoseDisk(node) => (ExternalTag::LoseDisk, node),
             Fault::Move(node, _) => (ExternalTag::Move, node),
+
+            // Path faults have no single node, so their ID only distinguishes a cut from a repair.
+            Fault::Cut(_) => return (ExternalTag::Cuts, 1),
+            Fault::Mend(_) => return (ExternalTag::Cuts, 0),
+            Fault::Partition(_) | Fault::Heal | Fault::Delay(..) | Fault::Loss(..) => {
+                return (ExternalTag::Paths, 0);
+            }
         };
         (tag, node.0)
     }
+}
+
+fn nodes_on_paths(paths: &[(Site, Site)]) -> Vec<NodeNo> {
+    paths.iter().flat_map(|&(from, to)| [from, to]).filter_map(Site::node).collect()
 }
 
 impl<P: Program> World<P> {
@@ -277,41 +281,51 @@ impl<P: Program> World<P> {
     /// Returns an error, leaving the world unchanged, if the fault names an unknown node or is not
     /// applicable in the current state.
     pub fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        let missing = fault.nodes().into_iter().find(|node| node.index() >= self.node_count());
-        if let Some(node) = missing {
-            return Err(FaultError::NoSuchNode(node));
+        for node in fault.nodes() {
+            self.check_node(node)?;
         }
-        match fault {
-            Fault::Start(node) => return self.start(*node),
-            Fault::Kill(node) => return self.kill(*node),
-            Fault::Crash(node) => return self.crash(*node),
-            Fault::Terminate(node) => return self.terminate(*node),
-            Fault::Pause(node) => return self.pause(*node),
-            Fault::Resume(node) => return self.resume(*node),
-            Fault::PowerOff(node) => return self.power_off(*node),
-            Fault::Arm(node, armed) => return self.arm(*node, *armed),
-            Fault::Disarm(node) => return self.disarm(*node),
-            Fault::Clock(node, offset) => return self.set_clock(*node, *offset),
-            Fault::ClockJump(node, by) => return self.jump_clock(*node, *by),
-            Fault::Drift(node, drift) => return self.drift_clock(*node, *drift),
-            Fault::Partition(groups) => self.partition(groups),
-            Fault::Cut(pairs) => self.change_cuts(pairs, true),
-            Fault::Mend(pairs) => self.change_cuts(pairs, false),
-            Fault::Heal => self.heal(),
-            Fault::Delay(from, to, delay) => self.set_delay(*from, *to, *delay),
-            Fault::Loss(from, to, per_mille) => self.set_loss(*from, *to, *per_mille),
-            Fault::Trap(filter, trap) => return self.intercept(*filter, *trap),
-            Fault::Release(from, to) => {
-                self.release(*from, *to);
+
+        match *fault {
+            // Processes.
+            Fault::Start(node) => self.start(node),
+            Fault::Kill(node) => self.kill(node),
+            Fault::Crash(node) => self.crash(node),
+            Fault::Terminate(node) => self.terminate(node),
+            Fault::Pause(node) => self.pause(node),
+            Fault::Resume(node) => self.resume(node),
+            Fault::PowerOff(node) => self.power_off(node),
+            Fault::Arm(node, armed) => self.arm(node, armed),
+            Fault::Disarm(node) => self.disarm(node),
+
+            // Clocks.
+            Fault::Clock(node, offset) => self.set_clock(node, offset),
+            Fault::ClockJump(node, by) => self.jump_clock(node, by),
+            Fault::Drift(node, drift) => self.drift_clock(node, drift),
+
+            // The network.
+            Fault::Partition(_)
+            | Fault::Cut(_)
+            | Fault::Mend(_)
+            | Fault::Heal
+            | Fault::Delay(..)
+            | Fault::Loss(..) => {
+                self.apply_network_fault(fault);
+                Ok(())
             }
-            Fault::SlowDisk(node, takes) => return self.slow_disk(*node, *takes),
-            Fault::LoseConfig(node) => return self.lose_config(*node),
-            Fault::TearConfig(node) => return self.tear_config(*node),
-            Fault::Snapshot(node) => return self.snapshot(*node),
-            Fault::Restore(node) => return self.restore(*node),
-            Fault::LoseDisk(node) => return self.lose_disk(*node),
-            Fault::Move(node, to) => return self.move_node(*node, to.ip(), to.port()),
+            Fault::Trap(filter, action) => self.intercept(filter, action),
+            Fault::Release(from, to) => {
+                self.release(from, to);
+                Ok(())
+            }
+            Fault::Move(node, to) => self.move_node(node, to.ip(), to.port()),
+
+            // Disks.
+            Fault::SlowDisk(node, latency) => self.slow_disk(node, latency),
+            Fault::LoseConfig(node) => self.lose_config(node),
+            Fault::TearConfig(node) => self.tear_config(node),
+            Fault::Snapshot(node) => self.snapshot(node),
+            Fault::Restore(node) => self.restore(node),
+            Fault::LoseDisk(node) => self.lose_disk(node),
         }
-        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Process, clock and network faults.
 
 use crate::network::graph::Delay;
-use crate::network::{NodeNo, Site};
+use crate::network::{NodeNo, Retransmission, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{Busy, ProcessInput, RunningProcess};
@@ -156,14 +156,13 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node does not exist.
     pub fn set_clock(&mut self, node: NodeNo, offset: i64) -> Result<(), FaultError> {
-        if self.machines.get(node.index()).is_none() {
-            return Err(FaultError::NoSuchNode(node));
-        }
+        self.check_node(node)?;
         self.begin_fault(&Fault::Clock(node, offset));
-        if self.machines[node.index()].setup.config.version.has(Rule::ClocksAreSteady) {
-            return Ok(());
+
+        let machine = &mut self.machines[node.index()];
+        if !machine.setup.config.version.has(Rule::ClocksAreSteady) {
+            machine.clock_offset = offset;
         }
-        self.machines[node.index()].clock_offset = offset;
         Ok(())
     }
 
@@ -181,12 +180,9 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node does not exist.
     pub fn drift_clock(&mut self, node: NodeNo, drift: i32) -> Result<(), FaultError> {
-        if self.machines.get(node.index()).is_none() {
-            return Err(FaultError::NoSuchNode(node));
-        }
+        self.check_node(node)?;
         self.begin_fault(&Fault::Drift(node, drift));
-        let now = self.now;
-        self.machines[node.index()].set_drift(drift, now);
+        self.machines[node.index()].set_drift(drift, self.now);
         Ok(())
     }
 
@@ -249,20 +245,21 @@ impl<P: Program> World<P> {
         to: impl Into<Site>,
         delay: impl Into<Delay>,
     ) {
-        let (from, to, delay) = (from.into(), to.into(), delay.into());
-        self.apply_network_fault(&Fault::Delay(from, to, delay));
+        self.apply_network_fault(&Fault::Delay(from.into(), to.into(), delay.into()));
     }
 
     /// Sets the packet loss of a one-way path, in parts per thousand.
     pub fn set_loss(&mut self, from: impl Into<Site>, to: impl Into<Site>, per_mille: u16) {
-        let (from, to) = (from.into(), to.into());
-        self.apply_network_fault(&Fault::Loss(from, to, per_mille));
+        self.apply_network_fault(&Fault::Loss(from.into(), to.into(), per_mille));
     }
 
     pub(super) fn running(&mut self, node: NodeNo) -> Result<&mut RunningProcess<P>, FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
-        let none = if self.remote.has(node) { FaultError::Real } else { FaultError::NotRunning };
-        machine.running.as_deref_mut().ok_or(none)
+        match &mut machine.running {
+            Some(running) => Ok(running),
+            None if self.remote.has(node) => Err(FaultError::Real),
+            None => Err(FaultError::NotRunning),
+        }
     }
 
     /// Begins a new event for a fault and notifies the observers.
@@ -275,10 +272,10 @@ impl<P: Program> World<P> {
     }
 
     /// Applies a network fault and schedules retransmissions on any paths that it reopens.
-    fn apply_network_fault(&mut self, fault: &Fault) {
+    pub(super) fn apply_network_fault(&mut self, fault: &Fault) {
         self.begin_fault(fault);
         let resends = self.network.change_paths(self.now, |paths| fault.change_paths(paths));
-        for (link, at, since) in resends {
+        for Retransmission { link, at, since } in resends {
             self.schedule_at(link, at, LinkEvent::Resend(since));
         }
         self.arm_keepalives();

@@ -103,10 +103,15 @@ impl Fingerprint {
     /// Mixes a length-prefixed byte string into the hash.
     pub fn absorb_bytes(&mut self, bytes: &[u8]) {
         self.absorb(bytes.len() as u64);
-        let (words, rest) = bytes.as_chunks();
-        words.iter().for_each(|word| self.absorb(u64::from_le_bytes(*word)));
-        if !rest.is_empty() {
-            self.absorb(rest.iter().rev().fold(0, |word, &byte| word << 8 | u64::from(byte)));
+
+        let (words, tail) = bytes.as_chunks();
+        for word in words {
+            self.absorb(u64::from_le_bytes(*word));
+        }
+        if !tail.is_empty() {
+            // Read the tail as a zero-padded little-endian word.
+            let word = tail.iter().rev().fold(0, |word, &byte| (word << 8) | u64::from(byte));
+            self.absorb(word);
         }
     }
 
@@ -122,7 +127,9 @@ mod tests {
 
     fn of(words: &[u64]) -> u64 {
         let mut fingerprint = Fingerprint::default();
-        words.iter().for_each(|&word| fingerprint.absorb(word));
+        for &word in words {
+            fingerprint.absorb(word);
+        }
         fingerprint.value()
     }
 

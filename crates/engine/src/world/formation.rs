@@ -55,9 +55,11 @@ pub struct FormedMaster {
 /// Converts a range to a slot set. The range can be out of bounds if there are more masters than
 /// slots, in which case the set is empty.
 fn slots(range: RangeInclusive<i32>) -> SlotSet {
-    let slot = |number: &i32| u16::try_from(*number).ok().and_then(Slot::new);
+    let first = u16::try_from(*range.start()).ok().and_then(Slot::new);
+    let last = u16::try_from(*range.end()).ok().and_then(Slot::new);
+
     let mut slots = SlotSet::default();
-    if let (Some(first), Some(last)) = (slot(range.start()), slot(range.end())) {
+    if let (Some(first), Some(last)) = (first, last) {
         slots.insert_run(first, last);
     }
     slots
@@ -68,19 +70,20 @@ impl Formation {
     /// Masters are numbered first, followed by the replicas.
     #[must_use]
     pub fn even(masters: u32, replicas_each: u32) -> Formation {
-        let masters = (0..masters)
-            .zip(split_evenly(masters as usize))
-            .map(|(master, range)| FormedMaster {
+        let mut formed_masters = Vec::with_capacity(masters as usize);
+        for (master, range) in (0..masters).zip(split_evenly(masters as usize)) {
+            // Replicas are assigned to the masters round-robin.
+            let replicas = (1..=replicas_each).map(|round| NodeNo(round * masters + master));
+            formed_masters.push(FormedMaster {
                 node: NodeNo(master),
                 config_epoch: Epoch(u64::from(master) + 1),
                 slots: slots(range),
-                replicas: (0..replicas_each)
-                    .map(|round| NodeNo(masters * (round + 1) + master))
-                    .collect(),
-            })
-            .collect();
+                replicas: replicas.collect(),
+            });
+        }
+
         Formation {
-            masters,
+            masters: formed_masters,
             absent: Vec::new(),
             current_epoch: None,
             start: Start::default(),
@@ -110,27 +113,39 @@ impl Formation {
     /// Assigns IDs to the members that lack one, and writes the shared cluster configuration to
     /// each member's disk.
     pub(crate) fn write_disks(&self, seed: Seed, ids: &mut Ids, nodes: &mut [NodeSetup]) {
-        let given: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
-        for node in self.members() {
-            nodes[node.index()].id.get_or_insert_with(|| {
-                let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
-                let mut ids = std::iter::repeat_with(|| NodeId::random(&mut rng));
-                // Skip IDs that were assigned explicitly. An ID copied from an earlier run could
-                // otherwise collide with a generated one.
-                ids.find(|id| !given.contains(id)).expect("the ID stream is infinite")
-            });
-        }
-        let created = Epoch(self.members().count() as u64);
-        let epoch = self.current_epoch.unwrap_or(created);
-        let names = self.members().filter_map(|node| {
-            let node = &nodes[node.index()];
-            Some((node.id?, Arc::new(AnnouncedNames::configured(&node.config)?)))
+        self.assign_missing_ids(seed, nodes);
+
+        let default_epoch = Epoch(self.members().count() as u64);
+        let announced_names = self.members().filter_map(|node| {
+            let setup = &nodes[node.index()];
+            let names = AnnouncedNames::configured(&setup.config)?;
+            Some((setup.id?, Arc::new(names)))
         });
-        let formed = FormedCluster::new(ids, self.entries(nodes)).with_min_epoch(epoch);
-        let formed = formed.with_names(names.collect());
-        let formed = Arc::new(formed);
+        let cluster = FormedCluster::new(ids, self.entries(nodes))
+            .with_min_epoch(self.current_epoch.unwrap_or(default_epoch))
+            .with_names(announced_names.collect());
+
+        let shared = Arc::new(cluster);
         for node in self.members() {
-            nodes[node.index()].disk.formed = Some(Arc::clone(&formed));
+            nodes[node.index()].disk.formed = Some(Arc::clone(&shared));
+        }
+    }
+
+    fn assign_missing_ids(&self, seed: Seed, nodes: &mut [NodeSetup]) {
+        let explicit_ids: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
+        for node in self.members() {
+            let setup = &mut nodes[node.index()];
+            if setup.id.is_some() {
+                continue;
+            }
+
+            // An explicit ID that was copied from an earlier run can collide with a generated one.
+            let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
+            let mut id = NodeId::random(&mut rng);
+            while explicit_ids.contains(&id) {
+                id = NodeId::random(&mut rng);
+            }
+            setup.id = Some(id);
         }
     }
 
@@ -160,7 +175,7 @@ fn entry(
     let endpoint = Endpoint {
         ip: Some(node.config.announce_ip.unwrap_or(node.ip)),
         port: node.config.port,
-        cport: node.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET),
+        cport: node.bus_port(),
         pport: 0,
     };
     Some(NodesConfEntry::member(node.id?, endpoint, master, epoch, slots))

@@ -1,5 +1,7 @@
 //! Delivers inputs to processes. Inputs are queued while a process is blocked or paused.
 
+use std::sync::Arc;
+
 use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
 use crate::world::event::{Incarnation, ProcessTimer};
@@ -10,6 +12,7 @@ use crate::world::{NextTick, Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Input, LinkId, LinkLoss};
 use sim_node::wire::packet::{MessageType, Packet};
 use sim_node::wire::replication::ReplMessage;
+use sim_store::resp::Args;
 use sim_store::rules::Rule;
 use sim_store::time::Span;
 
@@ -42,31 +45,40 @@ impl<P: Program> World<P> {
     pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = &mut machine.running else {
-            return self.forward_to_remote(node, input);
+            self.forward_to_remote(node, input);
+            return;
         };
-        // Some versions act on FAIL messages in `beforeSleep`, after reading all the messages that
-        // arrived in the same event loop iteration. Wait briefly so that these messages are handled
-        // as one batch.
-        let waits_for_more = !running.is_blocked()
-            && is_fail(&input)
-            && machine.setup.config.version.has(Rule::FailureActsAtOnce);
-        if waits_for_more {
-            running.busy = Busy::Working;
-            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
-        }
-        let Some(running) = &mut self.machines[node.index()].running else { return };
+
         if running.is_blocked() {
             if running.accepts_while_blocked(&input) {
-                return self.deliver_immediately(node, input);
-            }
-            let link = input.link();
-            running.inbox.push_back(Pending { id: self.current, cause: self.cause, input });
-            if let Some(link) = link {
-                self.network.connection_mut(link).references += 1;
+                self.deliver_immediately(node, input);
+            } else {
+                self.queue_input(node, input);
             }
             return;
         }
+
+        // Some versions act on FAIL messages in `beforeSleep`, after reading all the messages that
+        // arrived in the same event loop iteration. Wait briefly so that these messages are handled
+        // as one batch.
+        if is_fail(&input) && machine.setup.config.version.has(Rule::FailureActsAtOnce) {
+            running.busy = Busy::Working;
+            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
+            self.queue_input(node, input);
+            return;
+        }
+
         self.dispatch_input(node, input);
+    }
+
+    /// Appends an input to a process's inbox, where it holds a reference to its connection.
+    #[inline]
+    fn queue_input(&mut self, node: NodeNo, input: ProcessInput) {
+        let Some(running) = &mut self.machines[node.index()].running else { return };
+        if let Some(link) = input.link() {
+            self.network.connection_mut(link).references += 1;
+        }
+        running.inbox.push_back(Pending { id: self.current, cause: self.cause, input });
     }
 
     /// Resumes a process that may have been blocked or paused.
@@ -75,25 +87,29 @@ impl<P: Program> World<P> {
     /// queued input (§0.1.1). The same order applies after SIGCONT, which interrupts the poll
     /// without returning any events.
     pub(super) fn wake(&mut self, node: NodeNo) {
-        loop {
-            let Some(running) = &mut self.machines[node.index()].running else { return };
-            let next = running.next_to_read(&self.network);
-            if running.is_blocked() && next.is_none() {
+        // Any step can block or end the process, so each iteration takes only one.
+        while let Some(running) = &mut self.machines[node.index()].running {
+            // A blocked process can still read the input that it is waiting for.
+            let readable = running.next_to_read(&self.network);
+            if running.is_blocked() && readable.is_none() {
                 return;
             }
+
             if !running.is_blocked() && !running.deferred.is_empty() {
                 self.out.effects = std::mem::take(&mut running.deferred);
                 self.execute_effects(node);
-            } else if running.take_overdue_cron() {
+            } else if running.can_run_overdue_cron() {
+                running.tick_overdue = false;
                 self.tick(node);
-            } else if let Some(pending) = next.and_then(|at| running.inbox.remove(at)) {
+            } else if let Some(index) = readable {
+                let pending = running.inbox.remove(index).expect("the index is in the inbox");
                 running.stop_reading();
-                self.current = pending.id;
-                self.cause = pending.cause;
-                self.deliver_queued(node, pending.input);
-            } else if std::mem::take(&mut running.before_sleep_pending) {
+                self.deliver_queued(node, pending);
+            } else if running.before_sleep_pending {
+                running.before_sleep_pending = false;
                 self.handle(node, Input::PassEnds);
-            } else if std::mem::take(&mut running.load_step_due) {
+            } else if running.load_step_due {
+                running.load_step_due = false;
                 self.fingerprint.absorb_event(EventTag::LoadStep, node.0);
                 self.handle(node, Input::LoadStep);
             } else {
@@ -102,23 +118,34 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Delivers a queued input. Processing time is only simulated if more input is waiting, because
-    /// otherwise it is indistinguishable from network latency.
-    fn deliver_queued(&mut self, node: NodeNo, input: ProcessInput) {
+    /// Delivers a queued input, as part of the event in which it arrived.
+    fn deliver_queued(&mut self, node: NodeNo, pending: Pending) {
+        let Pending { id, cause, input } = pending;
+        self.current = id;
+        self.cause = cause;
+        let link = input.link();
+        // The replication stream is read in large chunks, so it has no per-message cost.
+        let has_cost = !matches!(input, ProcessInput::Message(_, Message::Replication(_)));
+
+        // If more input is waiting (`reads_on`), the process may postpone its `beforeSleep` work,
+        // and then sets `owes_rest`.
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();
         self.out.owes_rest = false;
-        // The replication stream is read in large chunks, so it has no per-message cost.
-        let has_cost = !matches!(input, ProcessInput::Message(_, Message::Replication(_)));
-        let link = input.link();
+
         self.dispatch_input(node, input);
         if let Some(link) = link {
             self.drop_reference(link);
         }
+
         let has_more_input = std::mem::take(&mut self.out.reads_on);
         let Some(running) = &mut self.machines[node.index()].running else { return };
         running.before_sleep_pending = self.out.owes_rest;
-        if has_more_input && has_cost && self.input_cost > Span::ZERO && !running.is_blocked() {
+
+        // Processing time is only simulated if more input is waiting, because otherwise it is
+        // indistinguishable from network latency.
+        let takes_time = has_more_input && has_cost && self.input_cost > Span::ZERO;
+        if takes_time && !running.is_blocked() {
             running.busy = Busy::Working;
             self.set_timer(node, self.input_cost, ProcessTimer::Awake);
         }
@@ -161,36 +188,41 @@ impl<P: Program> World<P> {
         if !self.network.is_open(link) {
             return;
         }
+
         let end = self.network.link_end(link);
         if self.network.connection(link).kind == Kind::Replication {
             self.send_held(link);
             self.handle(node, Input::ReplUp(end));
             return;
         }
+
         if self.observers.wants.links {
-            let to = self.network.connection(link).end(link.other()).site();
+            let to = self.network.peer_site(link);
             self.record(RecordPayload::LinkUp { link, from: node, to });
         }
         self.send_held(link);
         self.handle(node, Input::LinkUp(end));
     }
 
+    /// Closes a socket whose connection has ended, and notifies its process.
     fn lost(&mut self, node: NodeNo, link: LinkId, loss: LinkLoss) {
-        if !self.network.connection(link).end(link).state.is_in_use() {
+        if !self.network.state(link).is_in_use() {
             return;
         }
         self.forget_end(link);
+
         match self.network.connection(link).kind {
-            Kind::Bus(_) => {}
-            Kind::Replication => {
-                return self.handle(node, Input::ReplLost(self.network.link_end(link), loss));
+            Kind::Bus(_) => {
+                if self.observers.wants.links {
+                    self.record(RecordPayload::LinkDown { link, node, loss: Some(loss) });
+                }
+                self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
             }
-            Kind::Client(_) | Kind::Call => return self.handle(node, Input::ClientGone(link)),
+            Kind::Replication => {
+                self.handle(node, Input::ReplLost(self.network.link_end(link), loss));
+            }
+            Kind::Client(_) | Kind::Call => self.handle(node, Input::ClientGone(link)),
         }
-        if self.observers.wants.links {
-            self.record(RecordPayload::LinkDown { link, node, loss: Some(loss) });
-        }
-        self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
     }
 
     /// Delivers a network message to a process.
@@ -200,45 +232,12 @@ impl<P: Program> World<P> {
             self.lose(link.other(), message);
             return;
         }
+
         match message {
+            Message::Established => self.accepted(node, link),
             Message::Packet(packet) => self.read_packet(node, link, packet),
-            Message::Established => {
-                self.fingerprint.absorb_event(EventTag::Established, link.0);
-                let end = self.network.link_end(link);
-                match self.network.connection(link).kind {
-                    Kind::Bus(_) => self.handle(node, Input::Accepted(end)),
-                    Kind::Replication => self.handle(node, Input::ReplAccepted(end)),
-                    Kind::Client(client) => {
-                        if let Some(port) = self.port_of(client) {
-                            self.handle(node, Input::ClientPort(link, port));
-                        }
-                        self.handle(node, Input::ClientAccepted(link));
-                    }
-                    Kind::Call => self.handle(node, Input::ClientAccepted(link)),
-                }
-            }
-            Message::Replication(message) => {
-                self.fingerprint.absorb_event(EventTag::Replication, link.0);
-                self.fingerprint.absorb(message.wire_bytes());
-                let content = self.spare_messages.unpack(message, ReplMessage::Newline);
-                let end = self.network.link_end(link);
-                self.review_memory();
-                self.handle(node, Input::ReplMessage(end, content));
-                self.enforce_memory_budget();
-            }
-            Message::Request(args) => {
-                self.fingerprint.absorb_event(EventTag::Request, link.0);
-                args.iter().for_each(|word| self.fingerprint.absorb_bytes(word));
-                self.stats.commands += 1;
-                if self.observers.wants.commands {
-                    let kind = self.network.connection(link).kind;
-                    self.record(RecordPayload::Command { node, client: link, kind, args: &args });
-                }
-                self.review_memory();
-                self.handle(node, Input::Command(link, args));
-                self.enforce_memory_budget();
-            }
-            Message::Reply(_) | Message::Frame(_) | Message::Bytes(_) => {}
+            Message::Replication(message) => self.read_replication(node, link, message),
+            Message::Request(args) => self.read_command(node, link, args),
             Message::Close => {
                 self.fingerprint.absorb_event(EventTag::ConnectionOver, link.0);
                 self.lost(node, link, LinkLoss::Closed);
@@ -247,26 +246,83 @@ impl<P: Program> World<P> {
                 self.fingerprint.absorb_event(EventTag::ConnectionOver, link.0);
                 self.lost(node, link, LinkLoss::Reset);
             }
+            Message::Reply(_) | Message::Frame(_) | Message::Bytes(_) => {}
         }
     }
 
-    fn read_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
-        self.absorb_packet(link, &packet);
-        self.stats.delivered += 1;
-        if self.observers.wants.packets {
-            let from = self.network.connection(link).end(link.other()).site();
-            self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
+    /// Notifies a process of a new inbound connection.
+    #[inline]
+    fn accepted(&mut self, node: NodeNo, link: LinkId) {
+        self.fingerprint.absorb_event(EventTag::Established, link.0);
+
+        let end = self.network.link_end(link);
+        match self.network.connection(link).kind {
+            Kind::Bus(_) => self.handle(node, Input::Accepted(end)),
+            Kind::Replication => self.handle(node, Input::ReplAccepted(end)),
+            Kind::Client(client) => {
+                if let Some(port) = self.port_of(client) {
+                    self.handle(node, Input::ClientPort(link, port));
+                }
+                self.handle(node, Input::ClientAccepted(link));
+            }
+            Kind::Call => self.handle(node, Input::ClientAccepted(link)),
         }
+    }
+
+    #[inline(always)]
+    fn read_replication(&mut self, node: NodeNo, link: LinkId, message: Box<ReplMessage>) {
+        self.fingerprint.absorb_event(EventTag::Replication, link.0);
+        self.fingerprint.absorb(message.wire_bytes());
+
+        let content = self.spare_messages.unpack(message, ReplMessage::Newline);
+        let end = self.network.link_end(link);
+        self.review_memory();
+        self.handle(node, Input::ReplMessage(end, content));
+        self.enforce_memory_budget();
+    }
+
+    #[inline(always)]
+    fn read_command(&mut self, node: NodeNo, link: LinkId, args: Arc<Args>) {
+        self.fingerprint.absorb_event(EventTag::Request, link.0);
+        for word in args.iter() {
+            self.fingerprint.absorb_bytes(word);
+        }
+
+        self.stats.commands += 1;
+        if self.observers.wants.commands {
+            let kind = self.network.connection(link).kind;
+            self.record(RecordPayload::Command { node, client: link, kind, args: &args });
+        }
+
+        self.review_memory();
+        self.handle(node, Input::Command(link, args));
+        self.enforce_memory_budget();
+    }
+
+    fn read_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
+        self.record_delivery(node, link, &packet);
         self.handle(node, Input::Packet(self.network.link_end(link), &packet));
         self.out.packets.give(packet);
     }
 
+    /// Adds a delivered packet to the fingerprint and the statistics, and notifies the observers.
+    #[inline(always)]
+    pub(super) fn record_delivery(&mut self, node: NodeNo, link: LinkId, packet: &Packet) {
+        self.absorb_packet(link, packet);
+        self.stats.delivered += 1;
+        if self.observers.wants.packets {
+            let from = self.network.peer_site(link);
+            self.record(RecordPayload::Delivered { link, from, to: node, packet });
+        }
+    }
+
     #[inline]
-    pub(super) fn absorb_packet(&mut self, link: LinkId, packet: &Packet) {
+    fn absorb_packet(&mut self, link: LinkId, packet: &Packet) {
         let length = u64::from(packet.wire_bytes());
-        self.fingerprint.absorb(u64::from(link.0) << 32 | length << 4 | packet.kind as u64);
-        let epochs = packet.current_epoch.0 << 32 ^ packet.config_epoch.0;
-        self.fingerprint.absorb(epochs ^ u64::from(packet.flags.0) << 48);
+        self.fingerprint.absorb((u64::from(link.0) << 32) | (length << 4) | packet.kind as u64);
+
+        let epochs = (packet.current_epoch.0 << 32) ^ packet.config_epoch.0;
+        self.fingerprint.absorb(epochs ^ (u64::from(packet.flags.0) << 48));
     }
 
     /// Runs a cron tick, or marks it as overdue if the process is blocked.
@@ -287,15 +343,20 @@ impl<P: Program> World<P> {
     fn tick(&mut self, node: NodeNo) {
         self.stats.ticks += 1;
         self.fingerprint.absorb_event(EventTag::Tick, node.0);
+
         let machine = &mut self.machines[node.index()];
         let now = machine.clock(self.start, self.now);
         let Some(running) = &mut machine.running else { return };
-        if !running.program.passes_quietly(now) {
+        let was_idle = running.program.passes_quietly(now);
+        if !was_idle {
             self.handle(node, Input::Tick);
         }
+
+        // Schedule the next tick, unless the process has exited during this one.
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let extra = running.loop_rng.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
-        let (period, incarnation) = (running.program.tick_period() + extra, running.incarnation);
+        let jitter = running.loop_rng.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
+        let period = running.program.tick_period() + jitter;
+        let incarnation = running.incarnation;
         self.next_tick(node, incarnation, period);
     }
 
@@ -311,37 +372,44 @@ impl<P: Program> World<P> {
         &mut self,
         node: NodeNo,
         incarnation: Incarnation,
-        fire_timer: ProcessTimer,
+        timer: ProcessTimer,
     ) {
-        let Some(running) = &mut self.machines[node.index()].running else { return };
+        let Some(running) = &self.machines[node.index()].running else { return };
         if running.incarnation != incarnation {
             return;
         }
-        match fire_timer {
+
+        match timer {
             ProcessTimer::BootStep => self.deliver_input(node, ProcessInput::BootStep),
             ProcessTimer::ChildExit(pid) => self.deliver_input(node, ProcessInput::ChildExit(pid)),
             ProcessTimer::TransferDone(number) => {
-                self.deliver_input(node, ProcessInput::TransferDone(number))
+                self.deliver_input(node, ProcessInput::TransferDone(number));
             }
-            ProcessTimer::Awake => {
-                self.fingerprint.absorb_event(EventTag::Awake, node.0);
-                // SIGSEGV may have interrupted the sleep.
-                if matches!(running.busy, Busy::Crashing) {
-                    return;
-                }
-                debug_assert!(
-                    !matches!(running.busy, Busy::Calling(_) | Busy::Reading(..)),
-                    "a timer woke a process that was {:?}",
-                    running.busy
-                );
-                running.busy = Busy::No;
-                self.report_stall(node, false);
-                self.wake(node);
-            }
-            ProcessTimer::ReadTimeout(number) => self.read_timeout(node, number),
+            ProcessTimer::Awake => self.end_sleep(node),
+            ProcessTimer::ReadTimeout(id) => self.read_timeout(node, id),
             ProcessTimer::Death => self.end_crash(node),
-            ProcessTimer::CallTimeout(limit) => self.call_timeout(node, limit),
+            ProcessTimer::CallTimeout(id) => self.call_timeout(node, id),
         }
+    }
+
+    /// Unblocks a process that was sleeping or working.
+    #[inline]
+    fn end_sleep(&mut self, node: NodeNo) {
+        self.fingerprint.absorb_event(EventTag::Awake, node.0);
+        let Some(running) = &mut self.machines[node.index()].running else { return };
+        // SIGSEGV may have interrupted the sleep.
+        if matches!(running.busy, Busy::Crashing) {
+            return;
+        }
+        debug_assert!(
+            !matches!(running.busy, Busy::Calling(_) | Busy::Reading { .. }),
+            "a timer woke a process that was {:?}",
+            running.busy
+        );
+
+        running.busy = Busy::No;
+        self.report_stall(node, false);
+        self.wake(node);
     }
 
     /// Passes an input to a process and executes the resulting effects.
@@ -352,8 +420,10 @@ impl<P: Program> World<P> {
         let Some(running) = &mut machine.running else { return };
         debug_assert!(!running.paused, "input for a paused process");
         debug_assert!(!matches!(running.busy, Busy::Crashing), "input for a crashing process");
+
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
+
         self.record_key_events(node);
         if !self.out.effects.is_empty() {
             self.execute_effects(node);

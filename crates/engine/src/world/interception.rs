@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::network::NodeNo;
 use crate::network::message::Message;
-use crate::network::{NodeNo, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::observe::Fault;
@@ -128,38 +128,51 @@ impl<P: Program> World<P> {
         self.network.resume(link);
     }
 
-    /// Applies any matching interception to a message. Returns the message if there is no match.
-    pub(super) fn apply_interception(
-        &mut self,
+    /// Returns the rule that matches a message from `node` on `link`, if any.
+    pub(super) fn find_interception(
+        &self,
         node: NodeNo,
         link: LinkId,
-        messages: MessageMatch,
+        kind: MessageMatch,
+    ) -> Option<(MessageFilter, Interception)> {
+        let receiver = self.network.peer_site(link)?.node()?;
+        let filter = (node, receiver, kind);
+        Some((filter, self.interception(filter)?))
+    }
+
+    /// Drops or holds a message that matches `filter`, and removes the rule once it is used up.
+    pub(super) fn apply_interception(
+        &mut self,
+        filter: MessageFilter,
+        action: Interception,
+        link: LinkId,
         message: Message,
-    ) -> Option<Message> {
-        let to = self.network.connection(link).end(link.other()).site();
-        let Some(Site::Node(to)) = to else { return Some(message) };
-        let filter = (node, to, messages);
-        let Some(&trap) = self.interceptors.get(&filter) else { return Some(message) };
+    ) {
         if self.observers.wants.faults {
-            self.record(RecordPayload::Trapped(filter, trap));
+            self.record(RecordPayload::Trapped(filter, action));
         }
-        match trap {
-            Interception::Lose(left) => {
-                match left {
-                    2.. => self.interceptors.insert(filter, Interception::Lose(left - 1)),
-                    _ => self.interceptors.remove(&filter),
-                };
+
+        match action {
+            Interception::Lose(remaining) => {
+                if remaining > 1 {
+                    self.interceptors.insert(filter, Interception::Lose(remaining - 1));
+                } else {
+                    self.interceptors.remove(&filter);
+                }
                 self.lose(link, message);
             }
             Interception::Hold => {
                 self.interceptors.remove(&filter);
+
+                // Stop the link, so that later messages queue behind this one.
                 self.flush_earlier_messages(link);
                 self.network.stop(link);
-                self.held_messages.entry(link).or_default().insert(messages);
+
+                let (_from, _to, kind) = filter;
+                self.held_messages.entry(link).or_default().insert(kind);
                 self.network.hold(self.now, self.current, link, message);
             }
         }
-        None
     }
 
     /// Flushes any earlier messages that were delayed by Nagle's algorithm, so that they are not

@@ -5,10 +5,10 @@
 
 use crate::network::connection::EndState;
 use crate::network::message::Kind;
-use crate::network::{NodeNo, Probe, Site};
+use crate::network::{NodeNo, Probe};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
-use crate::world::machine::{Machine, ProcessInput};
+use crate::world::machine::ProcessInput;
 use crate::world::{Program, World};
 use sim_node::effect::{LinkId, LinkLoss};
 use sim_store::rules::Rule;
@@ -20,56 +20,77 @@ const PROBES: u8 = 3;
 impl<P: Program> World<P> {
     /// Starts the keepalive timer of each inbound bus link whose peer has become unreachable.
     pub(super) fn arm_keepalives(&mut self) {
-        let has_rule =
-            |machine: &Machine<P>| machine.setup.config.version.has(Rule::InboundLinksTimeOut);
-        if !self.machines.iter().any(has_rule) {
+        let mut versions = self.machines.iter().map(|machine| machine.setup.config.version);
+        if !versions.any(|version| version.has(Rule::InboundLinksTimeOut)) {
             return;
         }
+
         for link in self.network.accepted_ends() {
-            let Some((_, idle)) = self.keepalive_of(link) else { continue };
-            if self.network.probe(self.now, link) == Probe::Unanswered && self.probed.insert(link) {
-                // An idle link has been probed at this interval since its last message.
-                let heard = self.network.connection(link).last_arrival(link.other()).min(self.now);
-                let idle = idle.as_micros();
-                let wait = Span::micros(idle - self.now.since(heard).as_micros() % idle);
-                self.schedule_at(link, self.now + wait, LinkEvent::Keepalive(0));
+            let Some((_, idle_time)) = self.keepalive_of(link) else { continue };
+            let is_unreachable = self.network.probe(self.now, link) == Probe::Unanswered;
+            if !is_unreachable || self.probed.contains(&link) {
+                continue;
             }
+
+            // The link has been probed once per `idle_time` since its last message.
+            let last_message = self.network.connection(link).last_arrival(link.other());
+            let silence = self.now.since(last_message.min(self.now));
+            let since_last_probe = silence.as_micros() % idle_time.as_micros();
+            let until_next_probe = Span::micros(idle_time.as_micros() - since_last_probe);
+            self.schedule_keepalive(link, until_next_probe, 0);
         }
+    }
+
+    fn schedule_keepalive(&mut self, link: LinkId, delay: Span, unanswered: u8) {
+        self.probed.insert(link);
+        self.schedule_at(link, self.now + delay, LinkEvent::Keepalive(unanswered));
     }
 
     /// Returns the node and the idle time of an open, accepted end that has keepalive enabled.
     fn keepalive_of(&self, link: LinkId) -> Option<(NodeNo, Span)> {
         let connection = self.network.connection(link);
         let end = connection.end(link);
-        let (Kind::Bus(_), Some(Site::Node(node))) = (connection.kind, end.site()) else {
+        if !matches!(connection.kind, Kind::Bus(_)) || end.state != EndState::Open {
             return None;
-        };
+        }
+
+        let node = end.site()?.node()?;
         let config = &self.machines[node.index()].setup.config;
+        if !config.version.has(Rule::InboundLinksTimeOut) || self.remote.has(node) {
+            return None;
+        }
+
         // With a node timeout below one second, the kernel rejects the idle time of 0.
-        let seconds = config.node_timeout.secs().unsigned_abs() * 2;
-        let is_enabled = config.version.has(Rule::InboundLinksTimeOut)
-            && seconds > 0
-            && end.state == EndState::Open
-            && !self.remote.has(node);
-        is_enabled.then_some((node, Span::secs(seconds)))
+        let idle_seconds = config.node_timeout.secs().unsigned_abs() * 2;
+        if idle_seconds == 0 {
+            return None;
+        }
+        Some((node, Span::secs(idle_seconds)))
     }
 
     /// Handles a keepalive timer. `unanswered` is the number of probes that have been lost so far.
     pub(super) fn keepalive(&mut self, link: LinkId, unanswered: u8) {
         self.fingerprint.absorb_event(EventTag::Keepalive, link.0);
         self.probed.remove(&link);
-        let Some((node, idle)) = self.keepalive_of(link) else { return };
+        let Some((node, idle_time)) = self.keepalive_of(link) else { return };
+
         // Linux does not probe while it is retransmitting.
-        let is_sending = !self.network.connection(link).held(link).is_empty();
-        let (wait, unanswered) = match self.network.probe(self.now, link) {
-            _ if is_sending => (idle, 0),
-            Probe::Answered if unanswered < PROBES => return,
-            Probe::Unanswered if unanswered < PROBES => {
-                (Span::secs((idle.as_millis() / 3_000).max(1)), unanswered + 1)
-            }
-            _ => return self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Reset)),
-        };
-        self.probed.insert(link);
-        self.schedule_at(link, self.now + wait, LinkEvent::Keepalive(unanswered));
+        if !self.network.connection(link).held(link).is_empty() {
+            self.schedule_keepalive(link, idle_time, 0);
+            return;
+        }
+
+        let probe = self.network.probe(self.now, link);
+        if unanswered >= PROBES || probe == Probe::Reset {
+            self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Reset));
+            return;
+        }
+
+        // A link whose peer answers needs no timer until the next fault.
+        if probe == Probe::Unanswered {
+            // Probes are a third of the idle time apart, in whole seconds.
+            let interval = Span::secs((idle_time.as_millis() / 3_000).max(1));
+            self.schedule_keepalive(link, interval, unanswered + 1);
+        }
     }
 }

@@ -39,10 +39,10 @@ impl<T> Lane<T> {
     }
 
     fn move_last_into_place(&mut self) {
-        let mut at = self.ring.len() - 1;
-        while at > 0 && self.ring[at - 1].0 > self.ring[at].0 {
-            self.ring.swap(at - 1, at);
-            at -= 1;
+        let mut index = self.ring.len() - 1;
+        while index > 0 && self.ring[index - 1].0 > self.ring[index].0 {
+            self.ring.swap(index - 1, index);
+            index -= 1;
         }
     }
 

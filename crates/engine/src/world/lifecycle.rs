@@ -1,22 +1,21 @@
 //! Process startup and exit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::network::message::Message;
 use crate::network::ports::PortService;
-use crate::network::{NodeNo, Site};
+use crate::network::{NodeNo, Retransmission, Site};
 use crate::world::LinkEvent;
 use crate::world::data::DropCause;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
 use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
 use crate::world::fingerprint::EventTag;
-use crate::world::machine::{Busy, Machine, ProcessInput, RunningProcess};
+use crate::world::machine::{Busy, Machine, Pending, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;
 use crate::world::{Program, RecordPayload, World};
-use sim_node::config::Mode;
-use sim_node::effect::{Ctx, Exit};
+use sim_node::config::{Config, Mode};
+use sim_node::effect::{Ctx, Exit, LinkId};
 use sim_node::process::{Boot, Death};
-use sim_store::id::Endpoint;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time};
 
@@ -45,6 +44,15 @@ impl<P: Program> Machine<P> {
             setup: Box::new(setup),
         }
     }
+
+    /// Keeps the redis.conf of a process that has ended, without undoing a pending upgrade.
+    fn keep_config_file(&mut self, config: &Config) {
+        let installed = self.setup.config.version;
+        self.setup.config.clone_from(config);
+        if installed != config.version {
+            self.setup.config.upgrade(installed);
+        }
+    }
 }
 
 impl<P: Program> World<P> {
@@ -58,17 +66,17 @@ impl<P: Program> World<P> {
     /// Creates a process on a machine that is not running one. The process's initial effects are
     /// left in the outbox.
     pub(super) fn boot(&mut self, node: NodeNo) {
-        let subject = u64::from(node.0);
-        self.close_ports(node);
-        for (link, at, since) in self.network.power_on(self.now, node) {
-            self.schedule_at(link, at, LinkEvent::Resend(since));
-        }
-        self.claim_address(node);
+        self.prepare_network_for_boot(node);
+
         let machine = &mut self.machines[node.index()];
         debug_assert!(machine.running.is_none(), "the machine already has a process");
         let pid = machine.next_pid();
         let incarnation = machine.incarnations;
         machine.incarnations += 1;
+
+        // The node's number and its incarnation select the process's random streams.
+        let subject = u64::from(node.0);
+        let loop_rng = self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation));
         let boot = Boot {
             config: machine.setup.config.clone(),
             ip: machine.setup.ip,
@@ -80,30 +88,25 @@ impl<P: Program> World<P> {
             disk: machine.disk.files().clone(),
             host: machine.setup.host.clone(),
         };
+
         let now = machine.clock(self.start, self.now);
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         let program = P::start(boot, &mut ctx);
-        machine.running = Some(Box::new(RunningProcess {
-            program,
-            pid,
-            incarnation,
-            listening: false,
-            paused: false,
-            busy: Busy::No,
-            is_stalled: false,
-            deferred: Vec::new(),
-            inbox: Default::default(),
-            before_sleep_pending: false,
-            tick_overdue: false,
-            loop_rng: self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation)),
-            call_timeouts: 0,
-            load_step_due: false,
-            read_timeouts: 0,
-        }));
+        machine.running = Some(Box::new(RunningProcess::new(program, pid, incarnation, loop_rng)));
+
         if self.observers.wants.faults {
-            let mode = self.machines[node.index()].setup.config.mode;
+            let mode = machine.setup.config.mode;
             self.record(RecordPayload::Started { node, mode, pid, incarnation });
         }
+    }
+
+    /// Closes the ports of the previous process, powers the machine on and claims its address.
+    fn prepare_network_for_boot(&mut self, node: NodeNo) {
+        self.close_ports(node);
+        for Retransmission { link, at, since } in self.network.power_on(self.now, node) {
+            self.schedule_at(link, at, LinkEvent::Resend(since));
+        }
+        self.claim_address(node);
     }
 
     /// Schedules a switch to a new seed, so that the run diverges from that time on.
@@ -130,19 +133,19 @@ impl<P: Program> World<P> {
     }
 
     pub(super) fn open_ports(&mut self, node: NodeNo) {
-        let Machine { setup, running: Some(running), .. } = &mut self.machines[node.index()] else {
-            return;
-        };
+        let machine = &mut self.machines[node.index()];
+        let Some(running) = &mut machine.running else { return };
         running.listening = true;
-        let (ip, port) = (setup.ip, setup.config.port);
-        if !setup.config.binds(ip) {
+
+        let setup = &machine.setup;
+        if !setup.config.binds(setup.ip) {
             return;
         }
+
         let ports = self.network.ports_mut();
-        ports.listen(self.now, ip, port, node, PortService::Clients);
+        ports.listen(self.now, setup.ip, setup.config.port, node, PortService::Clients);
         if setup.config.mode == Mode::Cluster {
-            let bus_port = port.saturating_add(Endpoint::BUS_PORT_OFFSET);
-            ports.listen(self.now, ip, bus_port, node, PortService::Bus);
+            ports.listen(self.now, setup.ip, setup.bus_port(), node, PortService::Bus);
         }
     }
 
@@ -174,12 +177,10 @@ impl<P: Program> World<P> {
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
+
+        // Keep the files that survive, and record the keys that do not.
         if let Some(config) = running.program.config_file() {
-            let installed = machine.setup.config.version;
-            machine.setup.config.clone_from(config);
-            if installed != config.version {
-                machine.setup.config.upgrade(installed);
-            }
+            machine.keep_config_file(config);
         }
         machine.disk.write_keys(running.program.surviving_keys(death));
         let cause = match death {
@@ -188,44 +189,60 @@ impl<P: Program> World<P> {
         };
         self.record_replaced_copy(node, at_risk, cause);
 
-        let mut unread = BTreeSet::new();
-        for pending in running.inbox {
-            if let Some(link) = pending.input.link() {
-                if let ProcessInput::Message(link, message) = pending.input {
-                    if !matches!(message, Message::Close | Message::Reset) {
-                        unread.insert(link);
-                    }
-                    self.lose(link.other(), message);
-                }
-                self.drop_reference(link);
-            }
-        }
-        let ends = self.network.ends_at(Site::Node(node));
+        // The kernel closes the sockets, and resets those with unread data.
+        let unread = self.discard_inbox(running.inbox);
+        let sockets = self.network.ends_at(Site::Node(node));
         if death == Death::Killed {
-            self.machines[node.index()].ports_linger = true;
-            let takes = DurationModel::About(Span(SOCKET_CLOSE_TIME.0 * ends.len() as u64));
-            let rng = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
-            let at = self.now + takes.sample(rng);
-            self.schedule(at, WorldEvent::PortsClose(node, running.incarnation));
+            self.close_ports_later(node, running.incarnation, sockets.len());
         } else {
             self.network.ports_mut().stop_listening(node);
         }
-        for link in ends {
-            let last = if unread.contains(&link) { Message::Reset } else { Message::Close };
-            self.close_with(link, last);
+        for link in sockets {
+            let fin_or_rst = if unread.contains(&link) { Message::Reset } else { Message::Close };
+            self.close_with(link, fin_or_rst);
         }
+
         if self.observers.wants.faults {
             self.record(RecordPayload::Ended { node, pid: running.pid, exit });
         }
         self.review_bulk_change();
     }
 
+    /// Discards the inputs of a process that has ended, and returns the links with unread data.
+    fn discard_inbox(&mut self, inbox: VecDeque<Pending>) -> BTreeSet<LinkId> {
+        let mut unread = BTreeSet::new();
+        for pending in inbox {
+            let Some(link) = pending.input.link() else { continue };
+            if let ProcessInput::Message(_, message) = pending.input {
+                if !matches!(message, Message::Close | Message::Reset) {
+                    unread.insert(link);
+                }
+                self.lose(link.other(), message);
+            }
+            self.drop_reference(link);
+        }
+        unread
+    }
+
+    /// Keeps the ports of a killed process open while the kernel closes its other sockets.
+    fn close_ports_later(&mut self, node: NodeNo, incarnation: Incarnation, socket_count: usize) {
+        self.machines[node.index()].ports_linger = true;
+
+        let typical_delay = Span(SOCKET_CLOSE_TIME.0 * socket_count as u64);
+        let rng = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
+        let delay = DurationModel::About(typical_delay).sample(rng);
+        self.schedule(self.now + delay, WorldEvent::PortsClose(node, incarnation));
+    }
+
     /// Closes the listening sockets of a killed process. The kernel closes these after the
     /// process's other sockets, so a connection that arrives in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
-        if !std::mem::take(&mut self.machines[node.index()].ports_linger) {
+        let machine = &mut self.machines[node.index()];
+        if !machine.ports_linger {
             return;
         }
+        machine.ports_linger = false;
+
         self.network.ports_mut().stop_listening(node);
         for link in self.network.ends_at(Site::Node(node)) {
             self.close_with(link, Message::Reset);
@@ -234,7 +251,8 @@ impl<P: Program> World<P> {
 
     pub(super) fn ports_close(&mut self, node: NodeNo, incarnation: Incarnation) {
         self.fingerprint.absorb_event(EventTag::PortsClose, node.0);
-        if self.machines[node.index()].incarnations == incarnation + 1 {
+        let has_restarted = self.machines[node.index()].incarnations != incarnation + 1;
+        if !has_restarted {
             self.close_ports(node);
         }
     }

@@ -3,15 +3,18 @@
 //! Connecting takes a full three-way handshake, and the final ACK arrives ahead of the first data.
 //! The kernel completes the handshake even if the process is paused.
 
+use std::net::{IpAddr, Ipv4Addr};
+
 use crate::network::connection::EndState;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
-use crate::network::{Attempt, Dial, Sent, Site};
+use crate::network::{Attempt, Dial, NodeNo, Sent, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientEvent, Program, RecordPayload, World};
 use sim_node::effect::{CallError, LinkId, LinkLoss};
+use sim_store::id::Endpoint;
 use sim_store::time::{EventId, Time};
 
 impl<P: Program> World<P> {
@@ -22,20 +25,28 @@ impl<P: Program> World<P> {
         self.attempt(self.current, dial.link, 0);
     }
 
+    /// Starts opening a connection from a node to the bus port or the client port of `to`.
+    #[inline(always)]
+    pub(super) fn dial_from(&mut self, node: NodeNo, link: LinkId, kind: Kind, to: Endpoint) {
+        let to_ip = to.ip.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let to_port = if matches!(kind, Kind::Bus(_)) { to.cport } else { to.port };
+        self.dial(Dial { link, kind, from: Site::Node(node), to_ip, to_port });
+    }
+
     /// Sends a SYN. Its cause is `by`, the event that started the connection attempt.
     fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
-        let (at, what) = match self.network.attempt(self.now, link, attempt) {
+        let (at, event) = match self.network.attempt(self.now, link, attempt) {
             Attempt::Arrives(at) => (at, LinkEvent::Syn),
             Attempt::Unheard(at) => (at, LinkEvent::NoListener),
             Attempt::RetryAt(at) => (at, LinkEvent::Retry(attempt + 1)),
             Attempt::FailsAt(at) => (at, LinkEvent::Refused),
         };
-        self.schedule_for(by, link, at, what);
+        self.schedule_for(by, link, at, event);
     }
 
     pub(super) fn retry(&mut self, link: LinkId, attempt: u32) {
         self.fingerprint.absorb_event(EventTag::SynRetry, link.0);
-        if self.network.connection(link).end(link).state == EndState::Connecting {
+        if self.network.state(link) == EndState::Connecting {
             self.attempt(self.cause, link, attempt);
         }
     }
@@ -47,6 +58,7 @@ impl<P: Program> World<P> {
         if connection.end(link).state != EndState::Connecting {
             return;
         }
+
         let answer = match self.network.listener(link) {
             Some(listener) if self.remote.has(listener.node) => return self.dial_remote(link),
             Some(listener) => {
@@ -75,9 +87,14 @@ impl<P: Program> World<P> {
     /// Handles a SYN-ACK arriving at the connecting side.
     pub(super) fn syn_ack(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::SynAck, link.0);
-        if !self.network.establish(link) {
-            return self.end_remote(link.other());
+        let is_established = self.network.establish(link);
+        if !is_established {
+            // The socket was closed during the handshake, but a real server may have accepted it.
+            self.end_remote(link.other());
+            return;
         }
+
+        // Send the final ACK, then notify the process or client that opened the connection.
         self.transmit_first(link, Message::Established);
         let connection = self.network.connection(link);
         match (connection.kind, connection.end(link).site()) {
@@ -104,8 +121,10 @@ impl<P: Program> World<P> {
         if connection.end(link).state != EndState::Connecting {
             return;
         }
+
         match (connection.kind, connection.end(link).site()) {
             (Kind::Bus(_) | Kind::Replication, Some(Site::Node(node))) => {
+                // The socket is closed when the process reads this input.
                 self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Refused));
             }
             (Kind::Call, Some(Site::Node(node))) => {
@@ -124,21 +143,27 @@ impl<P: Program> World<P> {
     /// Handles a message arriving at one end of a connection.
     #[inline]
     pub(super) fn arrival(&mut self, link: LinkId, message: Message) {
+        // The message may carry the ACK that Nagle's algorithm is waiting for.
         if link.is_opener() && self.network.connection(link).can_flush(self.pass()) {
             self.send_held(link);
         }
+
         let connection = self.network.connection(link);
         let end = *connection.end(link);
         if end.state != EndState::Open {
             self.lose(link.other(), message);
             return;
         }
-        match end.site() {
-            Some(Site::Node(node)) if connection.kind == Kind::Call && link.is_opener() => {
-                self.call_message(node, link, message);
-            }
-            Some(Site::Node(node)) => self.deliver_message(node, link, message),
-            _ => self.client_message(link, message),
+
+        let Some(Site::Node(node)) = end.site() else {
+            self.client_message(link, message);
+            return;
+        };
+        let answers_blocking_call = connection.kind == Kind::Call && link.is_opener();
+        if answers_blocking_call {
+            self.call_message(node, link, message);
+        } else {
+            self.deliver_message(node, link, message);
         }
     }
 
@@ -192,7 +217,7 @@ impl<P: Program> World<P> {
     /// case, a new timer is set when the path is restored.
     pub(super) fn resend(&mut self, link: LinkId, since: Time) {
         self.fingerprint.absorb_event(EventTag::Resend, link.0);
-        if self.network.resends_at(self.now, link).is_some_and(|(_, held)| held == since) {
+        if self.network.should_retransmit(self.now, link, since) {
             self.send_held(link);
         }
     }
@@ -202,33 +227,43 @@ impl<P: Program> World<P> {
         self.close_with(link, Message::Close);
     }
 
-    /// Closes one end of a connection, sending `last` (a FIN or RST) to the peer.
-    pub(super) fn close_with(&mut self, link: LinkId, last: Message) {
-        let connection = self.network.connection_mut(link);
-        let was = std::mem::replace(&mut connection.end_mut(link).state, EndState::Closed);
-        if !was.is_in_use() {
-            connection.end_mut(link).state = was;
+    /// Closes one end of a connection, sending `fin_or_rst` if the connection is established.
+    pub(super) fn close_with(&mut self, link: LinkId, fin_or_rst: Message) {
+        let end = self.network.connection_mut(link).end_mut(link);
+        if !end.state.is_in_use() {
             return;
         }
-        let other = link.other();
-        if !self.network.connection(link).end(other).state.is_in_use() {
+        let was_connecting = end.state == EndState::Connecting;
+        end.state = EndState::Closed;
+
+        let peer = link.other();
+        if !self.network.state(peer).is_in_use() {
+            // Neither end is left to read the buffered data.
             self.drop_held(link);
-            self.drop_held(other);
-        } else if was == EndState::Connecting {
+            self.drop_held(peer);
+        } else if was_connecting {
+            // The peer's process has not seen the connection yet, so it needs no notification.
             self.drop_held(link);
-            self.forget_end(other);
+            self.forget_end(peer);
         } else {
-            // Closing flushes any data delayed by Nagle's algorithm.
-            self.network.connection_mut(link).nagle.acknowledge(self.now);
-            if self.network.connection(link).can_flush(self.pass()) {
-                self.send_held(link);
-            }
-            self.transmit(link, last);
-            if let Some(at) = self.network.orphan_deadline(link) {
-                self.schedule_at(link, at.max(self.now), LinkEvent::Orphan);
-            }
+            self.send_close(link, fin_or_rst);
         }
+
         self.release_if_finished(link);
+    }
+
+    fn send_close(&mut self, link: LinkId, fin_or_rst: Message) {
+        // Closing flushes any data delayed by Nagle's algorithm.
+        self.network.connection_mut(link).nagle.acknowledge(self.now);
+        if self.network.connection(link).can_flush(self.pass()) {
+            self.send_held(link);
+        }
+        self.transmit(link, fin_or_rst);
+
+        // The kernel retransmits the unsent data of a closed socket for a limited time.
+        if let Some(deadline) = self.network.orphan_deadline(link) {
+            self.schedule_at(link, deadline.max(self.now), LinkEvent::Orphan);
+        }
     }
 
     /// Discards the unsent data of an orphaned socket (§3.9.2). The peer never sees the close.
@@ -242,9 +277,11 @@ impl<P: Program> World<P> {
     /// Drops one end of a connection without notifying the peer, as in a power failure.
     pub(super) fn vanish(&mut self, link: LinkId) {
         let end = self.network.connection_mut(link).end_mut(link);
-        let was = std::mem::replace(&mut end.state, EndState::Vanished);
+        let was_connecting = end.state == EndState::Connecting;
+        end.state = EndState::Vanished;
+
         self.drop_held(link);
-        if was == EndState::Connecting {
+        if was_connecting {
             self.forget_end(link.other());
         }
         self.release_if_finished(link);

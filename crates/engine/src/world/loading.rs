@@ -24,13 +24,17 @@ impl<P: Program> RunningProcess<P> {
         if self.program.takes_in_peers() {
             return Some(0);
         }
-        let is_bus = |link| matches!(network.connection(link).kind, Kind::Bus(_));
-        self.inbox.iter().position(|pending| !pending.input.link().is_some_and(is_bus))
+
+        // The process does not handle bus traffic yet, so that traffic stays in the inbox.
+        self.inbox.iter().position(|pending| match pending.input.link() {
+            Some(link) => !matches!(network.connection(link).kind, Kind::Bus(_)),
+            None => true,
+        })
     }
 
     /// Ends a blocking read, if one is in progress.
     pub(super) fn stop_reading(&mut self) {
-        if matches!(self.busy, Busy::Reading(..)) {
+        if matches!(self.busy, Busy::Reading { .. }) {
             self.busy = Busy::No;
         }
     }
@@ -48,18 +52,18 @@ impl<P: Program> World<P> {
     }
 
     /// Blocks a process until data arrives on one connection or the timeout expires.
-    pub(super) fn read_from(&mut self, node: NodeNo, link: LinkId, limit: Span) {
+    pub(super) fn read_from(&mut self, node: NodeNo, link: LinkId, timeout: Span) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         running.read_timeouts += 1;
-        let number = running.read_timeouts;
-        running.busy = Busy::Reading(link, number);
-        self.set_timer(node, limit, ProcessTimer::ReadTimeout(number));
+        let timeout_id = running.read_timeouts;
+        running.busy = Busy::Reading { link, timeout_id };
+        self.set_timer(node, timeout, ProcessTimer::ReadTimeout(timeout_id));
     }
 
-    pub(super) fn read_timeout(&mut self, node: NodeNo, number: u32) {
+    pub(super) fn read_timeout(&mut self, node: NodeNo, id: u32) {
         let Some(running) = &self.machines[node.index()].running else { return };
-        if matches!(running.busy, Busy::Reading(_, current) if current == number) {
-            self.deliver_input(node, ProcessInput::ReadTimeout(number));
+        if matches!(running.busy, Busy::Reading { timeout_id, .. } if timeout_id == id) {
+            self.deliver_input(node, ProcessInput::ReadTimeout(id));
         }
     }
 

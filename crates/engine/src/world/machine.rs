@@ -84,8 +84,11 @@ pub(crate) enum Busy {
     Working,
     /// A blocking call to another server.
     Calling(SyncCall),
-    /// A blocking read. Holds the link and the timeout ID.
-    Reading(LinkId, u32),
+    /// A blocking read.
+    Reading {
+        link: LinkId,
+        timeout_id: u32,
+    },
     Crashing,
 }
 
@@ -182,30 +185,54 @@ impl<P> Machine<P> {
 }
 
 impl<P> RunningProcess<P> {
+    #[inline(always)]
+    pub(super) fn new(program: P, pid: u32, incarnation: Incarnation, loop_rng: Stream) -> Self {
+        RunningProcess {
+            program,
+            pid,
+            incarnation,
+            listening: false,
+            paused: false,
+            busy: Busy::No,
+            is_stalled: false,
+            deferred: Vec::new(),
+            inbox: VecDeque::new(),
+            before_sleep_pending: false,
+            tick_overdue: false,
+            loop_rng,
+            call_timeouts: 0,
+            load_step_due: false,
+            read_timeouts: 0,
+        }
+    }
+
     /// Returns true if the process is paused or busy.
     #[inline]
     pub(crate) fn is_blocked(&self) -> bool {
         self.paused || !matches!(self.busy, Busy::No)
     }
 
-    /// Returns true and clears the overdue flag if an overdue cron can run now.
-    pub(crate) fn take_overdue_cron(&mut self) -> bool {
-        !self.is_blocked() && !self.load_step_due && std::mem::take(&mut self.tick_overdue)
+    /// Returns true if a cron tick is overdue and the process is neither blocked nor loading.
+    pub(crate) fn can_run_overdue_cron(&self) -> bool {
+        self.tick_overdue && !self.is_blocked() && !self.load_step_due
     }
 
     /// Returns true if the process accepts this input even while it is blocked. This applies to the
     /// input that a blocking read is waiting for, and to SIGTERM during loading.
     pub(crate) fn accepts_while_blocked(&self, input: &ProcessInput) -> bool {
-        let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
-        !self.paused
-            && !matches!(self.busy, Busy::Crashing)
-            && match input {
-                ProcessInput::Terminate => loads,
-                ProcessInput::ReadTimeout(number) => {
-                    matches!(self.busy, Busy::Reading(_, current) if current == *number)
-                }
-                _ => matches!(self.busy, Busy::Reading(link, _) if input.link() == Some(link)),
-            }
+        if self.paused {
+            return false;
+        }
+
+        match self.busy {
+            Busy::Crashing => false,
+            Busy::Reading { link, timeout_id } => match *input {
+                ProcessInput::Terminate => true,
+                ProcessInput::ReadTimeout(id) => id == timeout_id,
+                _ => input.link() == Some(link),
+            },
+            _ => self.load_step_due && matches!(input, ProcessInput::Terminate),
+        }
     }
 
     fn status(&self) -> ProcessStatus {
@@ -213,7 +240,7 @@ impl<P> RunningProcess<P> {
             Busy::Crashing => ProcessStatus::Crashing,
             _ if self.paused => ProcessStatus::Paused,
             Busy::Sleeping if !self.listening => ProcessStatus::Starting,
-            Busy::Sleeping | Busy::Calling(_) | Busy::Reading(..) => ProcessStatus::Blocked,
+            Busy::Sleeping | Busy::Calling(_) | Busy::Reading { .. } => ProcessStatus::Blocked,
             Busy::No | Busy::Working if self.listening => ProcessStatus::Running,
             Busy::No | Busy::Working => ProcessStatus::Starting,
         }

@@ -2,7 +2,7 @@
 
 use crate::network::message::Message;
 use crate::world::event::{LinkEvent, WorldEvent};
-use crate::world::machine::ProcessInput;
+use crate::world::machine::{Machine, ProcessInput};
 use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
 use sim_node::effect::memory::MemoryExceeded;
@@ -30,16 +30,20 @@ impl<P: Program> World<P> {
         if let OverrunPolicy::Stopped { event_budget } = self.overrun {
             self.event_budget = event_budget;
         }
-        self.overrun = match stops {
-            true => OverrunPolicy::Stop { refusals: self.out.memory.refusals() },
-            false => OverrunPolicy::Continue,
+        self.overrun = if stops {
+            OverrunPolicy::Stop { refusals: self.out.memory.refusals() }
+        } else {
+            OverrunPolicy::Continue
         };
     }
 
     /// Returns an error value if the run was stopped for exceeding its memory budget.
     #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
-        matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
+        match self.overrun {
+            OverrunPolicy::Stopped { .. } => Some(self.out.memory.exceeded()),
+            OverrunPolicy::Continue | OverrunPolicy::Stop { .. } => None,
+        }
     }
 
     /// Recomputes memory usage before a command runs, but only if memory may have been freed since
@@ -93,6 +97,7 @@ impl<P: Program> World<P> {
         if let OverrunPolicy::Stop { refusals } = self.overrun
             && self.out.memory.refusals() > refusals
         {
+            // An event budget of zero makes the next step fail.
             let event_budget = std::mem::take(&mut self.event_budget);
             self.overrun = OverrunPolicy::Stopped { event_budget };
         }
@@ -102,33 +107,45 @@ impl<P: Program> World<P> {
     fn recount_memory(&mut self) {
         let mut tally = MemoryTally::default();
         for machine in &mut self.machines {
-            tally.objects += 1;
-            let Some(running) = &mut machine.running else {
-                // Only count the disk if the node is stopped. The total for a running process
-                // already includes its files.
-                tally.all(&machine.disk.files().keys);
-                continue;
-            };
-            let own = running.program.count_memory();
-            tally.bytes += own.bytes;
-            tally.objects += own.objects;
-            tally.all(&running.deferred);
-            for pending in &running.inbox {
-                if let ProcessInput::Message(_, message) = &pending.input {
-                    message.tally(&mut tally);
-                }
-            }
+            machine.count_memory(&mut tally);
         }
         tally.all(self.snapshots.values().filter_map(|snapshot| snapshot.keys()));
+
+        // Count the messages in flight and in send buffers.
         for event in self.queue.items() {
             tally.objects += 1;
-            if let WorldEvent::Link(_, LinkEvent::Arrival(message)) = &event.what {
+            if let WorldEvent::Link(_, LinkEvent::Arrival(message)) = &event.kind {
                 message.tally(&mut tally);
             }
         }
         tally.all(self.network.held_messages());
+
         self.out.memory.settle(tally);
         self.stop_if_refused();
+    }
+}
+
+impl<P: Program> Machine<P> {
+    /// Adds the machine's data, deferred effects and unread messages to `tally`.
+    fn count_memory(&mut self, tally: &mut MemoryTally) {
+        tally.objects += 1;
+        let Some(running) = &mut self.running else {
+            // Only count the disk if the node is stopped. The total for a running process already
+            // includes its files.
+            tally.all(&self.disk.files().keys);
+            return;
+        };
+
+        let process = running.program.count_memory();
+        tally.bytes += process.bytes;
+        tally.objects += process.objects;
+
+        tally.all(&running.deferred);
+        for pending in &running.inbox {
+            if let ProcessInput::Message(_, message) = &pending.input {
+                message.tally(tally);
+            }
+        }
     }
 }
 

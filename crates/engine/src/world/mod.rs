@@ -90,7 +90,7 @@ use sim_node::effect::memory::MemoryLedger;
 use sim_node::effect::{LinkId, Outbox};
 use sim_node::process::Disk;
 use sim_node::wire::replication::ReplMessage;
-use sim_store::id::{Endpoint, Ids, NodeId};
+use sim_store::id::{Ids, NodeId};
 use sim_store::resp::Reply;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
@@ -159,21 +159,19 @@ impl<P: Program> World<P> {
         if let Some(formation) = &formed {
             formation.write_disks(seed, &mut ids, &mut setup.nodes);
         }
-        let count = u32::try_from(setup.nodes.len()).unwrap_or(u32::MAX);
+
         let ips = setup.nodes.iter().map(|node_setup| node_setup.ip);
         let mut network = Network::new(setup.network, seed, ips);
-        for (node, node_setup) in (0..count).map(NodeNo).zip(&setup.nodes) {
-            for port in [
-                node_setup.config.port,
-                node_setup.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET),
-            ] {
-                network.ports_mut().claim(node_setup.ip, port, node);
-            }
-        }
+
         let disk_config = setup.disks;
-        let machines = (0..).zip(setup.nodes);
-        let machines =
-            machines.map(|(node, node_setup)| Machine::new(seed, node, node_setup, disk_config));
+        let mut machines = Vec::with_capacity(setup.nodes.len());
+        for (number, node_setup) in (0..).zip(setup.nodes) {
+            for port in [node_setup.config.port, node_setup.bus_port()] {
+                network.ports_mut().claim(node_setup.ip, port, NodeNo(number));
+            }
+            machines.push(Machine::new(seed, number, node_setup, disk_config));
+        }
+
         let mut world = World {
             seed,
             start: setup.start,
@@ -188,7 +186,7 @@ impl<P: Program> World<P> {
             queue: Queue::default(),
             ticks: Lane::default(),
             network,
-            machines: machines.collect(),
+            machines,
             clients: OpenClients::default(),
             remote: RemoteServers::default(),
             probed: BTreeSet::new(),
@@ -213,6 +211,7 @@ impl<P: Program> World<P> {
             notices: 0,
             audits: AuditSchedule::default(),
         };
+
         if let Some(formation) = formed {
             world.schedule_start(formation);
         }
@@ -287,11 +286,15 @@ impl<P: Program> World<P> {
     /// start with one.
     #[must_use]
     pub fn nodes_conf(&self, node: NodeNo) -> Option<String> {
-        let Disk { nodes_conf, formed, .. } = self.disk(node)?;
-        let (version, written) =
-            (self.machines[node.index()].setup.config.version, self.start.millis());
-        let initial = || formed.as_ref()?.config_text_of(version, self.first_id(node)?, written);
-        nodes_conf.as_deref().map(str::to_owned).or_else(initial)
+        let disk = self.disk(node)?;
+        if let Some(text) = disk.nodes_conf.as_deref() {
+            return Some(text.to_owned());
+        }
+
+        // A preformed node has no file until its first save, so generate the text.
+        let formed = disk.formed.as_ref()?;
+        let setup = &self.machines[node.index()].setup;
+        formed.config_text_of(setup.config.version, setup.id?, self.start.millis())
     }
 
     /// Returns the lines of a node's redis.conf.
@@ -364,15 +367,19 @@ impl<P: Program> World<P> {
     /// Returns an error if the event budget is exhausted.
     #[inline]
     pub fn step_until(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let (event, tick) = (self.queue.peek(), self.ticks.peek());
-        let tick_is_first = tick < event;
-        let next = if tick_is_first { tick } else { event };
+        // Cron ticks have a queue of their own, so take the earlier of the two heads.
+        let next_event = self.queue.peek();
+        let next_tick = self.ticks.peek();
+        let tick_is_first = next_tick < next_event;
+        let next = if tick_is_first { next_tick } else { next_event };
+
         if next.at > limit || next == EventKey::NEVER {
             return Ok(false);
         }
         if self.stats.events >= self.event_budget {
             return Err(BudgetSpent { budget: self.event_budget });
         }
+
         if tick_is_first {
             if let Some((key, tick)) = self.ticks.pop() {
                 debug_assert!(key.id.0 == next.id.0, "the lane cached the wrong first tick");
@@ -382,8 +389,9 @@ impl<P: Program> World<P> {
         } else if let Some((key, event)) = self.queue.pop() {
             debug_assert!(key.id.0 == next.id.0, "the queue cached the wrong first event");
             self.begin(key, event.cause);
-            self.dispatch(event.what);
+            self.dispatch(event.kind);
         }
+
         if cfg!(debug_assertions) && self.stats.events >= self.audits.due {
             self.audit_next_part();
         }
@@ -436,48 +444,50 @@ impl<P: Program> World<P> {
 
     /// Schedules a link event caused by the current event.
     #[inline]
-    fn schedule_at(&mut self, link: LinkId, at: Time, what: LinkEvent) {
-        self.schedule_for(self.current, link, at, what);
+    fn schedule_at(&mut self, link: LinkId, at: Time, event: LinkEvent) {
+        self.schedule_for(self.current, link, at, event);
     }
 
     /// Schedules a link event with an explicit cause. Kernel activity is attributed to the process
     /// action that started it.
     #[inline]
-    fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, what: LinkEvent) {
+    fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, event: LinkEvent) {
         let connection = self.network.connection_mut(link);
         debug_assert!(!connection.retired, "event for a released connection");
         connection.references += 1;
-        self.enqueue(cause, at, WorldEvent::Link(link, what));
+        self.enqueue(cause, at, WorldEvent::Link(link, event));
     }
 
-    fn schedule(&mut self, at: Time, what: WorldEvent) {
-        self.enqueue(self.current, at, what);
+    fn schedule(&mut self, at: Time, event: WorldEvent) {
+        self.enqueue(self.current, at, event);
     }
 
     #[inline]
-    fn enqueue(&mut self, cause: EventId, at: Time, what: WorldEvent) {
+    fn enqueue(&mut self, cause: EventId, at: Time, event: WorldEvent) {
         assert!(at >= self.now, "cannot schedule an event in the past");
         let id = self.fresh_id();
-        self.queue.push(EventKey { at, id }, QueuedEvent { cause, what });
+        self.queue.push(EventKey { at, id }, QueuedEvent { cause, kind: event });
     }
 
-    fn dispatch(&mut self, what: WorldEvent) {
-        match what {
-            WorldEvent::Link(link, what) => {
-                self.dispatch_link_event(link, what);
+    fn dispatch(&mut self, event: WorldEvent) {
+        match event {
+            WorldEvent::Link(link, event) => {
+                self.dispatch_link_event(link, event);
                 self.drop_reference(link);
             }
             WorldEvent::Start(node) => self.start_formed(node),
             WorldEvent::Settled(formation) => self.begin_settled(&formation),
             WorldEvent::Reseed(seed) => self.reseed(seed),
             WorldEvent::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
-            WorldEvent::Timer(node, incarnation, due) => self.fire_timer(node, incarnation, due),
+            WorldEvent::Timer(node, incarnation, timer) => {
+                self.fire_timer(node, incarnation, timer)
+            }
         }
     }
 
     #[inline]
-    fn dispatch_link_event(&mut self, link: LinkId, what: LinkEvent) {
-        match what {
+    fn dispatch_link_event(&mut self, link: LinkId, event: LinkEvent) {
+        match event {
             LinkEvent::Syn => self.syn(link),
             LinkEvent::SynAck => self.syn_ack(link),
             LinkEvent::NoListener => self.syn_without_listener(link),

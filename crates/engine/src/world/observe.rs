@@ -129,8 +129,8 @@ impl Wants {
     }
 
     /// Returns true if this subscription includes the record.
-    pub fn covers(&self, what: &RecordPayload<'_>) -> bool {
-        match what {
+    pub fn covers(&self, payload: &RecordPayload<'_>) -> bool {
+        match payload {
             RecordPayload::Log { level, .. } => self.log.is_some_and(|lowest| *level >= lowest),
             RecordPayload::Sent { .. }
             | RecordPayload::Delivered { .. }

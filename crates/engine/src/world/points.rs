@@ -5,8 +5,6 @@
 //! survives on disk and what peers have received. An armed crash point fires the next time the
 //! process reaches it.
 
-use std::slice;
-
 use crate::network::NodeNo;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
@@ -54,7 +52,11 @@ pub struct Armed {
 impl Point {
     /// Returns true if this crash point occurs anywhere in `effects`.
     fn is_reached(self, effects: &[Effect]) -> bool {
-        effects.iter().any(|effect| match (self, effect) {
+        effects.iter().any(|effect| self.is_triggered_by(effect))
+    }
+
+    fn is_triggered_by(self, effect: &Effect) -> bool {
+        match (self, effect) {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
             (Point::BeforeSave | Point::AfterSave, Effect::SaveConfig { .. }) => true,
             (Point::BeforeFsync, Effect::SaveConfig { fsync, .. }) => *fsync,
@@ -63,16 +65,18 @@ impl Point {
                 kind.is_none_or(|kind| packet.kind == kind)
             }
             _ => false,
-        })
+        }
     }
 
     /// Returns true if the effect happens before this crash point. For `BeforeFsync`, this also
     /// clears the `fsync` flag of a `SaveConfig` effect.
-    fn comes_after(self, effect: &mut Effect) -> bool {
+    fn clip_effect(self, effect: &mut Effect) -> bool {
         match effect {
             Effect::Log { .. } | Effect::Notice(_) | Effect::SyncKeys => true,
             Effect::SaveConfig { fsync, .. } => {
-                *fsync &= self != Point::BeforeFsync;
+                if self == Point::BeforeFsync {
+                    *fsync = false;
+                }
                 !matches!(self, Point::AfterVote | Point::BeforeSave)
             }
             _ => false,
@@ -83,46 +87,51 @@ impl Point {
 /// Drops the effects that come after a crash point. This is used when `save_first` is off, so
 /// effects run in the order in which they were emitted.
 fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
-    let Some(at) = effects.iter().position(|effect| point.is_reached(slice::from_ref(effect)))
-    else {
+    let Some(trigger) = effects.iter().position(|effect| point.is_triggered_by(effect)) else {
         return;
     };
-    let keeps = matches!(point, Point::BeforeFsync | Point::AfterSave);
-    if let Effect::SaveConfig { fsync, .. } = &mut effects[at] {
-        *fsync &= point != Point::BeforeFsync;
+
+    if point == Point::BeforeFsync
+        && let Effect::SaveConfig { fsync, .. } = &mut effects[trigger]
+    {
+        *fsync = false;
     }
-    effects.truncate(at + usize::from(keeps));
+
+    let trigger_runs = matches!(point, Point::BeforeFsync | Point::AfterSave);
+    effects.truncate(if trigger_runs { trigger + 1 } else { trigger });
 }
 
 /// Moves logging and disk writes ahead of the sends in each iteration (§0.1.2). If `save_first` is
 /// off, only the AOF sync is moved.
 pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
-    let is_end = |effect: &Effect| {
-        matches!(
-            effect,
-            Effect::Sleep(_)
-                | Effect::LoadFor(_)
-                | Effect::ReadFrom(..)
-                | Effect::Call { .. }
-                | Effect::Exit(_)
-        )
-    };
-    let comes_first = |effect: &Effect| {
-        matches!(effect, Effect::SyncKeys)
-            || save_first
-                && matches!(
-                    effect,
-                    Effect::SaveConfig { .. }
-                        | Effect::Log { .. }
-                        | Effect::Notice(_)
-                        | Effect::Admission(_)
-                )
-    };
-    let end = effects.iter().position(is_end).unwrap_or(effects.len());
+    let end = effects.iter().position(blocks_or_exits).unwrap_or(effects.len());
     for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::PassEnds)) {
-        if let Some(first) = pass.iter().position(Effect::is_output) {
-            pass[first..].sort_by_key(|effect| !comes_first(effect));
+        if let Some(first_output) = pass.iter().position(Effect::is_output) {
+            // The sort is stable, so both groups keep their order.
+            pass[first_output..].sort_by_key(|effect| !precedes_sends(effect, save_first));
         }
+    }
+}
+
+fn blocks_or_exits(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::Sleep(_)
+            | Effect::LoadFor(_)
+            | Effect::ReadFrom(..)
+            | Effect::Call { .. }
+            | Effect::Exit(_)
+    )
+}
+
+fn precedes_sends(effect: &Effect, save_first: bool) -> bool {
+    match effect {
+        Effect::SyncKeys => true,
+        Effect::SaveConfig { .. }
+        | Effect::Log { .. }
+        | Effect::Notice(_)
+        | Effect::Admission(_) => save_first,
+        _ => false,
     }
 }
 
@@ -164,16 +173,18 @@ impl<P: Program> World<P> {
         node: NodeNo,
         effects: &mut Vec<Effect>,
     ) -> Option<DeathKind> {
-        let Armed { point, blow } = *self.armed.get(&node)?;
+        let Armed { point, blow: death } = *self.armed.get(&node)?;
         if !point.is_reached(effects) {
             return None;
         }
+
         self.armed.remove(&node);
-        match self.disk_config.save_first {
-            true => effects.retain_mut(|effect| point.comes_after(effect)),
-            false => truncate_in_emission_order(point, effects),
+        if self.disk_config.save_first {
+            effects.retain_mut(|effect| point.clip_effect(effect));
+        } else {
+            truncate_in_emission_order(point, effects);
         }
-        Some(blow)
+        Some(death)
     }
 
     /// Kills a process that has reached its crash point.
@@ -228,7 +239,7 @@ mod tests {
         let mut effects = vec![send(MessageType::AuthAck), log(), save(true)];
         write_before_sending(&mut effects, true);
         if point.is_reached(&effects) {
-            effects.retain_mut(|effect| point.comes_after(effect));
+            effects.retain_mut(|effect| point.clip_effect(effect));
         }
         effects.iter().map(letter).collect()
     }

@@ -124,10 +124,17 @@ impl<T> Queue<T> {
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
         if !self.overflow.heap.is_empty() {
-            return self.push_with_overflow(key, item);
+            self.push_with_overflow(key, item);
+            return;
         }
-        let last = self.soon.first().map_or(EventKey::NEVER, |(last, _)| *last);
-        let is_soon = key < self.wheels.earliest && (self.soon.len() < SORTED_TARGET || key < last);
+
+        // An event that precedes the wheels goes into the sorted vector if there is room, or if a
+        // later event is already there. The vector is sorted latest first.
+        let latest_sorted = self.soon.first().map_or(EventKey::NEVER, |(latest, _)| *latest);
+        let is_soon =
+            key < self.wheels.earliest && (self.soon.len() < SORTED_TARGET || key < latest_sorted);
+
+        // The wheels only hold events after the current tick.
         if is_soon || tick_of(key) <= self.wheels.tick {
             self.insert_sorted(key, item);
             if self.soon.len() > 2 * SORTED_TARGET {
@@ -162,15 +169,17 @@ impl<T> Queue<T> {
 
     /// Refills the sorted vector from the heap or the wheels.
     fn refill(&mut self) {
-        while let Some(Reverse((key, at))) = self.overflow.heap.pop() {
-            if let Some(item) = self.wheels.take(at) {
+        while let Some(Reverse((key, index))) = self.overflow.heap.pop() {
+            if let Some(item) = self.wheels.take(index) {
                 self.soon.push((key, item));
             }
             if self.soon.len() == SORTED_TARGET {
                 break;
             }
         }
+        // The heap yields the earliest event first, but `soon` is sorted latest first.
         self.soon.reverse();
+
         while self.soon.is_empty() && self.wheels.occupied != 0 {
             self.wheels.advance(&mut self.soon);
         }
@@ -185,7 +194,8 @@ impl<T> Queue<T> {
                 self.evict();
             }
         } else if key < self.overflow.latest || tick_of(key) <= self.wheels.tick {
-            self.overflow.push(key, self.wheels.store(key, item));
+            let index = self.wheels.store(key, item);
+            self.overflow.push(key, index);
         } else {
             self.wheels.put(key, item);
         }
@@ -202,33 +212,44 @@ impl<T> Queue<T> {
     /// otherwise into the overflow heap.
     #[cold]
     fn evict(&mut self) {
-        if self.overflow.heap.is_empty() && self.put_into_wheels() > 0 {
-            return;
+        // The events in the heap must precede everything in the wheels.
+        if self.overflow.heap.is_empty() {
+            let moved = self.put_into_wheels();
+            if moved > 0 {
+                return;
+            }
         }
-        let Queue { soon, overflow: crowd, wheels } = self;
-        soon.drain(..soon.len() - SORTED_TARGET)
-            .for_each(|(key, item)| crowd.push(key, wheels.store(key, item)));
+
+        let excess = self.soon.len() - SORTED_TARGET;
+        for (key, item) in self.soon.drain(..excess) {
+            let index = self.wheels.store(key, item);
+            self.overflow.push(key, index);
+        }
     }
 
     /// Moves events that are past the current tick into the wheels, and returns how many were
     /// moved.
     fn put_into_wheels(&mut self) -> usize {
+        // Empty wheels can skip ahead to the tick of the next event.
         let wheels = &mut self.wheels;
         if wheels.occupied == 0 {
-            let next = self.soon.last().map_or(0, |(next, _)| tick_of(*next));
-            wheels.tick = wheels.tick.max(next);
+            let next_tick = self.soon.last().map_or(0, |(next, _)| tick_of(*next));
+            wheels.tick = wheels.tick.max(next_tick);
         }
-        let is_late = |(key, _): &&(EventKey, T)| tick_of(*key) > wheels.tick;
-        let late = self.soon.iter().take(SORTED_TARGET).take_while(is_late).count();
-        self.soon.drain(..late).for_each(|(key, item)| wheels.put(key, item));
-        late
+
+        let latest_events = self.soon.iter().take(SORTED_TARGET);
+        let count = latest_events.take_while(|(key, _)| tick_of(*key) > wheels.tick).count();
+        for (key, item) in self.soon.drain(..count) {
+            wheels.put(key, item);
+        }
+        count
     }
 }
 
 impl OverflowHeap {
-    fn push(&mut self, key: EventKey, at: u32) {
+    fn push(&mut self, key: EventKey, index: u32) {
         self.latest = if self.heap.is_empty() { key } else { self.latest.max(key) };
-        self.heap.push(Reverse((key, at)));
+        self.heap.push(Reverse((key, index)));
     }
 }
 
@@ -236,74 +257,91 @@ impl<T> Wheels<T> {
     /// Inserts an item that is due after the current tick.
     #[inline]
     fn put(&mut self, key: EventKey, item: T) {
-        let at = self.store(key, item);
-        self.put_into_slot(key, at);
+        let index = self.store(key, item);
+        self.put_into_slot(key, index);
     }
 
     /// Stores an item in the slab and returns its index.
     #[inline]
     fn store(&mut self, key: EventKey, item: T) -> u32 {
         let entry = QueueEntry { key, item: Some(item), next: NIL };
-        let at = self.free;
-        if let Some(free) = self.entries.get_mut(at as usize) {
-            self.free = free.next;
-            *free = entry;
-            return at;
+
+        // The head of an empty free list is `NIL`, which is out of bounds.
+        let index = self.free;
+        if let Some(vacant) = self.entries.get_mut(index as usize) {
+            self.free = vacant.next;
+            *vacant = entry;
+            return index;
         }
+
         self.entries.push(entry);
         self.entries.len() as u32 - 1
     }
 
     /// Removes an item from the slab.
     #[inline]
-    fn take(&mut self, at: u32) -> Option<T> {
-        let entry = self.entries.get_mut(at as usize)?;
-        entry.next = std::mem::replace(&mut self.free, at);
+    fn take(&mut self, index: u32) -> Option<T> {
+        let entry = self.entries.get_mut(index as usize)?;
+        entry.next = self.free;
+        self.free = index;
         entry.item.take()
     }
 
     /// Links an entry into a wheel. The wheel is chosen by the highest bit in which the entry's
     /// tick differs from the current tick.
     #[inline]
-    fn put_into_slot(&mut self, key: EventKey, at: u32) {
+    fn put_into_slot(&mut self, key: EventKey, index: u32) {
         let tick = tick_of(key);
-        let wheel = ((tick ^ self.tick).ilog2() / SLOT_BITS) as usize;
-        let number = (tick >> (wheel as u32 * SLOT_BITS)) as usize % SLOTS;
-        self.occupied |= 1 << wheel;
-        let wheel = &mut self.wheels[wheel];
-        wheel.occupied |= 1 << number;
-        let slot = &mut wheel.slots[number];
+        let level = (tick ^ self.tick).ilog2() / SLOT_BITS;
+        let slot_number = (tick >> (level * SLOT_BITS)) as usize % SLOTS;
+
+        self.occupied |= 1 << level;
+        let wheel = &mut self.wheels[level as usize];
+        wheel.occupied |= 1 << slot_number;
+
+        let slot = &mut wheel.slots[slot_number];
         slot.earliest = slot.earliest.min(key);
         self.earliest = self.earliest.min(key);
-        self.entries[at as usize].next = std::mem::replace(&mut slot.first, at);
+
+        self.entries[index as usize].next = slot.first;
+        slot.first = index;
     }
 
     /// Advances to the next occupied slot. Events in its earliest tick move to `soon`, and the rest
     /// cascade into finer wheels.
     fn advance(&mut self, soon: &mut Vec<(EventKey, T)>) {
-        let number = self.occupied.trailing_zeros() as usize;
-        let wheel = &mut self.wheels[number];
-        let slot = wheel.occupied.trailing_zeros() as usize;
+        let slot = self.take_earliest_slot();
+        self.tick = tick_of(slot.earliest);
+        self.earliest = self.earliest_in_wheels();
+
+        // Walk the slot's linked list. Its terminator, `NIL`, is out of bounds.
+        let mut index = slot.first;
+        while let Some(&QueueEntry { key, next, .. }) = self.entries.get(index as usize) {
+            if tick_of(key) > self.tick {
+                self.put_into_slot(key, index);
+            } else if let Some(item) = self.take(index) {
+                soon.push((key, item));
+            }
+            index = next;
+        }
+
+        // Sort latest first, so that the next event can be popped from the back.
+        soon.sort_unstable_by(|(a, _), (b, _)| order(*b, *a));
+    }
+
+    /// Empties the first occupied slot of the finest occupied wheel, and returns its contents.
+    #[inline(always)]
+    fn take_earliest_slot(&mut self) -> QueueSlot {
+        let level = self.occupied.trailing_zeros() as usize;
+        let wheel = &mut self.wheels[level];
+        let slot_number = wheel.occupied.trailing_zeros() as usize;
+
+        // `bits & (bits - 1)` clears the lowest set bit.
         wheel.occupied &= wheel.occupied - 1;
         if wheel.occupied == 0 {
             self.occupied &= self.occupied - 1;
         }
-        let QueueSlot { first, earliest } =
-            std::mem::replace(&mut wheel.slots[slot], QueueSlot::EMPTY);
-        self.tick = tick_of(earliest);
-        self.earliest = self.earliest_in_wheels();
-        let mut next = first;
-        while let Some(entry) = self.entries.get_mut(next as usize) {
-            let (at, key) = (next, entry.key);
-            next = entry.next;
-            if tick_of(key) > self.tick {
-                self.put_into_slot(key, at);
-            } else if let Some(item) = entry.item.take() {
-                entry.next = std::mem::replace(&mut self.free, at);
-                soon.push((key, item));
-            }
-        }
-        soon.sort_unstable_by(|(a, _), (b, _)| order(*b, *a));
+        std::mem::replace(&mut wheel.slots[slot_number], QueueSlot::EMPTY)
     }
 
     fn earliest_in_wheels(&self) -> EventKey {

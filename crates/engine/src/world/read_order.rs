@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::Network;
 use crate::network::message::{Kind, Message};
 use crate::world::machine::{ProcessInput, RunningProcess};
+use sim_node::effect::LinkId;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
@@ -28,51 +29,114 @@ enum ReadPhase {
     BeforeSleep,
 }
 
-impl<P> RunningProcess<P> {
-    /// Sorts the inbox by phase. Within a phase, the process reads one connection at a time,
-    /// starting with the one that received data first.
-    pub(super) fn sort_by_connection(&mut self, network: &Network, release: Release) {
-        let frees_replicas = if FREES_CLIENTS_AT_ONCE.is_in(release) {
+/// The sort key of an input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ReadRank {
+    phase: ReadPhase,
+    /// A position in the unsorted inbox.
+    position: usize,
+}
+
+/// Ranks the inputs of an inbox, which must be visited in order of arrival.
+struct InputRanker<'a> {
+    network: &'a Network,
+    replica_eof_phase: ReadPhase,
+    /// Whether the first new connection was to the bus port.
+    bus_is_first: Option<bool>,
+    link_ranks: BTreeMap<LinkId, ReadRank>,
+    /// The links on which a replica has sent data.
+    replica_links: BTreeSet<LinkId>,
+}
+
+impl<'a> InputRanker<'a> {
+    fn new(network: &'a Network, release: Release) -> InputRanker<'a> {
+        let replica_eof_phase = if FREES_CLIENTS_AT_ONCE.is_in(release) {
             ReadPhase::SecondRead
         } else {
             ReadPhase::BeforeSleep
         };
+        InputRanker {
+            network,
+            replica_eof_phase,
+            bus_is_first: None,
+            link_ranks: BTreeMap::new(),
+            replica_links: BTreeSet::new(),
+        }
+    }
 
-        let mut bus_is_first = None;
-        let mut link_ranks = BTreeMap::new();
-        let mut replica_links = BTreeSet::new();
+    /// Returns the sort key for the input at `position` in the inbox.
+    fn rank(&mut self, input: &ProcessInput, position: usize) -> ReadRank {
+        let Some(link) = input.link() else {
+            return ReadRank { phase: ReadPhase::OpenConnections, position };
+        };
+
+        // The inputs of a link share the rank of the first, so that they are read together.
+        let phase = match input {
+            ProcessInput::Message(_, Message::Established) => self.accept_phase(link),
+            _ => ReadPhase::OpenConnections,
+        };
+        let link_rank = *self.link_ranks.entry(link).or_insert(ReadRank { phase, position });
+
+        // The exception is an EOF behind a replica's data, which takes another read to find.
+        let is_eof = matches!(input, ProcessInput::Message(_, Message::Close | Message::Reset));
+        if is_eof && self.replica_links.contains(&link) {
+            return link_rank.max(ReadRank { phase: self.replica_eof_phase, position });
+        }
+
+        if matches!(input, ProcessInput::Message(_, Message::Replication(_))) && !link.is_opener() {
+            self.replica_links.insert(link);
+        }
+        link_rank
+    }
+
+    /// Assigns a new connection to the phase of its listener.
+    fn accept_phase(&mut self, link: LinkId) -> ReadPhase {
+        let is_bus = matches!(self.network.connection(link).kind, Kind::Bus(_));
+        let bus_is_first = *self.bus_is_first.get_or_insert(is_bus);
+        if is_bus == bus_is_first { ReadPhase::FirstListener } else { ReadPhase::SecondListener }
+    }
+}
+
+impl<P> RunningProcess<P> {
+    /// Sorts the inbox by phase. Within a phase, the process reads one connection at a time,
+    /// starting with the one that received data first.
+    pub(super) fn sort_by_connection(&mut self, network: &Network, release: Release) {
+        let mut ranker = InputRanker::new(network, release);
         let mut ranked = Vec::new();
-        for (at, pending) in self.inbox.drain(..).enumerate() {
-            let mut rank = match pending.input {
-                ProcessInput::Message(link, Message::Established) => {
-                    let is_bus = matches!(network.connection(link).kind, Kind::Bus(_));
-                    let first_is_bus = *bus_is_first.get_or_insert(is_bus);
-                    if is_bus == first_is_bus {
-                        (ReadPhase::FirstListener, at)
-                    } else {
-                        (ReadPhase::SecondListener, at)
-                    }
-                }
-                _ => (ReadPhase::OpenConnections, at),
-            };
-            if let Some(link) = pending.input.link() {
-                rank = *link_ranks.entry(link).or_insert(rank);
-            }
-            match pending.input {
-                ProcessInput::Message(link, Message::Replication(_)) if !link.is_opener() => {
-                    replica_links.insert(link);
-                }
-                ProcessInput::Message(link, Message::Close | Message::Reset)
-                    if replica_links.contains(&link) =>
-                {
-                    rank = rank.max((frees_replicas, at));
-                }
-                _ => {}
-            }
+        for (position, pending) in self.inbox.drain(..).enumerate() {
+            let rank = ranker.rank(&pending.input, position);
             ranked.push((rank, pending));
         }
 
         ranked.sort_by_key(|&(rank, _)| rank);
         self.inbox.extend(ranked.into_iter().map(|(_, pending)| pending));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::NetworkConfig;
+    use sim_node::config::Config;
+    use sim_node::wire::replication::ReplMessage;
+    use sim_store::rng::Seed;
+
+    #[test]
+    fn only_an_eof_behind_replica_data_is_postponed() {
+        let network = Network::new(NetworkConfig::default(), Seed(1), []);
+        let mut ranker = InputRanker::new(&network, Config::default().version.release());
+        let replica = LinkId(1);
+        let client = LinkId(3);
+        let ack = Message::Replication(Box::new(ReplMessage::Newline));
+        let write = Message::Request(Default::default());
+
+        let ack = ranker.rank(&ProcessInput::Message(replica, ack), 0);
+        let replica_eof = ranker.rank(&ProcessInput::Message(replica, Message::Close), 1);
+        let write = ranker.rank(&ProcessInput::Message(client, write), 2);
+        let client_eof = ranker.rank(&ProcessInput::Message(client, Message::Close), 3);
+
+        assert!(ack < write);
+        assert!(write < replica_eof);
+        assert_eq!(client_eof, write);
     }
 }

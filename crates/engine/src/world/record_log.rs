@@ -28,8 +28,8 @@ enum LoggedEvent {
 
 impl RecordLog {
     /// Appends a record if it is of a kind that the log keeps.
-    pub fn push(&mut self, at: Time, what: &RecordPayload<'_>) {
-        let event = match *what {
+    pub fn push(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        let event = match *payload {
             RecordPayload::Started { node, mode, incarnation, .. } => {
                 LoggedEvent::Started { node, mode, incarnation }
             }

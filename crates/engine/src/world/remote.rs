@@ -16,10 +16,10 @@ use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
-use crate::world::{Program, RecordPayload, World};
+use crate::world::{Program, World};
 use sim_node::effect::LinkId;
 use sim_node::table::PeerIx;
-use sim_store::id::{Endpoint, NodeIx};
+use sim_store::id::NodeIx;
 
 /// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;
@@ -88,11 +88,11 @@ impl<P: Program> World<P> {
     /// been started.
     pub fn make_remote(&mut self, node: NodeNo) {
         let Some(machine) = self.machines.get(node.index()) else { return };
-        let (ip, port) = (machine.setup.ip, machine.setup.config.port);
-        let bus_port = port.saturating_add(Endpoint::BUS_PORT_OFFSET);
+        let setup = &machine.setup;
+
         let ports = self.network.ports_mut();
-        ports.listen(self.now, ip, port, node, PortService::Clients);
-        ports.listen(self.now, ip, bus_port, node, PortService::Bus);
+        ports.listen(self.now, setup.ip, setup.config.port, node, PortService::Clients);
+        ports.listen(self.now, setup.ip, setup.bus_port(), node, PortService::Bus);
         self.remote.nodes.insert(node);
     }
 
@@ -128,38 +128,48 @@ impl<P: Program> World<P> {
     pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAction) {
         self.begin_external(ExternalTag::Remote, link);
         if let RemoteAction::Connect(from, to) = act {
-            return self.remote_connects(from, to);
+            self.remote_connects(from, to);
+            return;
         }
+
+        // The other actions apply to the server's end of an existing connection.
         let Some(&end) = self.remote.open.get(&link) else { return };
         let socket = *self.network.connection(end).end(end);
         let Some(node) = socket.site().and_then(Site::node) else { return };
         if matches!(socket.state, EndState::Closed | EndState::Vanished) {
-            return self.end_remote(end);
+            self.end_remote(end);
+            return;
         }
+
         match act {
-            RemoteAction::Connect(..) => {}
+            RemoteAction::Connect(..) => unreachable!("handled above"),
             RemoteAction::Accept => self.remote_accepts(node, end),
             RemoteAction::Say(bytes) => self.remote_sends(node, end, &bytes),
-            RemoteAction::Close => {
-                let opener = end.other();
-                if socket.state == EndState::Absent {
-                    let at = self.network.syn_reply_arrival(self.now, opener);
-                    self.schedule_at(opener, at, LinkEvent::Refused);
-                } else {
-                    self.close(end);
-                }
-                self.forget_remote(end);
-            }
+            RemoteAction::Close => self.remote_closes(end),
         }
     }
 
+    /// Closes a real server's end of a connection, or refuses one that it has not accepted.
+    fn remote_closes(&mut self, end: LinkId) {
+        if self.network.state(end) == EndState::Absent {
+            let opener = end.other();
+            let arrival = self.network.syn_reply_arrival(self.now, opener);
+            self.schedule_at(opener, arrival, LinkEvent::Refused);
+        } else {
+            self.close(end);
+        }
+        self.forget_remote(end);
+    }
+
     fn remote_connects(&mut self, from: SocketAddr, to: SocketAddr) {
-        let has_address = |node: &&NodeNo| self.address(**node) == from;
-        let Some(node) = self.remote.nodes.iter().find(has_address).copied() else { return };
+        let Some(&node) = self.remote.nodes.iter().find(|&&node| self.address(node) == from) else {
+            return;
+        };
+
         let link = self.out.new_link();
         // The peer index is a placeholder, because a real server has no simulated node table.
-        let (kind, from) = (Kind::Bus(PeerIx(0)), Site::Node(node));
-        self.dial(Dial { link, kind, from, to_ip: to.ip(), to_port: to.port() });
+        let kind = Kind::Bus(PeerIx(0));
+        self.dial(Dial { link, kind, from: Site::Node(node), to_ip: to.ip(), to_port: to.port() });
         self.number_remote(link);
     }
 
@@ -188,7 +198,7 @@ impl<P: Program> World<P> {
 
     fn remote_accepts(&mut self, node: NodeNo, end: LinkId) {
         let opener = end.other();
-        if self.network.connection(opener).end(opener).state != EndState::Connecting {
+        if self.network.state(opener) != EndState::Connecting {
             return self.end_remote(end);
         }
         self.network.accept(opener, Site::Node(node));
@@ -205,6 +215,7 @@ impl<P: Program> World<P> {
             }
             return;
         }
+
         // Like Redis, ignore packets that cannot be decoded.
         let Ok(packet) = bus::decode(bytes, &mut self.ids) else { return };
         if bus::supports_extensions(bytes) {
@@ -221,6 +232,7 @@ impl<P: Program> World<P> {
         if !self.remote.has(node) {
             return;
         }
+
         match input {
             ProcessInput::Connected(link) => self.send_held(link),
             ProcessInput::Lost(link, _)
@@ -229,15 +241,12 @@ impl<P: Program> World<P> {
                 self.end_remote(link);
             }
             ProcessInput::Message(link, Message::Packet(packet)) => {
-                self.absorb_packet(link, &packet);
-                self.stats.delivered += 1;
-                if self.observers.wants.packets {
-                    let from = self.network.connection(link).end(link.other()).site();
-                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
-                }
-                let bytes = match self.remote.extended.contains(&node) {
-                    true => bus::encode_extended(&packet, &self.ids),
-                    false => bus::encode(&packet, &self.ids),
+                self.record_delivery(node, link, &packet);
+                let supports_extensions = self.remote.extended.contains(&node);
+                let bytes = if supports_extensions {
+                    bus::encode_extended(&packet, &self.ids)
+                } else {
+                    bus::encode(&packet, &self.ids)
                 };
                 self.out.packets.give(packet);
                 self.notify_remote(link, RemoteEvent::Said(bytes));

@@ -28,17 +28,25 @@ pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     })
 }
 
-fn slots_of_acting_masters(view: &View, counts: impl Fn(NodeNo, &NodeView) -> bool) -> SlotSet {
+fn slots_of_acting_masters(
+    view: &View,
+    accepts_clients: impl Fn(NodeNo, &NodeView) -> bool,
+) -> SlotSet {
     let mut served = SlotSet::default();
     for (node, node_view) in view.nodes() {
-        if node_view.is_responsive()
+        let is_acting_master = node_view.is_responsive()
             && node_view.state_ok()
-            && counts(node, node_view)
-            && node_view.role() == NodeRole::Master
-        {
-            let own =
-                node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name());
-            own.for_each(|run| served.insert_run(run.first, run.last));
+            && accepts_clients(node, node_view)
+            && node_view.role() == NodeRole::Master;
+        if !is_acting_master {
+            continue;
+        }
+
+        // A master serves the slots that it owns in its own view.
+        for run in node_view.slots().runs() {
+            if Some(run.owner) == node_view.name() {
+                served.insert_run(run.first, run.last);
+            }
         }
     }
     served
@@ -49,14 +57,15 @@ impl View {
     /// ignored, so an isolated master counts until it detects the partition.
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
-        slots_of_acting_masters(self, |_, node| !node.turns_clients_away && !node.is_stalled).len()
-            == SLOTS
+        let served =
+            slots_of_acting_masters(self, |_, node| !node.turns_clients_away && !node.is_stalled);
+        served.len() == SLOTS
     }
 }
 
 /// Returns true if a record can change the set of served slots.
-pub fn may_change(what: &RecordPayload<'_>) -> bool {
-    match what {
+pub fn may_change(payload: &RecordPayload<'_>) -> bool {
+    match payload {
         RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
         RecordPayload::Started { .. }
         | RecordPayload::Crashed { .. }

@@ -6,7 +6,7 @@
 use crate::network::message::Kind;
 use crate::network::{Dial, NodeNo, Site};
 use crate::world::fingerprint::EventTag;
-use crate::world::formation::{Formation, FormedMaster};
+use crate::world::formation::Formation;
 use crate::world::{Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Effect, Input, LinkId};
 use sim_node::table::PeerIx;
@@ -17,57 +17,84 @@ impl<P: Program> World<P> {
     /// members connect to each other in the normal way instead.
     pub(super) fn begin_settled(&mut self, formation: &Formation) {
         let members: Vec<NodeNo> = formation.members().collect();
-        let present = |node: &NodeNo| formation.is_present(*node);
-        for &node in members.iter().filter(|node| present(node)) {
+        let mut present = members.clone();
+        present.retain(|&node| formation.is_present(node));
+
+        for &node in &present {
             self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
             if self.machines[node.index()].running.is_none() {
                 self.start_instantly(node);
             }
         }
-        let serves = |node: &NodeNo| {
-            self.machines[node.index()].running.as_ref().is_some_and(|running| running.listening)
-        };
-        if !members.iter().filter(|node| present(node)).all(serves) {
+        if !present.iter().all(|&node| self.is_listening(node)) {
             return;
         }
+
+        // Connect the full mesh of bus links.
         self.network.reserve_connections(members.len() * members.len());
-        for &node in members.iter().filter(|node| present(node)) {
+        for &node in &present {
             self.settle(node, formation, &members);
         }
-        let mut offsets = Vec::new();
-        for FormedMaster { node: master, replicas, .. } in &formation.masters {
-            for replica in replicas.iter().filter(|replica| present(replica) && present(master)) {
-                let offset = self.attach(*replica, *master).filter(|&offset| offset > 0);
-                let Some(offset) = offset else { continue };
-                for node in [master, replica] {
-                    let at = members.iter().position(|member| member == node);
-                    offsets.extend(at.map(|at| (PeerIx::nth(at), offset)));
-                }
-            }
-        }
-        for &node in members.iter().filter(|node| present(node)) {
+
+        // In a converged cluster, every node knows the replication offsets of its peers.
+        let offsets = self.attach_replicas(formation, &members);
+        for &node in &present {
             self.with_program(node, |program, _| program.settle_offsets(&offsets));
             self.call_and_execute(node, |program, ctx| program.publish_initial_admission(ctx));
         }
     }
 
+    fn is_listening(&self, node: NodeNo) -> bool {
+        self.machines[node.index()].running.as_ref().is_some_and(|running| running.listening)
+    }
+
+    /// Attaches each running replica to its master, and returns their non-zero replication offsets.
+    fn attach_replicas(&mut self, formation: &Formation, members: &[NodeNo]) -> Vec<(PeerIx, u64)> {
+        let mut offsets = Vec::new();
+        for master in &formation.masters {
+            for &replica in &master.replicas {
+                if !formation.is_present(replica) || !formation.is_present(master.node) {
+                    continue;
+                }
+                let Some(offset) = self.attach(replica, master.node) else { continue };
+                if offset == 0 {
+                    continue;
+                }
+
+                // A node's position in `members` is its index in every node table.
+                for node in [master.node, replica] {
+                    if let Some(index) = members.iter().position(|&member| member == node) {
+                        offsets.push((PeerIx::nth(index), offset));
+                    }
+                }
+            }
+        }
+        offsets
+    }
+
     /// Starts a process and runs its boot steps in zero virtual time.
     fn start_instantly(&mut self, node: NodeNo) {
         self.boot(node);
+
+        // Run each boot step that the process requests, instead of setting a timer for it.
         while self.remove_effects(|effect| matches!(effect, Effect::BootStepIn(_))) {
             self.with_program(node, |program, ctx| program.handle(Input::BootStep, ctx));
             self.record_key_events(node);
         }
-        let listens = self.remove_effects(|effect| matches!(effect, Effect::Listen));
+
+        // `Listen` is handled here, because executing it would start the cron at a fixed time.
+        let wants_to_listen = self.remove_effects(|effect| matches!(effect, Effect::Listen));
         self.execute_effects(node);
-        if listens {
-            self.open_ports(node);
-            let Some(running) = &mut self.machines[node.index()].running else { return };
-            // Give the cron a random phase, as if the process had been running for a while.
-            let next = running.loop_rng.span(Span::ZERO, running.program.tick_period());
-            let incarnation = running.incarnation;
-            self.next_tick(node, incarnation, next);
+        if !wants_to_listen {
+            return;
         }
+        self.open_ports(node);
+
+        // Give the cron a random phase, as if the process had been running for a while.
+        let Some(running) = &mut self.machines[node.index()].running else { return };
+        let phase = running.loop_rng.span(Span::ZERO, running.program.tick_period());
+        let incarnation = running.incarnation;
+        self.next_tick(node, incarnation, phase);
     }
 
     /// Removes the matching effects from the outbox and returns true if there were any.
@@ -79,11 +106,12 @@ impl<P: Program> World<P> {
 
     /// Opens a node's bus links to every other running member.
     fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
-        let mut links = Vec::with_capacity(members.len());
-        for (at, &peer) in members.iter().enumerate() {
-            let kind = Kind::Bus(PeerIx::nth(at));
-            let has_link = peer != node && formation.is_present(peer);
-            links.push(has_link.then(|| self.open_connection(node, peer, kind)));
+        let mut links = vec![None; members.len()];
+        for (index, &peer) in members.iter().enumerate() {
+            if peer != node && formation.is_present(peer) {
+                let link = self.open_connection(node, peer, Kind::Bus(PeerIx::nth(index)));
+                links[index] = Some(link);
+            }
         }
         self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));
     }
@@ -96,30 +124,30 @@ impl<P: Program> World<P> {
             // The replica connects by itself, and its attempts to sync fail.
             return None;
         }
+
         let link = self.open_connection(replica, master, Kind::Replication);
-        let end = self.network.link_end(link.other());
-        let sent = self.call_and_execute(master, |program, ctx| {
-            program.settle_replica(&end, &replica_config, ctx)
+        let master_end = self.network.link_end(link.other());
+        let dump = self.call_and_execute(master, |program, ctx| {
+            program.settle_replica(&master_end, &replica_config, ctx)
         })??;
-        self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
-        sent.keys.position.map(|position| position.offset)
+
+        self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &dump, ctx));
+        dump.keys.position.map(|position| position.offset)
     }
 
     /// Creates an established connection without a handshake.
     fn open_connection(&mut self, from: NodeNo, to: NodeNo, kind: Kind) -> LinkId {
+        let is_bus = matches!(kind, Kind::Bus(_));
+        let target = &self.machines[to.index()].setup;
+        let to_port = if is_bus { target.bus_port() } else { target.config.port };
+
         let link = self.out.new_link();
-        let setup = &self.machines[to.index()].setup;
-        let to_port = match kind {
-            Kind::Bus(_) => {
-                setup.config.port.saturating_add(sim_store::id::Endpoint::BUS_PORT_OFFSET)
-            }
-            _ => setup.config.port,
-        };
-        let (from_site, to_ip) = (Site::Node(from), setup.ip);
-        self.network.dial(self.now, Dial { link, kind, from: from_site, to_ip, to_port });
+        let dial = Dial { link, kind, from: Site::Node(from), to_ip: target.ip, to_port };
+        self.network.dial(self.now, dial);
         self.network.accept(link, Site::Node(to));
         self.network.establish(link);
-        if self.observers.wants.links && matches!(kind, Kind::Bus(_)) {
+
+        if self.observers.wants.links && is_bus {
             self.record(RecordPayload::LinkUp { link, from, to: Some(Site::Node(to)) });
         }
         link

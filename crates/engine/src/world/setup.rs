@@ -8,7 +8,7 @@ use crate::world::formation::Formation;
 use sim_node::config::Config;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
 use sim_node::process::{Disk, Host};
-use sim_store::id::NodeId;
+use sim_store::id::{Endpoint, NodeId};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Wall};
 
@@ -77,12 +77,14 @@ impl Setup {
     /// starting at `config.port`.
     #[must_use]
     pub fn cluster(seed: Seed, masters: u16, replicas_each: u16, config: &Config) -> Setup {
-        let node = |number: u16| {
+        let node_count = masters.saturating_mul(1 + replicas_each);
+        let mut nodes = Vec::with_capacity(node_count.into());
+        for number in 0..node_count {
             let mut config = config.clone();
             config.port = config.port.saturating_add(number);
-            NodeSetup::new(Ipv4Addr::LOCALHOST.into(), config)
-        };
-        let nodes = (0..masters.saturating_mul(1 + replicas_each)).map(node).collect();
+            nodes.push(NodeSetup::new(Ipv4Addr::LOCALHOST.into(), config));
+        }
+
         let formed = Some(Formation::even(masters.into(), replicas_each.into()));
         Setup { formed, ..Setup::new(seed, nodes) }
     }
@@ -101,5 +103,9 @@ impl NodeSetup {
             host: Host::default(),
             clock_offset: 0,
         }
+    }
+
+    pub(super) fn bus_port(&self) -> u16 {
+        self.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)
     }
 }

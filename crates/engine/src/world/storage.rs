@@ -43,12 +43,12 @@ impl<P: Program> World<P> {
     pub fn slow_disk(&mut self, node: NodeNo, takes: Span) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_fault(&Fault::SlowDisk(node, takes));
-        match takes {
-            Span::ZERO => self.slow_disks.remove(&node),
-            takes => {
-                self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false })
-            }
-        };
+
+        if takes == Span::ZERO {
+            self.slow_disks.remove(&node);
+        } else {
+            self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false });
+        }
         Ok(())
     }
 
@@ -95,9 +95,11 @@ impl<P: Program> World<P> {
     pub fn lose_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let machine = &mut self.machines[node.index()];
-        if !machine.disk.lose_config() {
+        let had_config = machine.disk.lose_config();
+        if !had_config {
             return Err(FaultError::NoConfig);
         }
+
         // The node ID is only stored in nodes.conf, so it is lost too.
         machine.setup.id = None;
         self.begin_fault(&Fault::LoseConfig(node));
@@ -117,7 +119,9 @@ impl<P: Program> World<P> {
         if let Some(whole) = whole {
             disk.write_config(whole.into(), None, self.now);
         }
-        if !disk.tear_config() {
+
+        let was_torn = disk.tear_config();
+        if !was_torn {
             return Err(FaultError::NoConfig);
         }
         self.begin_fault(&Fault::TearConfig(node));
@@ -148,19 +152,21 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is running, has no snapshot, or its disk has not changed.
     pub fn restore(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
-        let at_risk = self.keys_only_on(node);
-        let Some(Snapshot { disk, id }) = self.snapshots.get(&node) else {
-            return Err(FaultError::NoSnapshot);
-        };
-        let machine = &mut self.machines[node.index()];
+        let snapshot = self.snapshots.get(&node).ok_or(FaultError::NoSnapshot)?;
+        let machine = &self.machines[node.index()];
         if machine.running.is_some() {
-            return Err(FaultError::ReadsNothing);
+            return Err(FaultError::MUST_BE_STOPPED);
         }
-        if machine.disk.has_same_contents(disk) {
+        if machine.disk.has_same_contents(&snapshot.disk) {
             return Err(FaultError::NothingChanged);
         }
-        machine.disk = disk.clone();
-        machine.setup.id = *id;
+
+        // Find the keys that have no other copy before the disk is overwritten.
+        let at_risk = self.keys_only_on(node);
+        let machine = &mut self.machines[node.index()];
+        machine.disk = snapshot.disk.clone();
+        machine.setup.id = snapshot.id;
+
         self.begin_fault(&Fault::Restore(node));
         self.record_replaced_copy(node, at_risk, DropCause::DiskRestored);
         self.review_bulk_change();
@@ -178,10 +184,13 @@ impl<P: Program> World<P> {
         if machine.running.is_some() {
             return Err(FaultError::ReadsNothing);
         }
-        if !machine.disk.lose_everything() {
+
+        let had_files = machine.disk.lose_everything();
+        if !had_files {
             return Err(FaultError::NoFiles);
         }
         machine.setup.id = None;
+
         self.begin_fault(&Fault::LoseDisk(node));
         self.record_replaced_copy(node, at_risk, DropCause::DiskLost);
         self.review_bulk_change();

@@ -64,7 +64,10 @@ impl<P: Program> World<P> {
     }
 
     fn client_on(&self, link: LinkId) -> Option<ClientNo> {
-        match self.network.is_open(link).then(|| self.network.connection(link).kind)? {
+        if !self.network.is_open(link) {
+            return None;
+        }
+        match self.network.connection(link).kind {
             Kind::Client(client) => Some(client),
             _ => None,
         }

@@ -106,9 +106,10 @@ impl View {
 
     /// Updates the view from a record.
     #[doc(hidden)]
-    pub fn absorb(&mut self, what: &RecordPayload<'_>) {
-        match *what {
+    pub fn absorb(&mut self, payload: &RecordPayload<'_>) {
+        match *payload {
             RecordPayload::Started { node, mode, .. } => {
+                // Only the node ID carries over from the previous process.
                 let view = self.node_mut(node);
                 *view = NodeView { is_running: mode == Mode::Cluster, ..NodeView::new(view.name) };
             }
@@ -125,14 +126,20 @@ impl View {
             }
             RecordPayload::Notice { node, notice } => {
                 if let Notice::Myself(name) = notice {
-                    let at = name.0 as usize;
-                    self.names.resize(self.names.len().max(at + 1), None);
-                    self.names[at] = Some(node);
+                    self.register_name(name, node);
                 }
                 self.node_mut(node).apply_notice(notice);
             }
             _ => {}
         }
+    }
+
+    fn register_name(&mut self, name: NodeIx, node: NodeNo) {
+        let index = name.0 as usize;
+        if index >= self.names.len() {
+            self.names.resize(index + 1, None);
+        }
+        self.names[index] = Some(node);
     }
 
     fn node_mut(&mut self, node: NodeNo) -> &mut NodeView {
@@ -193,9 +200,15 @@ impl View {
     #[must_use]
     pub fn knows_all(&self, node: NodeNo) -> bool {
         let view = self.node(node);
-        let is_known = |name| view.name == Some(name) || view.knows(name);
-        let mut others = self.nodes.iter().filter(|other| other.is_responsive());
-        view.handshakes.is_empty() && others.all(|other| other.name.is_some_and(is_known))
+        if !view.handshakes.is_empty() {
+            return false;
+        }
+
+        let mut responsive = self.nodes.iter().filter(|other| other.is_responsive());
+        responsive.all(|other| match other.name {
+            Some(name) => view.name == Some(name) || view.knows(name),
+            None => false,
+        })
     }
 }
 
@@ -234,6 +247,7 @@ impl NodeView {
 
     fn apply_notice(&mut self, notice: Notice) {
         match notice {
+            // Failure detection.
             Notice::Pfail { about, .. } => {
                 self.suspected.insert(about);
             }
@@ -247,13 +261,23 @@ impl NodeView {
             Notice::FailCleared(about) => {
                 self.failed.remove(&about);
             }
-            Notice::State { ok, .. } => self.state_ok = ok,
+            Notice::Reported { about, by } => {
+                self.reports.insert((about, by));
+            }
+            Notice::ReportOver { about, by } => {
+                self.reports.remove(&(about, by));
+            }
+
+            // Membership.
             Notice::Myself(name) => {
                 // The node may have started before this view began receiving records.
                 self.is_running = true;
-                if let Some(old) = self.name.replace(name).filter(|&old| old != name) {
-                    self.forget(old);
+                if let Some(old_name) = self.name
+                    && old_name != name
+                {
+                    self.forget(old_name);
                 }
+                self.name = Some(name);
             }
             Notice::Stranger(about) => {
                 self.handshakes.insert(about);
@@ -262,12 +286,8 @@ impl NodeView {
                 self.known.insert(about);
             }
             Notice::Forgotten(about) => self.forget(about),
-            Notice::Reported { about, by } => {
-                self.reports.insert((about, by));
-            }
-            Notice::ReportOver { about, by } => {
-                self.reports.remove(&(about, by));
-            }
+
+            // Roles, slots and epochs.
             Notice::Role { of, role } => {
                 self.roles.insert(of, role);
             }
@@ -276,8 +296,12 @@ impl NodeView {
                 self.config_epochs.insert(of, epoch);
             }
             Notice::CurrentEpoch(epoch) => self.current_epoch = epoch,
+
+            // The node's own state.
+            Notice::State { ok, .. } => self.state_ok = ok,
             Notice::MasterLink { up } => self.master_link = up,
             Notice::Settings(settings) => self.settings = Some(settings),
+
             // The effects of these events arrive as separate view change notices.
             Notice::Candidate { .. }
             | Notice::DataTooOld { .. }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::network::connection::EndState;
 use crate::network::streams::{QueuedEvent, Streams};
-use crate::network::{NodeNo, Site};
+use crate::network::{NodeNo, Retransmission, Site};
 use sim_node::effect::LinkId;
 use sim_store::id::Endpoint;
 use sim_store::time::Time;
@@ -30,7 +30,7 @@ impl Streams {
 
     /// Restores power. Peers get a reset when they next send on an old connection.
     pub fn power_on(&mut self, now: Time, node: NodeNo) {
-        for (link, at, since) in self.network.power_on(now, node) {
+        for Retransmission { link, at, since } in self.network.power_on(now, node) {
             self.schedule(at, link, QueuedEvent::Resend(since));
         }
     }
@@ -42,9 +42,11 @@ impl Streams {
 
     /// Routes a client address and its bus port to a node, in place of any previous owner.
     pub fn assign(&mut self, node: NodeNo, address: SocketAddr) {
-        let (ip, port) = (address.ip(), address.port());
+        let ip = address.ip();
+        let port = address.port();
         self.nodes[node.index()] = address;
         self.network.set_address(node, ip);
+
         let ports = self.network.ports_mut();
         if !ports.belongs_to(ip, port, node) {
             self.network.move_ports(ip, [port, bus_port(address)], node);

@@ -20,7 +20,7 @@ use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
 use crate::network::ports::PortService;
 use crate::network::streams::options::Flow;
-use crate::network::{Attempt, Dial, Network, NetworkConfig, NodeNo, Sent, Site};
+use crate::network::{Attempt, Dial, Network, NetworkConfig, NodeNo, Retransmission, Sent, Site};
 use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
 use sim_store::time::{EventId, Time};
@@ -50,7 +50,7 @@ enum QueuedEvent {
     SynRetry(u32),
     SynAck,
     /// The reply to a SYN that was sent while the port was closed.
-    Unheard,
+    NoListener,
     Failure(StreamEvent),
     Arrival(Message),
     /// A retransmission of the data that has been buffered since the given time.
@@ -81,12 +81,15 @@ impl Streams {
     #[must_use]
     pub fn new(config: NetworkConfig, seed: Seed, nodes: &[SocketAddr]) -> Streams {
         let mut network = Network::new(config, seed, nodes.iter().map(SocketAddr::ip));
+
+        // Client ports are claimed first, so they win a collision with another node's bus port.
         for (address, node) in nodes.iter().zip(0..) {
             network.ports_mut().claim(address.ip(), address.port(), NodeNo(node));
         }
         for (address, node) in nodes.iter().zip(0..) {
             network.ports_mut().claim(address.ip(), hosts::bus_port(*address), NodeNo(node));
         }
+
         Streams {
             network,
             queue: BTreeMap::new(),
@@ -105,20 +108,21 @@ impl Streams {
 
     /// Modifies the paths, and schedules retransmissions on those that have reopened.
     pub fn change_paths(&mut self, now: Time, change: impl FnOnce(&mut Paths)) {
-        for (link, at, since) in self.network.change_paths(now, change) {
+        for Retransmission { link, at, since } in self.network.change_paths(now, change) {
             self.schedule(at, link, QueuedEvent::Resend(since));
         }
     }
 
     /// Starts accepting connections. Returns false if the port belongs to another node.
     pub fn listen(&mut self, now: Time, node: NodeNo, address: SocketAddr) -> bool {
-        let (ports, ip, port) = (self.network.ports_mut(), address.ip(), address.port());
-        ports.claim(ip, port, node);
-        let is_owner = ports.belongs_to(ip, port, node);
-        if is_owner {
-            ports.listen(now, ip, port, node, PortService::Clients);
+        let ports = self.network.ports_mut();
+        ports.claim(address.ip(), address.port(), node);
+        if !ports.belongs_to(address.ip(), address.port(), node) {
+            return false;
         }
-        is_owner
+
+        ports.listen(now, address.ip(), address.port(), node, PortService::Clients);
+        true
     }
 
     pub fn stop_listening(&mut self, address: SocketAddr) {
@@ -128,16 +132,27 @@ impl Streams {
     /// Starts a handshake and returns the connecting end. The caller must eventually pass it to
     /// [`Streams::close`], as it must every end for which it receives `Accepted`.
     pub fn connect(&mut self, now: Time, from: Site, to: SocketAddr) -> LinkId {
-        let link = self.free.pop().unwrap_or_else(|| {
-            self.flows.extend([Flow::default(); 2]);
-            LinkId(self.flows.len() as u32 - 2)
-        });
-        (*self.flow(link), *self.flow(link.other())) = Default::default();
-        let (to_ip, to_port) = (to.ip(), to.port());
-        self.network.dial(now, Dial { link, kind: Kind::Call, from, to_ip, to_port });
+        let link = self.allocate_link();
+        let dial = Dial { link, kind: Kind::Call, from, to_ip: to.ip(), to_port: to.port() };
+        self.network.dial(now, dial);
+        // The caller holds this reference until it closes the link.
         self.network.connection_mut(link).references += 1;
+
         self.choose_segments(link, to);
         self.send_syn(now, link, 0);
+        link
+    }
+
+    /// Returns the connecting end of an unused connection ID, with fresh flows for both ends.
+    fn allocate_link(&mut self) -> LinkId {
+        if let Some(link) = self.free.pop() {
+            *self.flow(link) = Flow::default();
+            *self.flow(link.other()) = Flow::default();
+            return link;
+        }
+
+        let link = LinkId(self.flows.len() as u32);
+        self.flows.extend([Flow::default(); 2]);
         link
     }
 
@@ -150,11 +165,12 @@ impl Streams {
     /// Returns the local and the remote address of a connection end.
     #[must_use]
     pub fn addresses(&self, link: LinkId) -> (SocketAddr, SocketAddr) {
-        let remote = |link| {
-            let end = self.network.link_end(link);
-            SocketAddr::new(end.remote_ip, end.remote_port)
-        };
-        (remote(link.other()), remote(link))
+        (self.remote_address(link.other()), self.remote_address(link))
+    }
+
+    fn remote_address(&self, link: LinkId) -> SocketAddr {
+        let end = self.network.link_end(link);
+        SocketAddr::new(end.remote_ip, end.remote_port)
     }
 
     /// Sends bytes. They are discarded if the connection has already ended.
@@ -186,67 +202,91 @@ impl Streams {
         Some((link, event?))
     }
 
+    /// Handles a segment or timer, and returns the event that the program sees, if any.
     fn process(&mut self, now: Time, link: LinkId, pending: QueuedEvent) -> Option<StreamEvent> {
         match pending {
-            QueuedEvent::Arrival(message) => return self.arrive(now, link, message),
+            QueuedEvent::Arrival(message) => self.arrive(now, link, message),
             QueuedEvent::Resend(since) => {
-                if self.network.resends_at(now, link).is_some_and(|(_, held)| held == since) {
+                if self.network.should_retransmit(now, link, since) {
                     self.send_held(now, link, None);
                 }
+                None
             }
             QueuedEvent::Orphan => {
-                if self.network.orphan_deadline(link).is_some_and(|at| at <= now) {
+                if self.network.orphan_deadline(link).is_some_and(|deadline| deadline <= now) {
                     self.vanish(link);
                 }
+                None
             }
             QueuedEvent::Drained(count) => {
-                return self.network.is_open(link).then_some(StreamEvent::Drained(count));
+                self.network.is_open(link).then_some(StreamEvent::Drained(count))
             }
-            QueuedEvent::Keepalive => return self.keep_alive(now, link),
+            QueuedEvent::Keepalive => self.keep_alive(now, link),
+
             // The remaining events belong to a handshake, which the program may have abandoned.
-            _ if self.state(link) != EndState::Connecting => {}
-            QueuedEvent::SynRetry(attempt) => self.send_syn(now, link, attempt),
+            _ if self.state(link) != EndState::Connecting => None,
+            QueuedEvent::SynRetry(attempt) => {
+                self.send_syn(now, link, attempt);
+                None
+            }
             QueuedEvent::Syn => {
-                let reply = match self.network.listener(link) {
-                    Some(listener) => {
-                        self.network.accept(link, Site::Node(listener.node));
-                        QueuedEvent::SynAck
-                    }
-                    None => QueuedEvent::Failure(StreamEvent::Refused),
-                };
-                let at = self.network.syn_reply_arrival(now, link);
-                self.schedule(at, link, reply);
+                self.answer_syn(now, link);
+                None
             }
-            QueuedEvent::Unheard => {
-                let arrived = self.network.connection(link).last_arrival(link);
-                let Some(listener) = self.network.listener(link).filter(|it| it.since <= arrived)
-                else {
-                    return self.process(now, link, QueuedEvent::Failure(StreamEvent::Refused));
-                };
-                self.network.accept(link, Site::Node(listener.node));
-                return self.process(now, link, QueuedEvent::SynAck);
-            }
-            QueuedEvent::SynAck => {
-                self.network.establish(link);
-                self.send_held(now, link, Some(Message::Established));
-                return Some(StreamEvent::Connected);
-            }
+            QueuedEvent::NoListener => Some(self.syn_without_listener(now, link)),
+            QueuedEvent::SynAck => Some(self.establish(now, link)),
             QueuedEvent::Failure(event) => {
                 self.forget(link);
-                return Some(event);
+                Some(event)
             }
         }
-        None
+    }
+
+    fn answer_syn(&mut self, now: Time, link: LinkId) {
+        let reply = match self.network.listener(link) {
+            Some(listener) => {
+                self.network.accept(link, Site::Node(listener.node));
+                QueuedEvent::SynAck
+            }
+            None => QueuedEvent::Failure(StreamEvent::Refused),
+        };
+        let arrival = self.network.syn_reply_arrival(now, link);
+        self.schedule(arrival, link, reply);
+    }
+
+    /// Completes a connection attempt that started while the port was closed. It still succeeds if
+    /// a process started listening before the SYN arrived.
+    fn syn_without_listener(&mut self, now: Time, link: LinkId) -> StreamEvent {
+        let syn_arrival = self.network.connection(link).last_arrival(link);
+        if let Some(listener) = self.network.listener(link)
+            && listener.since <= syn_arrival
+        {
+            self.network.accept(link, Site::Node(listener.node));
+            return self.establish(now, link);
+        }
+
+        self.forget(link);
+        StreamEvent::Refused
+    }
+
+    /// Opens the connecting end and sends the final ACK of the handshake.
+    fn establish(&mut self, now: Time, link: LinkId) -> StreamEvent {
+        self.network.establish(link);
+        self.send_held(now, link, Some(Message::Established));
+        StreamEvent::Connected
     }
 
     fn arrive(&mut self, now: Time, link: LinkId, message: Message) -> Option<StreamEvent> {
         if self.state(link) != EndState::Open {
             return None;
         }
-        self.flow(link).heard = now;
+
+        self.flow(link).last_received = now;
+        // The message may carry the ACK that Nagle's algorithm is waiting for.
         if link.is_opener() {
             self.flush_acknowledged(now, link);
         }
+
         match message {
             // The listener closed during the handshake.
             Message::Established if self.network.listener(link).is_none() => {
@@ -254,6 +294,7 @@ impl Streams {
                 None
             }
             Message::Established => {
+                // The program holds this reference until it closes the link.
                 self.network.connection_mut(link).references += 1;
                 Some(StreamEvent::Accepted)
             }
@@ -273,7 +314,7 @@ impl Streams {
     fn send_syn(&mut self, now: Time, link: LinkId, attempt: u32) {
         let (at, pending) = match self.network.attempt(now, link, attempt) {
             Attempt::Arrives(at) => (at, QueuedEvent::Syn),
-            Attempt::Unheard(at) => (at, QueuedEvent::Unheard),
+            Attempt::Unheard(at) => (at, QueuedEvent::NoListener),
             Attempt::RetryAt(at) => (at, QueuedEvent::SynRetry(attempt + 1)),
             Attempt::FailsAt(at) => (at, QueuedEvent::Failure(StreamEvent::TimedOut)),
         };
@@ -282,7 +323,9 @@ impl Streams {
 
     fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
         match self.network.send(self.pass(now), EventId::OUTSIDE, from, message) {
-            Sent::Arrives(at, it) => self.schedule(at, from.other(), QueuedEvent::Arrival(it)),
+            Sent::Arrives(at, message) => {
+                self.schedule(at, from.other(), QueuedEvent::Arrival(message));
+            }
             Sent::HeldUntil(at) => self.schedule(at, from, QueuedEvent::Resend(now)),
             Sent::Rejected(at, _) => self.schedule(at, from, QueuedEvent::Arrival(Message::Reset)),
             Sent::Held | Sent::Lost(_) => {}
@@ -304,25 +347,29 @@ impl Streams {
         }
     }
 
-    fn shut(&mut self, now: Time, link: LinkId, last: Message) {
-        match self.state(link) {
-            EndState::Open if self.state(link.other()).is_in_use() => {
-                self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
-                // Closing flushes any data delayed by Nagle's algorithm.
-                if link.is_opener() {
-                    self.network.connection_mut(link).nagle.acknowledge(now);
-                    self.flush_acknowledged(now, link);
-                }
-                self.transmit(now, link, last);
-                if let Some(at) = self.network.orphan_deadline(link) {
-                    self.schedule(at.max(now), link, QueuedEvent::Orphan);
-                }
-            }
-            EndState::Open | EndState::Connecting => {
-                self.forget(link);
-                self.forget(link.other());
-            }
-            _ => {}
+    /// Closes one end of a connection, sending `fin_or_rst` if the connection is established.
+    fn shut(&mut self, now: Time, link: LinkId, fin_or_rst: Message) {
+        let state = self.state(link);
+        if !state.is_in_use() {
+            return;
+        }
+        if state == EndState::Connecting || !self.state(link.other()).is_in_use() {
+            self.forget(link);
+            self.forget(link.other());
+            return;
+        }
+
+        self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
+        // Closing flushes any data delayed by Nagle's algorithm.
+        if link.is_opener() {
+            self.network.connection_mut(link).nagle.acknowledge(now);
+            self.flush_acknowledged(now, link);
+        }
+        self.transmit(now, link, fin_or_rst);
+
+        // The kernel retransmits the unsent data of a closed socket for a limited time.
+        if let Some(deadline) = self.network.orphan_deadline(link) {
+            self.schedule(deadline.max(now), link, QueuedEvent::Orphan);
         }
     }
 

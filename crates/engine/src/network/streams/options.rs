@@ -27,7 +27,7 @@ pub(super) struct Flow {
     /// The bytes that this end has read since its peer was last notified.
     read: usize,
     /// The time at which this end last received anything.
-    pub(super) heard: Time,
+    pub(super) last_received: Time,
     keepalive: Option<KeepaliveSettings>,
     unanswered_probes: u32,
 }
@@ -54,7 +54,8 @@ impl Streams {
 
     /// Enables keepalive probes. Later changes of the settings apply from the next probe on.
     pub fn set_keepalive(&mut self, now: Time, link: LinkId, keepalive: KeepaliveSettings) {
-        if self.flow(link).keepalive.replace(keepalive).is_none() {
+        let previous = self.flow(link).keepalive.replace(keepalive);
+        if previous.is_none() {
             self.schedule(now + keepalive.idle, link, QueuedEvent::Keepalive);
         }
     }
@@ -67,42 +68,58 @@ impl Streams {
 
     /// Handles the keepalive timer.
     pub(super) fn keep_alive(&mut self, now: Time, link: LinkId) -> Option<StreamEvent> {
-        let Flow { heard, keepalive, unanswered_probes, .. } = *self.flow(link);
-        let keepalive = keepalive.filter(|_| self.state(link).is_in_use())?;
+        let flow = *self.flow(link);
+        let settings = flow.keepalive?;
+        if !self.state(link).is_in_use() {
+            return None;
+        }
+
+        let idle_at = flow.last_received + settings.idle;
+        if now < idle_at {
+            self.restart_keepalive(link, idle_at);
+            return None;
+        }
+
         // Linux does not probe while it is connecting or retransmitting.
-        let is_sending =
-            !self.network.is_open(link) || !self.network.connection(link).held(link).is_empty();
-        let (next, unanswered) = match self.probe(now, link) {
-            _ if now < heard + keepalive.idle => (heard + keepalive.idle, 0),
-            _ if is_sending => (now + keepalive.idle, 0),
-            _ if unanswered_probes >= keepalive.probes => {
-                self.vanish(link);
-                return Some(StreamEvent::TimedOut);
+        if !self.network.is_open(link) || !self.network.connection(link).held(link).is_empty() {
+            self.restart_keepalive(link, now + settings.idle);
+            return None;
+        }
+
+        if flow.unanswered_probes >= settings.probes {
+            self.vanish(link);
+            return Some(StreamEvent::TimedOut);
+        }
+
+        match self.probe(now, link) {
+            Probe::Answered => self.restart_keepalive(link, now + settings.idle),
+            Probe::Unanswered => {
+                self.flow(link).unanswered_probes += 1;
+                self.schedule(now + settings.interval, link, QueuedEvent::Keepalive);
             }
-            Probe::Answered => (now + keepalive.idle, 0),
-            Probe::Unanswered => (now + keepalive.interval, unanswered_probes + 1),
             Probe::Reset => {
                 self.forget(link);
                 return Some(StreamEvent::Reset);
             }
-        };
-        self.flow(link).unanswered_probes = unanswered;
-        self.schedule(next, link, QueuedEvent::Keepalive);
+        }
         None
     }
 
-    /// Gives a bus link the segment sizes that it has in the model: a packet exceeds the MTU
-    /// between hosts, and on one host it is small enough for Nagle's algorithm to delay it.
+    fn restart_keepalive(&mut self, link: LinkId, first_probe: Time) {
+        self.flow(link).unanswered_probes = 0;
+        self.schedule(first_probe, link, QueuedEvent::Keepalive);
+    }
+
+    /// Gives a bus link the segment sizes that it has in the model.
     pub(super) fn choose_segments(&mut self, link: LinkId, to: SocketAddr) {
         let Some(Site::Node(owner)) = self.site(link.other()) else { return };
-        if to.port() == bus_port(self.nodes[owner.index()]) {
-            let is_local = self.addresses(link).0.ip() == to.ip();
-            self.network.connection_mut(link).segments = match is_local {
-                false => Segments::Several,
-                true if self.network.config().nagle => Segments::OneAtATime,
-                true => Segments::One,
-            };
+        if to.port() != bus_port(self.nodes[owner.index()]) {
+            return;
         }
+
+        let (local, _) = self.addresses(link);
+        let segments = self.network.config().bus_segments(local.ip() == to.ip());
+        self.network.connection_mut(link).segments = segments;
     }
 
     /// Sends the data that Nagle's algorithm has delayed, if the previous data is acknowledged.

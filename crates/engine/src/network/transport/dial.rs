@@ -6,7 +6,7 @@ use crate::network::addresses::AddressIx;
 use crate::network::connection::TcpConnection;
 use crate::network::delivery;
 use crate::network::graph::Paths;
-use crate::network::kernel::{STEADY_ATTEMPTS, Segments};
+use crate::network::kernel::STEADY_ATTEMPTS;
 use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::transport::{Network, path_of};
@@ -32,94 +32,103 @@ impl Network {
     /// Creates the state for a new connection without sending anything.
     pub(crate) fn dial(&mut self, now: Time, dial: Dial) {
         let dialled = self.ports.index(dial.to_ip, dial.to_port);
-        let (from, to) = (Some(dial.from), self.ports.get(dialled).owner.map(Site::Node));
+        let to = self.ports.get(dialled).owner.map(Site::Node);
         let opener_ip = self.address_of(dial.from);
-        let addresses = (opener_ip, dialled);
-        let mut connection = TcpConnection::new(dial.kind, (from, to), addresses);
-        connection.draw_port(connection.latency(dial.link, &mut self.latencies).stream_at(now));
-        let is_bus = matches!(dial.kind, Kind::Bus(_));
-        let is_local = self.addresses.ip(opener_ip) == dial.to_ip;
-        connection.segments = match (is_bus, is_local) {
-            (true, false) => Segments::Several,
-            (true, true) if self.config.nagle => Segments::OneAtATime,
-            _ => Segments::One,
-        };
-        let at = dial.link.connection();
-        if self.connections.len() < at {
-            self.connections.resize_with(at, TcpConnection::none);
+        let mut connection = TcpConnection::new(dial.kind, Some(dial.from), to, opener_ip, dialled);
+
+        let rng = connection.latency(dial.link, &mut self.latencies).stream_at(now);
+        connection.draw_port(rng);
+        if matches!(dial.kind, Kind::Bus(_)) {
+            let is_same_host = self.addresses.ip(opener_ip) == dial.to_ip;
+            connection.segments = self.config.bus_segments(is_same_host);
         }
-        match self.connections.get_mut(at) {
+
+        self.insert_connection(dial.link.connection(), connection);
+        self.refresh_both_ends(dial.link);
+    }
+
+    #[inline(always)]
+    fn insert_connection(&mut self, index: usize, connection: TcpConnection) {
+        if self.connections.len() < index {
+            self.connections.resize_with(index, TcpConnection::placeholder);
+        }
+        match self.connections.get_mut(index) {
             None => self.connections.push(connection),
             Some(existing) => {
                 assert!(existing.retired, "connection ID reused while still in use");
                 *existing = connection;
             }
         }
-        self.refresh_both_ends(dial.link);
     }
 
     /// Sends a SYN. `attempt` is zero for the first one.
     pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
-        let is_healthy = self.paths.all_intact() && self.powered_off.is_empty();
-        let is_silent = self.ports.get(self.connection(link).dialled).is_silent;
-        if !is_silent && (is_healthy || self.syn_succeeds(now, link)) {
-            return self.syn_arrives(now, link);
+        let destination = self.ports.get(self.connection(link).dialled);
+        if destination.is_silent {
+            return self.syn_lost(now, attempt);
         }
-        let (wait, attempts) = match self.config.syn_back_off {
-            true => {
-                (self.config.kernel.connect_retry(attempt), self.config.kernel.connect_attempts())
+
+        let has_faults = !self.paths.all_intact() || !self.powered_off.is_empty();
+        if has_faults {
+            let is_answered = self.exchange_syn(now, link);
+            if !is_answered {
+                return self.syn_lost(now, attempt);
             }
-            false => (Span::secs(1), STEADY_ATTEMPTS),
-        };
-        let next = self.wheel.fires(now, wait);
-        if attempt + 1 < attempts { Attempt::RetryAt(next) } else { Attempt::FailsAt(next) }
+        }
+        self.syn_arrives(now, link)
     }
 
-    /// Returns true if both the SYN and its reply are delivered.
-    fn syn_succeeds(&mut self, now: Time, link: LinkId) -> bool {
-        let (forward, back) = (self.path(link), self.path(link.other()));
+    /// Computes the outcome of a SYN that gets no reply.
+    fn syn_lost(&self, now: Time, attempt: u32) -> Attempt {
+        let kernel = self.config.kernel;
+        let backs_off = self.config.syn_back_off;
+        let timeout = if backs_off { kernel.connect_retry(attempt) } else { Span::secs(1) };
+        let max_attempts = if backs_off { kernel.connect_attempts() } else { STEADY_ATTEMPTS };
+
+        let expiry = self.wheel.fires(now, timeout);
+        if attempt + 1 < max_attempts { Attempt::RetryAt(expiry) } else { Attempt::FailsAt(expiry) }
+    }
+
+    /// Records the impaired paths that a SYN and its reply use. Returns true if both are delivered.
+    fn exchange_syn(&mut self, now: Time, link: LinkId) -> bool {
+        let forward = self.path(link);
         self.note_hit(now, link, forward);
-        if !forward.is_closed() {
-            self.note_hit(now, link.other(), back);
+        if forward.is_closed() {
+            return false;
         }
-        let peer_is_off = self.lacks_power(self.connection(link).end(link.other()).site());
-        let mut rng =
-            self.connections[link.connection()].latency(link, &mut self.latencies).stream_at(now);
-        !(peer_is_off
-            || forward.is_closed()
-            || back.is_closed()
-            || delivery::is_lost(forward, &mut rng)
-            || delivery::is_lost(back, &mut rng))
+
+        let back = self.path(link.other());
+        self.note_hit(now, link.other(), back);
+        if back.is_closed() || self.lacks_power(self.peer_site(link)) {
+            return false;
+        }
+
+        let connection = &self.connections[link.connection()];
+        let mut rng = connection.latency(link, &mut self.latencies).stream_at(now);
+        !delivery::is_lost(forward, &mut rng) && !delivery::is_lost(back, &mut rng)
     }
 
     /// Computes the outcome of a SYN that reaches the remote host.
     #[inline]
     fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
-        let (network, latencies) = ((&self.paths, &self.config), &mut self.latencies);
+        let Network { paths, config, latencies, .. } = self;
         let connection = &mut self.connections[link.connection()];
-        let arrival = handshake_arrival(network, latencies, connection, link, now);
-        match self.ports.get(connection.dialled).listener(connection.kind) {
-            Some(_) => Attempt::Arrives(arrival),
-            None => Attempt::Unheard(handshake_arrival(
-                network,
-                latencies,
-                connection,
-                link.other(),
-                arrival,
-            )),
+
+        let arrival = handshake_arrival(paths, config, latencies, connection, link, now);
+        if self.ports.get(connection.dialled).listener(connection.kind).is_some() {
+            return Attempt::Arrives(arrival);
         }
+
+        let refusal =
+            handshake_arrival(paths, config, latencies, connection, link.other(), arrival);
+        Attempt::Unheard(refusal)
     }
 
     /// Returns the time at which the SYN-ACK or RST reaches the connecting side.
     pub(crate) fn syn_reply_arrival(&mut self, now: Time, opener: LinkId) -> Time {
+        let Network { paths, config, latencies, .. } = self;
         let connection = &mut self.connections[opener.connection()];
-        handshake_arrival(
-            (&self.paths, &self.config),
-            &mut self.latencies,
-            connection,
-            opener.other(),
-            now,
-        )
+        handshake_arrival(paths, config, latencies, connection, opener.other(), now)
     }
 
     /// Returns the arrival time of a message that is neither buffered nor lost.
@@ -135,14 +144,15 @@ impl Network {
 /// Returns the arrival time of a handshake segment.
 #[inline(always)]
 fn handshake_arrival(
-    (paths, config): (&Paths, &NetworkConfig),
+    paths: &Paths,
+    config: &NetworkConfig,
     latencies: &mut Latencies,
     connection: &mut TcpConnection,
     from: LinkId,
     now: Time,
 ) -> Time {
     let path = path_of(paths, connection, from);
-    let arrival =
-        now + delivery::handshake_delay(path, config, connection.latency(from, latencies), now);
+    let latency = connection.latency(from, latencies);
+    let arrival = now + delivery::handshake_delay(path, config, latency, now);
     connection.in_order(from, arrival)
 }

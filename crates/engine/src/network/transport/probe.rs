@@ -1,7 +1,7 @@
 //! TCP keepalive probes.
 
 use crate::network::connection::EndState;
-use crate::network::transport::{Network, lacks_power};
+use crate::network::transport::Network;
 use crate::network::{Probe, Site, TcpReach};
 use sim_node::effect::LinkId;
 use sim_store::time::Time;
@@ -15,31 +15,37 @@ impl Network {
     /// Returns the outcome of a probe sent now. Partial packet loss is ignored, because the kernel
     /// would retransmit.
     pub(crate) fn probe(&self, now: Time, from: LinkId) -> Probe {
-        if self.is_closed_either_way(from) {
+        if self.is_closed_either_way(from) || self.is_peer_machine_off(from) {
             return Probe::Unanswered;
         }
-        let (connection, to) = (self.connection(from), from.other());
-        let other = connection.end(to);
-        let close_in_flight = connection.last_arrival(to) > now || !connection.held(to).is_empty();
-        match other.state {
-            _ if lacks_power(&self.powered_off, other.site().map(Site::routing_site)) => {
-                Probe::Unanswered
-            }
+
+        let connection = self.connection(from);
+        let peer = from.other();
+        let fin_in_flight =
+            connection.last_arrival(peer) > now || !connection.held(peer).is_empty();
+        match connection.end(peer).state {
             EndState::Connecting | EndState::Open => Probe::Answered,
-            // The peer's FIN is still in flight.
-            EndState::Closed if close_in_flight => Probe::Answered,
+            EndState::Closed if fin_in_flight => Probe::Answered,
             EndState::Absent | EndState::Closed | EndState::Vanished => Probe::Reset,
         }
     }
 
+    /// Returns true if the peer is a node, or a client beside a node, whose machine is off.
+    fn is_peer_machine_off(&self, from: LinkId) -> bool {
+        self.lacks_power(self.peer_site(from).map(Site::routing_site))
+    }
+
     /// Returns what happens to the segments that one end of a connection sends.
     pub(crate) fn reach(&self, now: Time, from: LinkId) -> TcpReach {
-        let peer = self.connection(from).end(from.other()).site().map(Site::routing_site);
+        if self.path(from).is_closed() || self.is_peer_machine_off(from) {
+            return TcpReach::Dropped;
+        }
+
         // Messages that arrive in this microsecond may not have been delivered yet.
-        match self.probe(Time(now.0.saturating_sub(1)), from) {
+        let just_before = Time(now.0.saturating_sub(1));
+        match self.probe(just_before, from) {
             Probe::Reset if self.is_open(from) => TcpReach::Forgotten,
             Probe::Reset | Probe::Answered => TcpReach::Acknowledged,
-            _ if self.path(from).is_closed() || self.lacks_power(peer) => TcpReach::Dropped,
             Probe::Unanswered => TcpReach::OneWay,
         }
     }

@@ -32,36 +32,52 @@ impl KeyLedger {
         node: NodeNo,
         events: impl Iterator<Item = KeyEvent>,
     ) {
+        // Only deletions need the served keys, so they are looked up on first use.
         let mut served = None;
+
         for event in events {
             match event {
                 KeyEvent::Changed(name, WriteOrigin::Client) => {
+                    // A client's write or deletion supersedes the value that was lost.
                     self.missing.remove(&name);
                     if world.has_copy_on(node, &name) {
                         self.deleted.remove(&name);
-                        continue;
-                    }
-                    // Flushing a stale copy does not delete the key that the owner serves.
-                    let served = served.get_or_insert_with(|| ServedKeys::new(world));
-                    if !served.contains(name.database, name.key()) {
-                        self.deleted_at.insert(name.clone(), world.now);
-                        self.deleted.insert(name);
+                    } else {
+                        let served = served.get_or_insert_with(|| ServedKeys::new(world));
+                        self.check_deleted(served, name, world.now);
                     }
                 }
                 KeyEvent::Changed(name, WriteOrigin::Peer) => {
-                    if !world.has_copy_on(node, &name) {
+                    if world.has_copy_on(node, &name) {
+                        self.withdraw_loss(&name);
+                    } else {
                         self.check_dropped(world, node, name, DropCause::MasterDropped);
-                    } else if let Some(index) = self.missing.remove(&name) {
-                        self.losses[index].keys.remove(&name);
                     }
                 }
                 KeyEvent::Dropped(name, cause) => self.check_dropped(world, node, name, cause),
                 KeyEvent::Replaced(previous, cause) => {
-                    let gone =
-                        world.keys_missing_from(CopySearch::new(world, None), node, &previous);
-                    self.check_replaced(world, node, gone, cause);
+                    let all_copies = CopySearch::new(world, None);
+                    let at_risk = world.keys_missing_from(all_copies, node, &previous);
+                    self.check_replaced(world, node, at_risk, cause);
                 }
             }
+        }
+    }
+
+    /// Handles a client's deletion of one copy of a key.
+    fn check_deleted(&mut self, served: &ServedKeys<'_>, name: KeyName, now: Time) {
+        // Flushing a stale copy does not delete the key that the owner serves.
+        if served.contains(name.database, name.key()) {
+            return;
+        }
+        self.deleted_at.insert(name.clone(), now);
+        self.deleted.insert(name);
+    }
+
+    /// Withdraws the loss of a key that has turned up, if it was missing.
+    fn withdraw_loss(&mut self, name: &KeyName) {
+        if let Some(index) = self.missing.remove(name) {
+            self.losses[index].keys.remove(name);
         }
     }
 
@@ -116,13 +132,16 @@ impl KeyLedger {
     }
 
     fn add_loss(&mut self, event: LossEvent, name: KeyName) {
-        let continues_last = self.losses.last().and_then(|loss| loss.event).is_some_and(|last| {
-            (last.node, last.cause) == (event.node, event.cause)
+        let last_event = self.losses.last().and_then(|loss| loss.event);
+        let continues_last = last_event.is_some_and(|last| {
+            last.node == event.node
+                && last.cause == event.cause
                 && event.at.elapsed_since(last.at) <= MERGE_WINDOW
         });
         if !continues_last {
             self.losses.push(KeyLoss { event: Some(event), keys: BTreeSet::new() });
         }
+
         let index = self.losses.len() - 1;
         self.losses[index].keys.insert(name.clone());
         self.missing.insert(name, index);
@@ -142,6 +161,7 @@ impl<P: Program> World<P> {
         let Some(ledger) = &self.observers.ledger else { return record };
         record.losses.extend(ledger.losses.iter().filter(|loss| !loss.keys.is_empty()).cloned());
 
+        // A live key is stranded if it has a copy, but none on a node that clients are sent to.
         let served = ServedKeys::new(self);
         let mut had_keys = !ledger.losses.is_empty() || !ledger.deleted.is_empty();
         for (node, keys) in self.copies() {
@@ -157,6 +177,7 @@ impl<P: Program> World<P> {
                 }
             });
         }
+
         record.evidence = if had_keys { DataEvidence::AllCopies } else { DataEvidence::NoKeys };
         record
     }
@@ -180,12 +201,13 @@ impl<P: Program> World<P> {
     /// Returns the keys that only `node` has. A fault that replaces the node's copy calls this
     /// first, and passes the result to [`World::record_replaced_copy`] afterwards.
     pub(in crate::world) fn keys_only_on(&self, node: NodeNo) -> Vec<KeyName> {
-        match (&self.observers.ledger, self.copy_on(node)) {
-            (Some(_), Some(keys)) => {
-                self.keys_missing_from(CopySearch::new(self, Some(node)), node, keys)
-            }
-            _ => Vec::new(),
+        if self.observers.ledger.is_none() {
+            return Vec::new();
         }
+        let Some(keys) = self.copy_on(node) else { return Vec::new() };
+
+        let other_copies = CopySearch::new(self, Some(node));
+        self.keys_missing_from(other_copies, node, keys)
     }
 
     pub(in crate::world) fn record_replaced_copy(

@@ -66,13 +66,18 @@ impl Iterator for Flap {
     type Item = (Time, Fault);
 
     fn next(&mut self) -> Option<(Time, Fault)> {
-        if self.paths.is_empty() || (self.at >= self.end && !self.is_cut) {
+        let has_healed_for_good = self.at >= self.end && !self.is_cut;
+        if self.paths.is_empty() || has_healed_for_good {
             return None;
         }
-        let (at, paths) = (self.at, self.paths.clone());
+
+        let now = self.at;
+        self.at = self.end.min(now + self.every);
         self.is_cut = !self.is_cut;
-        self.at = self.end.min(at + self.every);
-        Some((at, if self.is_cut { Fault::Cut(paths) } else { Fault::Mend(paths) }))
+
+        let paths = self.paths.clone();
+        let fault = if self.is_cut { Fault::Cut(paths) } else { Fault::Mend(paths) };
+        Some((now, fault))
     }
 }
 

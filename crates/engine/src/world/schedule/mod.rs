@@ -30,6 +30,9 @@ pub struct ZeroIntervalError;
 /// A directed path between two nodes.
 pub type NodePath = (NodeNo, NodeNo);
 
+/// The constructor [`Fault::Cut`] or [`Fault::heal_paths`].
+type PathFault = fn(Vec<(Site, Site)>) -> Fault;
+
 /// A list of faults sorted by time. Faults at the same time keep their insertion order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schedule {
@@ -71,7 +74,9 @@ impl Schedule {
 
     /// Removes and returns the first fault if it is due by `now`.
     pub fn take_due(&mut self, now: Time) -> Option<(Time, Fault)> {
-        self.next().filter(|at| *at <= now)?;
+        if self.next()? > now {
+            return None;
+        }
         self.faults.pop_front()
     }
 
@@ -85,18 +90,26 @@ impl Schedule {
         });
     }
 
-    fn change(&mut self, at: Time, paths: impl IntoIterator<Item = NodePath>, cut: bool) {
+    /// Adds a fault on the given paths, unless there are none.
+    fn add_on_paths(
+        &mut self,
+        at: Time,
+        fault: PathFault,
+        paths: impl IntoIterator<Item = NodePath>,
+    ) {
         let paths: Vec<(Site, Site)> =
             paths.into_iter().map(|(from, to)| (from.into(), to.into())).collect();
         if !paths.is_empty() {
-            self.add(at, if cut { Fault::Cut(paths) } else { Fault::Mend(paths) });
+            self.add(at, fault(paths));
         }
     }
 }
 
 impl Extend<(Time, Fault)> for Schedule {
     fn extend<T: IntoIterator<Item = (Time, Fault)>>(&mut self, faults: T) {
-        faults.into_iter().for_each(|(at, fault)| self.add(at, fault));
+        for (at, fault) in faults {
+            self.add(at, fault);
+        }
     }
 }
 
@@ -163,19 +176,36 @@ impl NetworkBaseline {
     #[must_use]
     pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
         let group_of = self.group_of(groups);
-        let paths = self.all().flat_map(|from| self.all().map(move |to| (from, to)));
-        let apart = |&(from, to): &NodePath| group_of[from.index()] != group_of[to.index()];
-        paths.filter(apart).filter(|path| !self.cut.contains(path)).collect()
+        let mut paths = Vec::new();
+        for from in self.all() {
+            for to in self.all() {
+                let crosses_groups = group_of[from.index()] != group_of[to.index()];
+                if crosses_groups && !self.cut.contains(&(from, to)) {
+                    paths.push((from, to));
+                }
+            }
+        }
+        paths
     }
 
     /// Returns the open paths to and from the given nodes.
     #[must_use]
     pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
-        let around = |&node: &NodeNo| {
-            let others = self.all().filter(move |other| *other != node);
-            others.flat_map(move |other| [(node, other), (other, node)])
-        };
-        nodes.iter().flat_map(around).filter(|path| !self.cut.contains(path)).collect()
+        let mut paths = Vec::new();
+        for &node in nodes {
+            for other in self.all().filter(|&other| other != node) {
+                paths.extend([(node, other), (other, node)]);
+            }
+        }
+        paths.into_iter().filter(|path| !self.cut.contains(path)).collect()
+    }
+
+    /// Returns true if a path is already cut. Only paths between nodes are tracked.
+    pub(super) fn is_cut(&self, from: Site, to: Site) -> bool {
+        match (from, to) {
+            (Site::Node(from), Site::Node(to)) => self.cut.contains(&(from, to)),
+            _ => false,
+        }
     }
 }
 

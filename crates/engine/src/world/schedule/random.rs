@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::world::Fault;
-use crate::world::schedule::{NetworkBaseline, NodePath, Schedule, ZeroIntervalError};
+use crate::world::schedule::{NetworkBaseline, NodePath, PathFault, Schedule, ZeroIntervalError};
 use sim_store::rng::SmallStream;
 use sim_store::time::{Span, Time};
 
@@ -49,15 +49,23 @@ impl RandomPartitions {
         if self.every == Span::ZERO {
             return Err(ZeroIntervalError);
         }
-        let node = |node: NodeNo| {
-            let mut rng = rng(node);
-            (baseline.begin + self.pause(baseline.nodes, &mut rng), rng)
-        };
-        let nodes = baseline.all().map(node).collect();
+
+        let mut nodes = Vec::with_capacity(baseline.nodes as usize);
+        for node in baseline.all() {
+            let mut node_rng = rng(node);
+            let next_partition = baseline.begin + self.pause(baseline.nodes, &mut node_rng);
+            nodes.push(PartitionInitiator { next_partition, rng: node_rng });
+        }
+
         let state =
             PartitionState { params: self, count: baseline.nodes, nodes, blocked: BTreeMap::new() };
-        let (now, cut, ready) = (baseline.begin, baseline.cut.clone(), Schedule::new());
-        Ok(RandomCuts { state, cut, now, ready, is_over: false })
+        Ok(RandomCuts {
+            state,
+            cut: baseline.cut.clone(),
+            now: baseline.begin,
+            ready: Schedule::new(),
+            is_over: false,
+        })
     }
 
     /// Samples the delay until a node starts its next partition. The delay is scaled so that the
@@ -81,9 +89,25 @@ pub struct RandomCuts {
 }
 
 impl RandomCuts {
-    fn change(&mut self, paths: Vec<NodePath>, cut: bool) {
+    /// Advances to the next instant at which paths may change, and queues its faults.
+    fn advance(&mut self) {
+        if self.now >= self.state.params.until {
+            let still_cut = self.state.expire_blocks(Time(u64::MAX));
+            self.queue_fault(Fault::heal_paths, still_cut);
+            self.is_over = true;
+            return;
+        }
+
+        self.now = self.state.next_change();
+        let reopened = self.state.expire_blocks(self.now);
+        self.queue_fault(Fault::heal_paths, reopened);
+        let newly_cut = self.state.start_due_partitions(self.now);
+        self.queue_fault(Fault::Cut, newly_cut);
+    }
+
+    fn queue_fault(&mut self, fault: PathFault, paths: Vec<NodePath>) {
         let changed = paths.into_iter().filter(|path| !self.cut.contains(path));
-        self.ready.change(self.now, changed, cut);
+        self.ready.add_on_paths(self.now, fault, changed);
     }
 }
 
@@ -92,17 +116,7 @@ impl Iterator for RandomCuts {
 
     fn next(&mut self) -> Option<(Time, Fault)> {
         while self.ready.is_empty() && !self.is_over {
-            if self.now < self.state.params.until {
-                self.now = self.state.next();
-                let mended = self.state.expire_blocks(self.now);
-                self.change(mended, false);
-                let blocked = self.state.block(self.now);
-                self.change(blocked, true);
-            } else {
-                let remaining = self.state.expire_blocks(Time(u64::MAX));
-                self.change(remaining, false);
-                self.is_over = true;
-            }
+            self.advance();
         }
         self.ready.take_due(self.now)
     }
@@ -112,18 +126,23 @@ impl Iterator for RandomCuts {
 struct PartitionState {
     params: RandomPartitions,
     count: u32,
-    /// Each node's next partition time and random stream.
-    nodes: Vec<(Time, SmallStream)>,
+    nodes: Vec<PartitionInitiator>,
     /// The expiry time of each `(blocker, blocked)` pair.
     blocked: BTreeMap<NodePath, Time>,
 }
 
+#[derive(Debug, Clone)]
+struct PartitionInitiator {
+    next_partition: Time,
+    rng: SmallStream,
+}
+
 impl PartitionState {
     /// Returns the time of the next change: either a partition starting or a block expiring.
-    fn next(&self) -> Time {
-        let blocks = self.nodes.iter().map(|(at, _)| *at);
-        let times = blocks.chain(self.blocked.values().copied());
-        times.min().unwrap_or(self.params.until).min(self.params.until)
+    fn next_change(&self) -> Time {
+        let starts = self.nodes.iter().map(|node| node.next_partition);
+        let expiries = self.blocked.values().copied();
+        starts.chain(expiries).fold(self.params.until, Time::min)
     }
 
     /// Returns true if either node blocks the other.
@@ -132,74 +151,92 @@ impl PartitionState {
     }
 
     /// Starts the partitions that are due and returns the newly cut paths.
-    fn block(&mut self, now: Time) -> Vec<NodePath> {
-        let mut fresh = Vec::new();
-        for number in 0..self.nodes.len() {
-            let (at, rng) = &mut self.nodes[number];
-            if *at > now {
+    fn start_due_partitions(&mut self, now: Time) -> Vec<NodePath> {
+        let mut newly_cut = Vec::new();
+        for node in (0..self.count).map(NodeNo) {
+            let initiator = &mut self.nodes[node.index()];
+            if initiator.next_partition > now {
                 continue;
             }
-            *at += self.params.pause(self.count, rng);
-            let mut rng = rng.clone();
-            self.start_partition(now, NodeNo(number as u32), &mut rng, &mut fresh);
-            self.nodes[number].1 = rng;
+
+            let mut rng = initiator.rng.clone();
+            initiator.next_partition += self.params.pause(self.count, &mut rng);
+            self.start_partition(now, node, &mut rng, &mut newly_cut);
+            self.nodes[node.index()].rng = rng;
         }
-        fresh
+        newly_cut
     }
 
-    /// Starts a partition initiated by node `by`.
-    ///
-    /// The node picks a random proper subset of the peers that it is not already blocking. Those
-    /// peers form its side of the partition. The node and its reachable peers on that side then
-    /// block all other nodes for a random duration. A new block replaces any existing block between
-    /// the same nodes.
+    /// Starts a partition between a random side around `initiator` and all other nodes. A new block
+    /// replaces any existing block between the same nodes.
     fn start_partition(
         &mut self,
         now: Time,
-        by: NodeNo,
+        initiator: NodeNo,
         rng: &mut SmallStream,
-        fresh: &mut Vec<NodePath>,
+        newly_cut: &mut Vec<NodePath>,
     ) {
-        let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
-        let mut side: Vec<NodeNo> =
-            others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();
-        // A node that already blocks many peers is less likely to start another partition.
-        if side.is_empty() || rng.below(self.count) > side.len() as u32 {
-            return;
-        }
-        let taken = rng.below((side.len() as u32 - 1).max(1));
-        while side.len() > taken as usize {
-            let at = rng.below(side.len() as u32);
-            side.remove(at as usize);
-        }
-        let mut members: Vec<NodeNo> =
-            side.iter().copied().filter(|&member| !self.are_apart(by, member)).collect();
-        side.push(by);
-        members.push(by);
-        for &member in &members {
+        let Some(side) = self.choose_side(initiator, rng) else { return };
+
+        // Only the members that the initiator can reach take part in the blocking.
+        let mut blockers = side.clone();
+        blockers.retain(|&member| !self.are_apart(initiator, member));
+
+        let (shortest, longest) = self.params.lasts;
+        for blocker in blockers {
             for outsider in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
-                let until = now + rng.span(self.params.lasts.0, self.params.lasts.1);
-                if until == now {
+                let expiry = now + rng.span(shortest, longest);
+                if expiry == now {
                     continue;
                 }
-                if !self.are_apart(member, outsider) {
-                    fresh.extend([(member, outsider), (outsider, member)]);
+
+                if !self.are_apart(blocker, outsider) {
+                    newly_cut.extend([(blocker, outsider), (outsider, blocker)]);
                 }
-                self.blocked.insert((member, outsider), until);
+                self.blocked.insert((blocker, outsider), expiry);
             }
         }
+    }
+
+    /// Returns a random proper subset of the peers that `initiator` does not block, followed by the
+    /// initiator itself. Returns `None` if it starts no partition this time.
+    fn choose_side(&self, initiator: NodeNo, rng: &mut SmallStream) -> Option<Vec<NodeNo>> {
+        let mut side: Vec<NodeNo> = (0..self.count)
+            .map(NodeNo)
+            .filter(|&peer| peer != initiator && !self.blocked.contains_key(&(initiator, peer)))
+            .collect();
+        let candidates = side.len() as u32;
+
+        // A node that already blocks many peers is less likely to start another partition.
+        if candidates == 0 || rng.below(self.count) > candidates {
+            return None;
+        }
+
+        let peers_to_keep = rng.below((candidates - 1).max(1)) as usize;
+        while side.len() > peers_to_keep {
+            let index = rng.below(side.len() as u32);
+            side.remove(index as usize);
+        }
+
+        side.push(initiator);
+        Some(side)
     }
 
     /// Removes expired blocks and returns the paths that have reopened.
     fn expire_blocks(&mut self, now: Time) -> Vec<NodePath> {
-        let over = self.blocked.iter().filter(|(_, until)| **until <= now);
-        let mut over: Vec<NodePath> =
-            over.map(|(&(by, target), _)| (by.min(target), by.max(target))).collect();
-        over.sort_unstable();
-        over.dedup();
-        self.blocked.retain(|_, until| *until > now);
-        over.retain(|&(a, b)| !self.are_apart(a, b));
-        over.into_iter().flat_map(|(a, b)| [(a, b), (b, a)]).collect()
+        let mut pairs = Vec::new();
+        for (&(blocker, target), &expiry) in &self.blocked {
+            if expiry <= now {
+                pairs.push((blocker.min(target), blocker.max(target)));
+            }
+        }
+        pairs.sort_unstable();
+        pairs.dedup();
+        self.blocked.retain(|_, expiry| *expiry > now);
+
+        // A pair stays disconnected while the block in the other direction lasts.
+        pairs.retain(|&(a, b)| !self.are_apart(a, b));
+        pairs.into_iter().flat_map(|(a, b)| [(a, b), (b, a)]).collect()
     }
 }
 

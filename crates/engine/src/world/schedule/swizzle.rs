@@ -1,7 +1,10 @@
 //! The swizzle pattern, which isolates nodes one at a time and reconnects them in a different
 //! order.
 
+use std::collections::BTreeSet;
+
 use crate::network::NodeNo;
+use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
 use sim_store::rng::SmallStream;
 use sim_store::time::Span;
@@ -16,28 +19,39 @@ pub fn swizzle(
     every: Span,
     rng: &mut SmallStream,
 ) -> Schedule {
-    let orders = [(); 2].map(|()| shuffled(nodes, rng));
-    let whole = baseline.around(nodes);
-    let of_one = |node: NodeNo, off: &[NodeNo]| -> Vec<NodePath> {
-        let is_of = |&&(from, to): &&NodePath| {
-            (from == node || to == node) && !off.contains(&from) && !off.contains(&to)
-        };
-        whole.iter().filter(is_of).copied().collect()
-    };
+    let open_paths = baseline.around(nodes);
     let mut schedule = Schedule::new();
-    let mut at = baseline.begin;
-    let mut off: Vec<NodeNo> = Vec::new();
-    for &node in &orders[0] {
-        schedule.change(at, of_one(node, &off), true);
-        off.push(node);
-        at += every;
+    let mut time = baseline.begin;
+    let mut isolated = Vec::new();
+
+    for node in shuffled(nodes, rng) {
+        let paths = paths_to_connected_peers(&open_paths, node, &isolated);
+        schedule.add_on_paths(time, Fault::Cut, paths);
+        isolated.push(node);
+        time += every;
     }
-    for &node in &orders[1] {
-        off.retain(|other| *other != node);
-        schedule.change(at, of_one(node, &off), false);
-        at += every;
+
+    for node in shuffled(nodes, rng) {
+        isolated.retain(|&other| other != node);
+        let paths = paths_to_connected_peers(&open_paths, node, &isolated);
+        schedule.add_on_paths(time, Fault::heal_paths, paths);
+        time += every;
     }
     schedule
+}
+
+/// Returns the paths to and from `node` that have no isolated end.
+fn paths_to_connected_peers(
+    paths: &BTreeSet<NodePath>,
+    node: NodeNo,
+    isolated: &[NodeNo],
+) -> Vec<NodePath> {
+    paths
+        .iter()
+        .copied()
+        .filter(|&(from, to)| from == node || to == node)
+        .filter(|(from, to)| !isolated.contains(from) && !isolated.contains(to))
+        .collect()
 }
 
 fn shuffled(nodes: &[NodeNo], rng: &mut SmallStream) -> Vec<NodeNo> {
