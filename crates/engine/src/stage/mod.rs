@@ -39,12 +39,18 @@ pub struct Stage {
     patterns: Vec<FaultPattern>,
     /// The nodes to start as soon as their current process exits.
     pending_starts: Vec<NodeNo>,
-    /// The faults to schedule when a node's process exits, each with its delay.
-    exit_actions: Vec<(NodeNo, Vec<(Span, Fault)>)>,
+    exit_actions: Vec<ExitAction>,
     /// The nodes that are being shut down cleanly. Their writes are flushed to disk before they are
     /// powered off.
     shutting_down: Vec<NodeNo>,
     rejected_faults: Vec<RejectedFault>,
+}
+
+/// The faults to schedule when a node's process exits, each with its delay.
+#[derive(Debug)]
+struct ExitAction {
+    node: NodeNo,
+    faults: Vec<(Span, Fault)>,
 }
 
 /// A scheduled fault that could not be applied when it became due.
@@ -124,16 +130,17 @@ impl Stage {
     /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, node: NodeNo) {
         self.pending_starts.push(node);
-        self.launch();
+        self.start_exited_nodes();
     }
 
-    fn launch(&mut self) {
-        let Stage { world, pending_starts: launches, .. } = self;
-        // If another node has taken the address, startup fails and the node stays down.
-        launches.retain(|&node| {
-            let is_down = world.status(node) == ProcessStatus::Down;
-            let _ = is_down.then(|| world.start(node));
-            !is_down
+    fn start_exited_nodes(&mut self) {
+        self.pending_starts.retain(|&node| {
+            if self.world.status(node) != ProcessStatus::Down {
+                return true;
+            }
+            // If another node has taken the address, startup fails and the node stays down.
+            let _ = self.world.start(node);
+            false
         });
     }
 
@@ -156,16 +163,15 @@ impl Stage {
     /// # Errors
     /// Returns an error if the node does not exist.
     pub fn end(&mut self, node: NodeNo, then: Vec<(Span, Fault)>) -> Result<(), FaultError> {
-        match self.world.status(node) {
-            ProcessStatus::Down | ProcessStatus::Crashing => {}
-            status => {
-                self.world.terminate(node)?;
-                if status == ProcessStatus::Paused {
-                    self.world.resume(node)?;
-                }
-            }
+        let status = self.world.status(node);
+        if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
+            self.world.terminate(node)?;
         }
-        self.exit_actions.push((node, then));
+        if status == ProcessStatus::Paused {
+            self.world.resume(node)?;
+        }
+
+        self.exit_actions.push(ExitAction { node, faults: then });
         self.schedule_exit_actions();
         Ok(())
     }
@@ -173,24 +179,26 @@ impl Stage {
     /// Returns true if a node is being [stopped](Stage::end) or still has follow-up faults pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
-        let follows = |fault: &Fault| match *fault {
+        let awaits_exit = self.exit_actions.iter().any(|action| action.node == node);
+        if awaits_exit || self.shutting_down.contains(&node) {
+            return true;
+        }
+
+        self.schedule.iter().any(|(_, fault)| match *fault {
             Fault::Move(target, _) | Fault::Start(target) => target == node,
             _ => false,
-        };
-        self.shutting_down.contains(&node)
-            || self.exit_actions.iter().any(|(target, _)| *target == node)
-            || self.schedule.iter().any(|(_, fault)| follows(fault))
+        })
     }
 
     fn schedule_exit_actions(&mut self) {
-        let Stage { world, exit_actions: endings, schedule, .. } = self;
-        endings.retain_mut(|(node, then)| {
-            let runs = world.status(*node) != ProcessStatus::Down;
-            if !runs {
-                schedule.extend(then.drain(..).map(|(after, fault)| (world.now() + after, fault)));
+        let due = self
+            .exit_actions
+            .extract_if(.., |action| self.world.status(action.node) == ProcessStatus::Down);
+        for action in due {
+            for (delay, fault) in action.faults {
+                self.schedule.add(self.world.now() + delay, fault);
             }
-            runs
-        });
+        }
     }
 
     fn has_no_exit_actions(&self) -> bool {
@@ -220,17 +228,22 @@ impl Stage {
         if let Some(fault) = self.schedule.take_due(due) {
             return Some(fault);
         }
-        let fault = self.patterns.iter_mut().find(|pattern| pattern.due() == Some(due))?.next();
+
+        let pattern = self.patterns.iter_mut().find(|pattern| pattern.due() == Some(due))?;
+        let fault = pattern.next();
         self.patterns.retain(|pattern| pattern.due().is_some());
         fault
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        let is_clean_shutdown = |&node: &NodeNo| *fault == Fault::PowerOff(node);
-        match self.shutting_down.iter().position(is_clean_shutdown) {
-            Some(index) => self.world.switch_off(self.shutting_down.swap_remove(index)),
-            None => self.world.apply(fault),
+        // The power-off that ends a clean shutdown loses no writes.
+        if let Fault::PowerOff(node) = *fault
+            && let Some(index) = self.shutting_down.iter().position(|&other| other == node)
+        {
+            self.shutting_down.swap_remove(index);
+            return self.world.switch_off(node);
         }
+        self.world.apply(fault)
     }
 
     fn apply_due(&mut self) {
@@ -247,37 +260,39 @@ impl Stage {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn step(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        match self.external.next() {
-            Some(due) if due <= limit => {
-                if !self.step_before_external(due)? {
-                    self.external.do_next(&mut self.world);
-                }
-                Ok(true)
-            }
-            _ => self.step_before_external(limit),
+        let Some(action_at) = self.external.next().filter(|&due| due <= limit) else {
+            return self.step_before_external(limit);
+        };
+
+        // An external action runs after every other event up to and including its time.
+        let had_event = self.step_before_external(action_at)?;
+        if !had_event {
+            self.external.do_next(&mut self.world);
         }
+        Ok(true)
     }
 
     fn step_before_external(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        match self.next_fault() {
-            Some(due) if due <= limit => {
-                if !self.step_actors(due)? {
-                    self.apply_due();
-                }
-                Ok(true)
-            }
-            _ => self.step_actors(limit),
+        let Some(fault_at) = self.next_fault().filter(|&due| due <= limit) else {
+            return self.step_actors(limit);
+        };
+
+        let had_event = self.step_actors(fault_at)?;
+        if !had_event {
+            self.apply_due();
         }
+        Ok(true)
     }
 
     fn step_actors(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         if self.has_no_actors() {
             return self.world.step_or_advance(limit);
         }
-        let wakes = self.actors_wake_at().filter(|wakes| *wakes <= limit);
-        let happened = self.world.step_or_advance(wakes.unwrap_or(limit))?;
+
+        let wakeup = self.actors_wake_at().filter(|&wakeup| wakeup <= limit);
+        let had_event = self.world.step_or_advance(wakeup.unwrap_or(limit))?;
         self.advance_actors();
-        Ok(happened || wakes.is_some())
+        Ok(had_event || wakeup.is_some())
     }
 
     /// Returns the earliest time at which a tool or workload client needs to wake up.
@@ -295,10 +310,11 @@ impl Stage {
                 ClientOwner::External(client) => self.external.deliver(client, notification.event),
             }
         }
+
         self.tools.advance(&mut self.world);
         self.crew.advance(&mut self.world);
         if !self.has_no_exit_actions() {
-            self.launch();
+            self.start_exited_nodes();
             self.schedule_exit_actions();
         }
     }
@@ -362,12 +378,17 @@ impl Stage {
 
     /// Like [`Stage::step`], but fast-forwards through events that do not involve an actor.
     fn step_to_actor_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let next = [self.actors_wake_at(), self.next_fault(), self.external.next()];
-        let next = next.into_iter().flatten().min();
-        let before = Time(next.unwrap_or(limit).min(limit).0.saturating_sub(1));
-        if self.has_no_exit_actions() && self.world.run_until_notification(before)? {
-            self.advance_actors();
-            return Ok(true);
+        // Exit actions must be checked after every event, which rules out fast-forwarding.
+        if self.has_no_exit_actions() {
+            let deadlines = [self.actors_wake_at(), self.next_fault(), self.external.next()];
+            let deadline = deadlines.into_iter().flatten().fold(limit, Time::min);
+            let just_before = Time(deadline.0.saturating_sub(1));
+
+            let was_notified = self.world.run_until_notification(just_before)?;
+            if was_notified {
+                self.advance_actors();
+                return Ok(true);
+            }
         }
         self.step(limit)
     }
@@ -381,22 +402,33 @@ impl Stage {
         count: usize,
         limit: Time,
     ) -> Result<(), BudgetSpent> {
-        while self.external.event_count() < count && self.step_to_actor_event(limit)? {}
+        while self.external.event_count() < count {
+            let had_event = self.step_to_actor_event(limit)?;
+            if !had_event {
+                break;
+            }
+        }
         Ok(())
     }
 
+    /// Runs the world and the actors up to `time`, without applying faults or external actions.
     fn run_actors(&mut self, time: Time) -> Result<(), BudgetSpent> {
         if self.has_no_actors() {
             return self.world.run_until(time);
         }
+
         // Fast path: most events do not involve a client, so run them without polling the actors.
-        let mut has_more = !self.tools.any_running() && self.has_no_exit_actions();
-        while has_more {
-            let wakes = self.crew.wakes_at().map_or(time, |wakes| wakes.min(time));
-            let had_event = self.world.run_until_notification(wakes)?;
-            self.advance_actors();
-            has_more = had_event || wakes < time;
+        if !self.tools.any_running() && self.has_no_exit_actions() {
+            loop {
+                let deadline = self.crew.wakes_at().map_or(time, |wakeup| wakeup.min(time));
+                let was_notified = self.world.run_until_notification(deadline)?;
+                self.advance_actors();
+                if !was_notified && deadline == time {
+                    break;
+                }
+            }
         }
+
         while self.step_actors(time)? {}
         Ok(())
     }

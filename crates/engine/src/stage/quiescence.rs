@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use crate::network::NodeNo;
 use crate::stage::Stage;
 use crate::world::{BudgetSpent, ProcessStatus, World};
+use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_node::config::Config;
 use sim_node::wire::flags::Flags;
 use sim_store::id::NodeIx;
+use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span, Time};
 
 /// The polling interval for quiescence checks.
@@ -88,16 +90,21 @@ impl Stage {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn run_until_quiescent(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let mut since = None;
+        let mut quiescent_since = None;
         loop {
             let now = self.now();
-            since = if self.is_quiescent() { since.or(Some(now)) } else { None };
-            if now >= limit
-                || since.is_some_and(|since| now.elapsed_since(since) >= self.settling_time())
-            {
-                return Ok(since.is_some());
+            if self.is_quiescent() {
+                let since = *quiescent_since.get_or_insert(now);
+                if now.elapsed_since(since) >= self.settling_time() {
+                    return Ok(true);
+                }
+            } else {
+                quiescent_since = None;
             }
-            // Check again after one polling interval, or at `limit` if that comes first.
+
+            if now >= limit {
+                return Ok(quiescent_since.is_some());
+            }
             self.run_until(limit.min(now + POLL_INTERVAL))?;
         }
     }
@@ -116,10 +123,9 @@ impl Stage {
     }
 
     /// Returns the largest value of a duration setting among the running nodes.
-    fn longest(&self, time: impl Fn(&Config) -> Millis) -> Span {
-        let nodes =
-            (0..self.world.node_count() as u32).filter_map(|no| self.world.node(NodeNo(no)));
-        nodes.map(|node| time(&node.config)).max().unwrap_or(Millis(0)).span()
+    fn longest(&self, setting: impl Fn(&Config) -> Millis) -> Span {
+        let values = self.world.running_nodes().map(|node| setting(&node.config));
+        values.max().unwrap_or(Millis(0)).span()
     }
 }
 
@@ -138,50 +144,58 @@ impl World {
     /// can bring the node back when its ban expires (§2.9). This is the only way for it to rejoin,
     /// because its own pings are ignored.
     pub(super) fn has_blacklisted_members(&self) -> bool {
-        let nodes = || (0..self.node_count() as u32).filter_map(|no| self.node(NodeNo(no)));
-        let members = || nodes().filter_map(|node| node.cluster());
-        let is_known = |&name: &NodeIx| {
-            members().any(|bus| bus.table.find(name).is_some_and(|peer| peer != bus.myself))
-        };
-        members().flat_map(|bus| bus.blacklist.keys()).any(is_known)
+        self.running_nodes()
+            .filter_map(Node::cluster)
+            .flat_map(|bus| bus.blacklist.keys())
+            .any(|&name| self.is_known_as_peer(name))
+    }
+
+    fn is_known_as_peer(&self, name: NodeIx) -> bool {
+        let mut members = self.running_nodes().filter_map(Node::cluster);
+        members.any(|bus| bus.table.find(name).is_some_and(|peer| peer != bus.myself))
+    }
+
+    fn running_nodes(&self) -> impl Iterator<Item = &Node> {
+        (0..self.node_count() as u32).filter_map(|number| self.node(NodeNo(number)))
     }
 
     fn is_quiescent(&self) -> bool {
-        if !self.is_steady() {
+        if !self.is_steady() || self.running_nodes().any(|node| node.replication.lacks_master()) {
             return false;
         }
-        let nodes = (0..self.node_count() as u32).map(NodeNo);
-        let running: Vec<_> = nodes.filter_map(|node| self.node(node)).collect();
-        let members: Vec<&Bus> = running.iter().filter_map(|node| node.cluster()).collect();
+
+        let members: Vec<&Bus> = self.running_nodes().filter_map(Node::cluster).collect();
         let Some(first) = members.first() else { return false };
         let alive: BTreeSet<NodeIx> =
             members.iter().map(|bus| bus.table.node(bus.myself)).collect();
-        if running.iter().any(|node| node.replication.lacks_master())
-            || !members.iter().all(|bus| has_accurate_view(bus, &alive))
-        {
+        if !members.iter().all(|bus| has_accurate_view(bus, &alive)) {
             return false;
         }
-        let owners = |bus: &Bus| {
-            let name = |(first, last, owner)| (first, last, bus.table.node(owner));
-            bus.slots.runs().map(name).collect::<Vec<_>>()
-        };
-        let agreed = owners(first);
-        members.iter().all(|bus| owners(bus) == agreed)
+
+        let expected = slot_map(first);
+        members.iter().all(|bus| slot_map(bus) == expected)
     }
 }
 
 /// Returns true if a node's state is OK and its view of every peer matches reality.
 fn has_accurate_view(bus: &Bus, alive: &BTreeSet<NodeIx>) -> bool {
-    let knows = |&peer: &_| {
-        let flags = bus.table.flags(peer);
-        match alive.contains(&bus.table.node(peer)) {
-            true => !flags.is_failing() && (peer == bus.myself || bus.table.link(peer).is_some()),
-            false => flags.any(Flags::FAIL) && bus.table.peer(peer).slot_count == 0,
-        }
-    };
     let known = bus.table.order();
-    bus.state_ok
-        && !bus.manual_failover.in_progress()
-        && known.len() >= alive.len()
-        && known.iter().all(knows)
+    if !bus.state_ok || bus.manual_failover.in_progress() || known.len() < alive.len() {
+        return false;
+    }
+
+    known.iter().all(|&peer| {
+        let flags = bus.table.flags(peer);
+        if alive.contains(&bus.table.node(peer)) {
+            let is_connected = peer == bus.myself || bus.table.link(peer).is_some();
+            is_connected && !flags.is_failing()
+        } else {
+            flags.any(Flags::FAIL) && bus.table.peer(peer).slot_count == 0
+        }
+    })
+}
+
+/// Returns the first slot, last slot and owner of each range in a node's view.
+fn slot_map(bus: &Bus) -> Vec<(Slot, Slot, NodeIx)> {
+    bus.slots.runs().map(|(first, last, owner)| (first, last, bus.table.node(owner))).collect()
 }
