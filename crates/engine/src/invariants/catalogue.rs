@@ -7,6 +7,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use Invariant::{Availability, Convergence, Durability, SingleOwner};
 
+struct InvariantRow {
+    /// The display name, followed by the stable name if that differs.
+    names: &'static [&'static str],
+    kind: InvariantKind,
+    property: Option<Invariant>,
+    description: &'static str,
+}
+
 /// Generates [`Invariant`] from a table of variants, names, kinds, properties and descriptions.
 /// If an invariant has two names, the first is its display name and the second is its stable name.
 macro_rules! invariants {
@@ -24,12 +32,20 @@ macro_rules! invariants {
             /// All invariants, in declaration order.
             pub const ALL: [Invariant; [$($name),+].len()] = [$(Invariant::$variant),+];
 
-            const fn row(self) -> (&'static [&'static str], InvariantKind, Option<Invariant>, &'static str) {
+            const fn row(self) -> InvariantRow {
                 match self {
-                    $(Invariant::$variant => (&[$name $(, $stable)?], InvariantKind::$kind, $property, $description),)+
-                    Invariant::Promise => {
-                        (&["promise"], InvariantKind::Safety, None, "the scenario's own expectations are met")
-                    }
+                    $(Invariant::$variant => InvariantRow {
+                        names: &[$name $(, $stable)?],
+                        kind: InvariantKind::$kind,
+                        property: $property,
+                        description: $description,
+                    },)+
+                    Invariant::Promise => InvariantRow {
+                        names: &["promise"],
+                        kind: InvariantKind::Safety,
+                        property: None,
+                        description: "the scenario's own expectations are met",
+                    },
                 }
             }
         }
@@ -139,39 +155,39 @@ impl Invariant {
     /// Returns the stable name, which transcripts, JSON, CSV and stored campaigns use.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        let names = self.row().0;
+        let names = self.row().names;
         names[names.len() - 1]
     }
 
     /// Returns the name that reports and the manual use.
     #[must_use]
     pub const fn display_name(self) -> &'static str {
-        self.row().0[0]
+        self.row().names[0]
     }
 
     /// Returns whether this is a safety or a liveness invariant.
     #[must_use]
     pub const fn kind(self) -> InvariantKind {
-        self.row().1
+        self.row().kind
     }
 
     /// Returns the end-to-end property that this invariant is part of. A property returns itself,
     /// and a check of a single protocol rule returns `None`.
     #[must_use]
     pub const fn property(self) -> Option<Invariant> {
-        self.row().2
+        self.row().property
     }
 
     /// Returns a one-line description.
     #[must_use]
     pub const fn description(self) -> &'static str {
-        self.row().3
+        self.row().description
     }
 
     /// Looks up an invariant by either of its names.
     #[must_use]
     pub fn named(name: &str) -> Option<Invariant> {
-        Invariant::ALL.into_iter().find(|invariant| invariant.row().0.contains(&name))
+        Invariant::ALL.into_iter().find(|invariant| invariant.row().names.contains(&name))
     }
 }
 
@@ -221,37 +237,35 @@ impl Exemption {
         Exemption::RemovedNode,
     ];
 
-    const fn row(self) -> (&'static str, &'static str) {
-        match self {
-            Exemption::UnreplicatedWrite => {
-                ("unreplicated-write", "a write may be lost if no surviving replica received it")
-            }
-            Exemption::NoCopy => (
-                "no-copy",
-                "a shard may stay down if no healthy node has its data and is allowed to fail over",
-            ),
-            Exemption::OpenSlot => {
-                ("open-slot", "nodes may disagree about a slot whose migration is unfinished")
-            }
-            Exemption::UnassignedSlot => {
-                ("unassigned-slot", "a slot that an operator left unassigned need not be served")
-            }
-            Exemption::RemovedNode => (
-                "removed-node",
-                "peers may disagree about a node ID that was forgotten, reset or erased",
-            ),
-        }
-    }
-
     /// Returns the name that reports use.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        self.row().0
+        match self {
+            Exemption::UnreplicatedWrite => "unreplicated-write",
+            Exemption::NoCopy => "no-copy",
+            Exemption::OpenSlot => "open-slot",
+            Exemption::UnassignedSlot => "unassigned-slot",
+            Exemption::RemovedNode => "removed-node",
+        }
     }
 
     /// Returns a one-line description.
     #[must_use]
     pub const fn description(self) -> &'static str {
-        self.row().1
+        match self {
+            Exemption::UnreplicatedWrite => {
+                "a write may be lost if no surviving replica received it"
+            }
+            Exemption::NoCopy => {
+                "a shard may stay down if no healthy node has its data and is allowed to fail over"
+            }
+            Exemption::OpenSlot => "nodes may disagree about a slot whose migration is unfinished",
+            Exemption::UnassignedSlot => {
+                "a slot that an operator left unassigned need not be served"
+            }
+            Exemption::RemovedNode => {
+                "peers may disagree about a node ID that was forgotten, reset or erased"
+            }
+        }
     }
 }

@@ -41,6 +41,20 @@ use crate::world::{ProcessStatus, Program, View, World};
 use sim_store::id::Ids;
 use sim_store::time::{Span, Time};
 
+/// The last result of an expensive computation, with the key for which it is valid.
+#[derive(Debug)]
+struct Cached<K, V>(Option<(K, V)>);
+
+impl<K: PartialEq, V> Cached<K, V> {
+    fn get_or_compute(&mut self, key: K, compute: impl FnOnce() -> V) -> &V {
+        if self.0.as_ref().is_some_and(|(cached_key, _)| *cached_key != key) {
+            self.0 = None;
+        }
+        let (_, value) = self.0.get_or_insert_with(|| (key, compute()));
+        value
+    }
+}
+
 /// Observes a simulated run and checks all invariants.
 #[derive(Debug)]
 pub struct InvariantChecker {
@@ -50,11 +64,11 @@ pub struct InvariantChecker {
     /// The result of the last call to [`InvariantChecker::report`].
     report: Report,
     /// The last write audit, and the [fingerprint](World::fingerprint) of the run at that point.
-    audits: Option<(u64, Vec<AuditedWrites>)>,
+    audits: Cached<u64, Vec<AuditedWrites>>,
     /// The last results for the replicas, with the fingerprint and the time.
-    replica_results: Option<((u64, Time), Report)>,
+    replica_results: Cached<(u64, Time), Report>,
     /// The last record of data, with the fingerprint and the time.
-    data: Option<((u64, Time), DataRecord)>,
+    data: Cached<(u64, Time), DataRecord>,
     last_event_at: Time,
     /// The time until which the cluster is known not to change.
     stable_until: Time,
@@ -75,9 +89,9 @@ impl InvariantChecker {
             safety: SafetyChecks::default(),
             safety_report: Report::default(),
             report: Report::default(),
-            audits: None,
-            replica_results: None,
-            data: None,
+            audits: Cached(None),
+            replica_results: Cached(None),
+            data: Cached(None),
             last_event_at: world.now(),
             stable_until: Time::ZERO,
             skipped: Span::ZERO,
@@ -87,61 +101,59 @@ impl InvariantChecker {
 
     /// Evaluates all invariants in the current state and returns the results.
     pub fn report(&mut self, world: &World, workloads: &ClientGroups) -> &Report {
-        // An `expect` step and the end of the run usually ask about the same state.
+        // An `expect` step and the end of the run usually ask about the same state, so the
+        // expensive parts are cached.
         let fingerprint = world.fingerprint();
-        self.audits.take_if(|(audited, _)| *audited != fingerprint);
-        let (_, audits) = self.audits.get_or_insert_with(|| {
-            (fingerprint, workloads.workloads().map(|it| it.audited_writes(world)).collect())
-        });
-        let mut nodes = (0..world.node_count() as u32).map(NodeNo);
-        let is_stalled = nodes.any(|node| world.status(node) == ProcessStatus::Blocked);
         let now = world.now().max(self.stable_until);
+        let audits = self.audits.get_or_compute(fingerprint, || {
+            workloads.workloads().map(|workload| workload.audited_writes(world)).collect()
+        });
+
         self.report = self.safety_report.clone();
         safety::check_key_copies(world, &mut self.report);
+
+        let mut nodes = (0..world.node_count() as u32).map(NodeNo);
+        let is_stalled = nodes.any(|node| world.status(node) == ProcessStatus::Blocked);
         let deleted_at = |key: &str| world.last_deletion(&KeyName::new(0, key.as_bytes()));
-        self.report.merge(self.properties.report_unless_stalled(
-            now,
-            audits,
-            &deleted_at,
-            is_stalled,
-        ));
+        let properties =
+            self.properties.report_unless_stalled(now, audits, &deleted_at, is_stalled);
+        self.report.merge(properties);
 
-        let end = world.now() + self.skipped;
-        let log = &self.properties.service_log;
-        self.downtime.take_if(|(until, downtime)| *until != end && downtime.lasts());
-        let (_, downtime) = self.downtime.get_or_insert_with(|| (end, log.clients(end).downtime()));
-        self.report.set_service(log.clone(), end, downtime);
-
-        let state = (fingerprint, now);
-        self.data.take_if(|(inspected, _)| *inspected != state);
-        let (_, data) = self.data.get_or_insert_with(|| (state, world.data_record()));
+        self.report_downtime(world.now() + self.skipped);
+        let data = self.data.get_or_compute((fingerprint, now), || world.data_record());
         self.report.data = data.clone();
 
-        let results = self.inspect_replicas(world, now).clone();
-        self.report.merge(results);
+        let replication = self.inspect_replicas(world, now).clone();
+        self.report.merge(replication);
         &self.report
+    }
+
+    /// Adds the downtime until `end` to the report.
+    fn report_downtime(&mut self, end: Time) {
+        // The cached downtime only depends on the end time if an outage is ongoing.
+        if let Some((until, downtime)) = &self.downtime
+            && *until != end
+            && downtime.lasts()
+        {
+            self.downtime = None;
+        }
+
+        let log = &self.properties.service_log;
+        let (_, downtime) = self.downtime.get_or_insert_with(|| (end, log.clients(end).downtime()));
+        self.report.set_service(log.clone(), end, downtime);
     }
 
     /// Compares each replica with its master.
     fn inspect_replicas(&mut self, world: &World, now: Time) -> &Report {
-        let state = (world.fingerprint(), now);
-        self.replica_results.take_if(|(inspected, _)| *inspected != state);
-        let (_, results) = self.replica_results.get_or_insert_with(|| {
-            let inspect = |replica, master| {
-                if [replica, master]
-                    .iter()
-                    .any(|&node| world.status(node) == ProcessStatus::Blocked)
-                {
-                    ReplicaState::Undecided
-                } else {
-                    ReplicaState::simulated(world, replica, master)
-                }
-            };
+        self.replica_results.get_or_compute((world.fingerprint(), now), || {
             let mut results = Report::default();
-            self.properties.check_replication(now, &inspect, &mut results);
-            (state, results)
-        });
-        results
+            self.properties.check_replication(
+                now,
+                &|replica, master| ReplicaState::simulated(world, replica, master),
+                &mut results,
+            );
+            results
+        })
     }
 
     /// Returns the results of the safety checks so far. Unlike [`InvariantChecker::report`], this
@@ -153,7 +165,8 @@ impl InvariantChecker {
     /// Returns the time of the earliest violation that has been reported.
     #[must_use]
     pub fn first_violation(&self) -> Option<Time> {
-        self.safety_report.violations().chain(self.report.violations()).map(|it| it.at).min()
+        let violations = self.safety_report.violations().chain(self.report.violations());
+        violations.map(|violation| violation.at).min()
     }
 
     /// Returns true if all deadlines since the last fault have passed.

@@ -214,6 +214,7 @@ impl Report {
         self.push(ViolationEntry { kind, violation, unserved: None, witness: None });
     }
 
+    /// Adds a violation, unless there already is one of its kind.
     fn push(&mut self, entry: ViolationEntry) {
         if self.violations.iter().all(|other| other.kind != entry.kind) {
             self.violations.push(entry);
@@ -230,7 +231,10 @@ impl Report {
     /// Adds all results of `other`.
     pub(super) fn merge(&mut self, mut other: Report) {
         self.checked.resize(Invariant::ALL.len(), 0);
-        self.checked.iter_mut().zip(&other.checked).for_each(|(own, more)| *own += more);
+        for (total, count) in self.checked.iter_mut().zip(&other.checked) {
+            *total += count;
+        }
+
         self.undecided.append(&mut other.undecided);
         self.exemptions.append(&mut other.exemptions);
         self.writes.add(&other.writes);
@@ -254,9 +258,11 @@ impl Report {
         // The availability check judges failovers and cluster states. It is no evidence that slots
         // are served if their master turns clients away for another reason.
         let ongoing = downtime.periods().iter().filter(|period| period.lasts);
-        let is_judged =
-            |why| matches!(why, ClusterDown(_) | Frozen | Stopped | Unclaimed | Unreachable);
-        if !ongoing.filter_map(|period| period.service.access.obstacle()).all(is_judged) {
+        let mut obstacles = ongoing.filter_map(|period| period.service.access.obstacle());
+        let are_all_judged = obstacles.all(|obstacle| {
+            matches!(obstacle, ClusterDown(_) | Frozen | Stopped | Unclaimed | Unreachable)
+        });
+        if !are_all_judged {
             self.checked.resize(Invariant::ALL.len(), 0);
             self.checked[Invariant::Availability as usize] = 0;
         }
@@ -279,6 +285,8 @@ impl Report {
     /// Defers the violations that only become due after `now`, and returns the time of the first.
     pub(super) fn defer_after(&mut self, now: Time) -> Option<Time> {
         let first = self.violations().map(|violation| violation.at).filter(|&at| at > now).min()?;
+
+        // Set the due violations aside, because `defer` takes all that are left.
         let due = self.violations.extract_if(.., |entry| entry.violation.at <= now).collect();
         self.defer();
         self.violations = due;
@@ -323,6 +331,7 @@ impl Report {
     pub fn harm_of(&self, violation: &Violation) -> Harm {
         let mut harm = Harm::default();
 
+        // Count the writes that were lost at the time of the violation.
         let mut keys = BTreeSet::new();
         let mut slots = SlotSet::default();
         let mut last_write = None;
@@ -334,11 +343,14 @@ impl Report {
         }
         harm.lost_keys = keys.len() as u64;
 
+        // Collect the outages of the affected slots.
         if keys.is_empty() {
             slots = self.slots_of(violation);
         }
         let outages = self.outages.iter().filter(|period| slots.touches(period.first, period.last));
         let downtime: Downtime = outages.copied().collect();
+
+        // Take the last outage that overlaps the time from the last write to the violation.
         let since = last_write.unwrap_or(violation.at).min(violation.at);
         for (from, to) in downtime.intervals() {
             if from <= violation.at && since <= to {
@@ -407,10 +419,13 @@ impl Report {
     /// Returns how many times an invariant was checked. Zero means that the run did not test it.
     #[must_use]
     pub fn count(&self, invariant: Invariant) -> u64 {
-        match self.checked.get(invariant as usize).copied().unwrap_or(0) {
-            0 => u64::from(self.is_violated(invariant)),
-            _ if self.is_undecided(invariant) => 0,
-            count => count,
+        let count = self.checked.get(invariant as usize).copied().unwrap_or(0);
+        if count == 0 && self.is_violated(invariant) {
+            return 1;
         }
+        if self.is_undecided(invariant) {
+            return 0;
+        }
+        count
     }
 }

@@ -1,7 +1,7 @@
 //! Availability: a core with a quorum serves every shard that it has a copy of.
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::{Core, Member};
 use crate::invariants::properties::handover_bound;
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
@@ -11,128 +11,140 @@ use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
+/// Checks that a core with a quorum has a master for every slot, and that its members are up.
 pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
     if !core.has_quorum() {
         return;
     }
+
     let mut is_covered = true;
     for run in core.owners.runs() {
-        is_covered &= check_owner(core, run, deadline, report);
+        if !has_working_master(core, run) {
+            is_covered = false;
+            report_lost_owner(core, run, deadline, report);
+        }
     }
     for gap in gaps(&core.owners) {
         is_covered = false;
-        let ownership = &core.state.ownership;
-        let is_own =
-            |id| core.masters.iter().any(|&it| ownership.cluster(it) == ownership.cluster(id));
-        match ownership.assigned().owner(gap.0).filter(|&id| is_own(id)) {
-            None => report.exempt(Exemption::UnassignedSlot),
-            Some(_) if core.state.operator.is_range_migrating(gap.0, gap.1) => {
-                report.exempt(Exemption::OpenSlot)
-            }
-            Some(id) => {
-                let nodes = Vec::from_iter(core.state.view.named(id));
-                report.add_unserved(ViolationKind::SlotsWithoutOwner, deadline, nodes, gap);
-            }
-        }
+        report_gap(core, gap, deadline, report);
     }
 
     // A report keeps one violation of each kind, which must be the first to become due.
     let mut members: Vec<_> = core.members().collect();
-    members.sort_by_cached_key(|&(_, node, _)| state_deadline(core, node, deadline));
-    for (_, node, view) in members {
-        if is_covered || !view.settings().require_full_coverage {
-            check_state(core, node, view, deadline, report);
+    members.sort_by_cached_key(|member| state_deadline(core, member.node, deadline));
+    for member in members {
+        if is_covered || !member.view.settings().require_full_coverage {
+            check_state(core, member, deadline, report);
         }
     }
 }
 
-/// Checks that a slot range has a working master, and returns true if it has.
-fn check_owner(
-    core: &Core<'_>,
-    run: &OwnedRun<NodeIx>,
-    deadline: Time,
-    report: &mut Report,
-) -> bool {
-    let ownership = &core.state.ownership;
-    let claims = |id| ownership.slots_of(id).iter().any(|it| it.0 <= run.first && run.last <= it.1);
-    // The owner may have died before it announced its claim, leaving the old master in place.
-    if core.contains(run.owner)
-        || core.service.is_served(run.first, run.last)
-        || core.members().any(|(id, ..)| claims(id))
-    {
+/// Returns true if a slot range is served, or claimed by a member of the core.
+fn has_working_master(core: &Core<'_>, run: &OwnedRun<NodeIx>) -> bool {
+    if core.contains(run.owner) || core.service.is_served(run.first, run.last) {
         return true;
     }
-    let copy = core.members().find(|&(_, node, view)| {
-        !view.settings().replica_no_failover
-            && ownership
-                .shard(run.owner)
-                .is_some_and(|it| ownership.has_copy(node, it, core.quiet_since))
-    });
-    // If the shard has a working master, it is only these slots that are down.
-    let has_master = core
-        .masters
-        .iter()
-        .any(|&it| core.contains(it) && ownership.shard(it) == ownership.shard(run.owner));
-    match copy {
-        None => report.exempt(Exemption::NoCopy),
-        Some(_) if core.state.operator.is_range_migrating(run.first, run.last) => {
-            report.exempt(Exemption::OpenSlot);
-        }
-        Some((id, node, _)) if has_master || core.masters.contains(&id) => {
-            report.add_unserved(
-                ViolationKind::SlotsWithoutOwner,
-                deadline,
-                vec![node],
-                (run.first, run.last),
-            );
-        }
-        Some((_, node, _)) => report.add_unserved(
-            ViolationKind::MasterNotReplaced,
-            deadline,
-            vec![node],
-            (run.first, run.last),
-        ),
+
+    // The owner may have died before it announced its claim, leaving the old master in place.
+    let mut claims = core.members().flat_map(|member| core.state.ownership.slots_of(member.id));
+    claims.any(|&(first, last)| first <= run.first && run.last <= last)
+}
+
+/// Reports a slot range whose owner is lost and has not been replaced, unless it is exempt.
+fn report_lost_owner(core: &Core<'_>, run: &OwnedRun<NodeIx>, deadline: Time, report: &mut Report) {
+    let Some(candidate) = failover_candidate(core, run.owner) else {
+        report.exempt(Exemption::NoCopy);
+        return;
+    };
+    if core.state.operator.is_range_migrating(run.first, run.last) {
+        report.exempt(Exemption::OpenSlot);
+        return;
     }
-    false
+
+    // If the shard has a working master, it is only these slots that are down.
+    let kind = if core.has_master_in_shard_of(run.owner) || core.masters.contains(&candidate.id) {
+        ViolationKind::SlotsWithoutOwner
+    } else {
+        ViolationKind::MasterNotReplaced
+    };
+    report.add_unserved(kind, deadline, vec![candidate.node], (run.first, run.last));
+}
+
+/// Returns a member that has the data of `master` and is allowed to fail over.
+fn failover_candidate<'a>(core: &Core<'a>, master: NodeIx) -> Option<Member<'a>> {
+    let ownership = &core.state.ownership;
+    let shard = ownership.shard(master)?;
+    core.members().find(|member| {
+        !member.view.settings().replica_no_failover
+            && ownership.has_copy(member.node, shard, core.quiet_since)
+    })
+}
+
+/// Reports a slot range that no node claims, unless it is exempt.
+fn report_gap(core: &Core<'_>, (first, last): (Slot, Slot), deadline: Time, report: &mut Report) {
+    let ownership = &core.state.ownership;
+    let Some(last_owner) = ownership.assigned().owner(first) else {
+        report.exempt(Exemption::UnassignedSlot);
+        return;
+    };
+
+    let cluster = ownership.cluster(last_owner);
+    let was_in_this_cluster = core.masters.iter().any(|&id| ownership.cluster(id) == cluster);
+    if !was_in_this_cluster {
+        report.exempt(Exemption::UnassignedSlot);
+    } else if core.state.operator.is_range_migrating(first, last) {
+        report.exempt(Exemption::OpenSlot);
+    } else {
+        let nodes = Vec::from_iter(core.state.view.named(last_owner));
+        report.add_unserved(ViolationKind::SlotsWithoutOwner, deadline, nodes, (first, last));
+    }
 }
 
 /// Checks that a member accepts commands.
-fn check_state(
-    core: &Core<'_>,
-    node: NodeNo,
-    view: &NodeView,
-    deadline: Time,
-    report: &mut Report,
-) {
+fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut Report) {
+    let Member { node, view, .. } = member;
     report.checked(Invariant::Availability);
     report.checked(Invariant::ClustersComeBack);
     if view.state_ok() {
         return;
     }
-    let operator = &core.state.operator;
+
+    // The node is excused if each slot with a failing owner is in an unfinished migration.
     let runs = view.slots().runs().iter();
     let failing: Vec<_> =
-        runs.filter(|it| view.marks_failed(it.owner) || view.suspects(it.owner)).collect();
-    let is_unfinished = |run: &&OwnedRun<NodeIx>| {
-        run.first.up_to(run.last).all(|it| operator.is_partly_assigned(it))
-    };
-    if !failing.is_empty() && failing.iter().all(is_unfinished) {
-        return report.exempt(Exemption::OpenSlot);
+        runs.filter(|run| view.marks_failed(run.owner) || view.suspects(run.owner)).collect();
+    let mut failing_slots = failing.iter().flat_map(|run| run.first.up_to(run.last));
+    let all_migrating = failing_slots.all(|slot| core.state.operator.is_partly_assigned(slot));
+    if !failing.is_empty() && all_migrating {
+        report.exempt(Exemption::OpenSlot);
+        return;
+    }
+
+    let (kind, witness) = explain_down_state(view, &failing);
+    report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
+}
+
+/// Returns the reason why a node is down, and a slot that shows it. `failing` lists the ranges
+/// whose owner the node has flagged as PFAIL or FAIL.
+fn explain_down_state(
+    view: &NodeView,
+    failing: &[&OwnedRun<NodeIx>],
+) -> (ViolationKind, Option<Slot>) {
+    if let Some(failed) = failing.iter().find(|run| view.marks_failed(run.owner)) {
+        return (ViolationKind::DownOwnerFailing, Some(failed.first));
     }
 
     // A PFAIL flag does not affect coverage, so a gap takes precedence over it.
-    let gap_decides = view.settings().require_full_coverage
-        && !failing.iter().any(|run| view.marks_failed(run.owner));
-    let gap = gaps(view.slots()).first().map(|&(first, _)| first);
-    let (kind, witness) = if gap.is_some() && (failing.is_empty() || gap_decides) {
-        (ViolationKind::DownSlotsUnassigned, gap)
-    } else if failing.is_empty() {
-        (ViolationKind::DownWithoutReason, None)
-    } else {
-        let failed = failing.iter().find(|run| view.marks_failed(run.owner));
-        (ViolationKind::DownOwnerFailing, Some(failed.unwrap_or(&failing[0]).first))
-    };
-    report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
+    if let Some(&(unassigned, _)) = gaps(view.slots()).first()
+        && (failing.is_empty() || view.settings().require_full_coverage)
+    {
+        return (ViolationKind::DownSlotsUnassigned, Some(unassigned));
+    }
+
+    match failing.first() {
+        Some(suspected) => (ViolationKind::DownOwnerFailing, Some(suspected.first)),
+        None => (ViolationKind::DownWithoutReason, None),
+    }
 }
 
 /// Returns the time from which a node counts as staying down, which may be in the future. A node
@@ -146,11 +158,41 @@ fn state_deadline(core: &Core<'_>, node: NodeNo, deadline: Time) -> Time {
 
 /// Returns the unassigned slot ranges.
 fn gaps<T: Copy + Eq>(owners: &Owners<T>) -> Vec<(Slot, Slot)> {
-    let ends = owners.runs().iter().map(|run| run.last.number() + 1);
-    let starts = owners.runs().iter().map(|run| run.first.number());
-    let ranges = std::iter::once(0).chain(ends).zip(starts.chain([SLOTS]));
-    ranges
-        .filter(|(from, to)| from < to)
-        .filter_map(|(from, to)| Slot::new(from).zip(Slot::new(to - 1)))
-        .collect()
+    let mut gaps = Vec::new();
+    let mut next = 0;
+    for run in owners.runs() {
+        gaps.extend(inclusive_range(next, run.first.number()));
+        next = run.last.number() + 1;
+    }
+    gaps.extend(inclusive_range(next, SLOTS));
+    gaps
+}
+
+/// Returns the first and last slot of `start..end`, or `None` if that range is empty.
+fn inclusive_range(start: u16, end: u16) -> Option<(Slot, Slot)> {
+    if start >= end {
+        return None;
+    }
+    Some((Slot::new(start)?, Slot::new(end - 1)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_are_the_complement_of_the_assigned_slots() {
+        assert_eq!(gaps(&Owners::<u8>::new()), [(Slot::FIRST, Slot::LAST)]);
+
+        let mut owners = Owners::full(0);
+        let middle = Slot::new(100).unwrap();
+        owners.assign(middle, middle, Some(1));
+        assert!(gaps(&owners).is_empty());
+
+        let holes = [Slot::FIRST, middle, Slot::LAST];
+        for slot in holes {
+            owners.assign(slot, slot, None);
+        }
+        assert_eq!(gaps(&owners), holes.map(|slot| (slot, slot)));
+    }
 }

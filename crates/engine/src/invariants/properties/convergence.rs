@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::{Core, Member};
 use crate::invariants::{Exemption, Invariant, Report};
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
@@ -12,9 +12,11 @@ use sim_store::time::Time;
 
 pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
     check_membership(core, deadline, report);
-    if core.members().nth(1).is_none() {
+    let has_several_members = core.members().nth(1).is_some();
+    if !has_several_members {
         return;
     }
+
     report.checked(Invariant::Convergence);
     // A slot is only announced by its owner (§5.8), so claims from outside the core are not compared.
     let claims = core.state.ownership.owners(|id| core.contains(id));
@@ -24,82 +26,107 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
     check_epochs(core, deadline, report);
 }
 
+/// Checks that each member's slot table matches the masters' own `claims`.
 fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
-    for (_, node, view) in core.members() {
+    for member in core.members() {
         report.checked(Invariant::NodesComeToAgree);
-        for run in claims.changes(view.slots()) {
-            let kind = match run.owner {
-                (None, Some(listed)) if !core.contains(listed) => continue,
-                _ if core.state.ownership.assigned().owner(run.first).is_none() => {
-                    report.exempt(Exemption::UnassignedSlot);
-                    continue;
-                }
-                _ if core.state.operator.is_range_migrating(run.first, run.last) => {
-                    report.exempt(Exemption::OpenSlot);
-                    continue;
-                }
-                (None, _) => ViolationKind::SlotsDisowned,
-                (_, None) => ViolationKind::UnassignedOnSomeNodes,
-                _ => ViolationKind::OwnerDiffers,
+        for mismatch in claims.changes(member.view.slots()) {
+            let (claimant, listed_owner) = mismatch.owner;
+            // `claims` leaves out the owners outside the core.
+            if claimant.is_none() && listed_owner.is_some_and(|id| !core.contains(id)) {
+                continue;
+            }
+            if core.state.ownership.assigned().owner(mismatch.first).is_none() {
+                report.exempt(Exemption::UnassignedSlot);
+                continue;
+            }
+            if core.state.operator.is_range_migrating(mismatch.first, mismatch.last) {
+                report.exempt(Exemption::OpenSlot);
+                continue;
+            }
+
+            let kind = if claimant.is_none() {
+                ViolationKind::SlotsDisowned
+            } else if listed_owner.is_none() {
+                ViolationKind::UnassignedOnSomeNodes
+            } else {
+                ViolationKind::OwnerDiffers
             };
-            report.add_for_slot(kind, deadline, vec![node], Some(run.first));
+            report.add_for_slot(kind, deadline, vec![member.node], Some(mismatch.first));
         }
     }
 }
 
 /// Checks that each migrated slot is still in the shard that it was moved to.
 fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
-    let ownership = &core.state.ownership;
-    for (slot, target) in core.state.operator.confirmed_moves() {
-        let owner = claims.owner(slot);
-        let kind = match owner {
-            Some(owner) if ownership.shard(owner) == ownership.shard(target) => None,
-            _ if core.owners.owner(slot).is_some_and(|it| !core.contains(it)) => continue,
-            Some(_) => Some(ViolationKind::MovedSlotReverted),
-            None if core.contains(target) => Some(ViolationKind::MovedSlotUnassigned),
-            None => continue,
-        };
-        report.checked(Invariant::MovedSlotsStayMoved);
-        if let Some(kind) = kind {
-            let nodes =
-                owner.into_iter().chain([target]).filter_map(|it| core.state.view.named(it));
-            report.add_for_slot(kind, deadline, nodes.collect(), Some(slot));
+    let state = core.state;
+    for (slot, target) in state.operator.confirmed_moves() {
+        let claimant = claims.owner(slot);
+        if claimant.is_some_and(|id| state.ownership.is_same_shard(id, target)) {
+            report.checked(Invariant::MovedSlotsStayMoved);
+            continue;
         }
+
+        // There is no verdict while the slot may belong to a node outside the core.
+        if core.owners.owner(slot).is_some_and(|owner| !core.contains(owner)) {
+            continue;
+        }
+        if claimant.is_none() && !core.contains(target) {
+            continue;
+        }
+
+        report.checked(Invariant::MovedSlotsStayMoved);
+        let kind = match claimant {
+            Some(_) => ViolationKind::MovedSlotReverted,
+            None => ViolationKind::MovedSlotUnassigned,
+        };
+        let nodes = claimant.into_iter().chain([target]).filter_map(|id| state.view.named(id));
+        report.add_for_slot(kind, deadline, nodes.collect(), Some(slot));
     }
 }
 
 /// Checks that each member has the right role and no failure flag for every other member.
 fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
-    // A node cannot learn the ID of a master that it has never met (§3.8).
-    let comparable = |role| match role {
-        NodeRole::Replica(master) => NodeRole::Replica(master.filter(|&it| core.contains(it))),
-        role => role,
-    };
-    for (id, node, own) in core.members() {
+    for Member { id, node, view } in core.members() {
         report.checked(Invariant::FailIsCleared);
-        let role = comparable(own.role());
-        for (_, peer, view) in core.members().filter(|it| it.0 != id) {
-            let listed = comparable(view.role_of(id));
-            let is_same = listed == role
-                || role == NodeRole::Replica(None) && matches!(listed, NodeRole::Replica(_));
-            let problems = [
-                (!is_same, ViolationKind::RolesDiffer),
-                (view.suspects(id), ViolationKind::LiveNodeInPfail),
-                (view.marks_failed(id), ViolationKind::LiveNodeInFail),
-            ];
-            for (_, kind) in problems.into_iter().filter(|it| it.0) {
-                report.add_outcome(kind, deadline, vec![node, peer]);
+        let role = comparable_role(core, view.role());
+
+        for peer in core.members().filter(|peer| peer.id != id) {
+            let listed_role = peer.view.role_of(id);
+            let is_role_correct = match role {
+                NodeRole::Replica(None) => matches!(listed_role, NodeRole::Replica(_)),
+                _ => listed_role == role,
+            };
+            if !is_role_correct {
+                report.add_outcome(ViolationKind::RolesDiffer, deadline, vec![node, peer.node]);
+            }
+            if peer.view.suspects(id) {
+                report.add_outcome(ViolationKind::LiveNodeInPfail, deadline, vec![node, peer.node]);
+            }
+            if peer.view.marks_failed(id) {
+                report.add_outcome(ViolationKind::LiveNodeInFail, deadline, vec![node, peer.node]);
             }
         }
     }
 }
 
+/// Leaves out a replica's master if it is outside the core. A node cannot learn the ID of a master
+/// that it has never met (§3.8).
+fn comparable_role(core: &Core<'_>, role: NodeRole) -> NodeRole {
+    match role {
+        NodeRole::Replica(Some(master)) if !core.contains(master) => NodeRole::Replica(None),
+        _ => role,
+    }
+}
+
+/// Checks that no two masters with slots share a config epoch.
 fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
-    let mut epochs = BTreeMap::new();
-    for (_, node, view) in core.members().filter(|it| core.masters.contains(&it.0)) {
+    let mut masters_by_epoch = BTreeMap::new();
+    for master in core.members().filter(|member| core.masters.contains(&member.id)) {
         report.checked(Invariant::EpochsComeToDiffer);
-        if let Some(other) = epochs.insert(view.config_epoch(), node) {
-            report.add_outcome(ViolationKind::EpochCollision, deadline, vec![other, node]);
+        let collision = masters_by_epoch.insert(master.view.config_epoch(), master.node);
+        if let Some(other) = collision {
+            report.add_outcome(ViolationKind::EpochCollision, deadline, vec![other, master.node]);
         }
     }
 }
@@ -108,24 +135,27 @@ fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
 fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
     let state = core.state;
     for (peer, peer_view) in state.view.nodes() {
-        let is_healthy = peer_view.is_responsive() && state.faults.is_healthy(peer);
-        let Some(peer_id) = peer_view.name().filter(|_| is_healthy) else { continue };
+        if !peer_view.is_responsive() || !state.faults.is_healthy(peer) {
+            continue;
+        }
+        let Some(peer_id) = peer_view.name() else { continue };
+
+        // The members of a core know each other by definition.
         if core.contains(peer_id) {
             report.checked(Invariant::MembershipIsMutual);
             continue;
         }
-        for (id, node, view) in core.members() {
-            if view.knows(peer_id) == peer_view.knows(id) || !state.faults.is_connected(node, peer)
-            {
+
+        for member in core.members() {
+            let is_mutual = member.view.knows(peer_id) == peer_view.knows(member.id);
+            if is_mutual || !state.faults.is_connected(member.node, peer) {
                 continue;
             }
-            match state.operator.is_removed(id) || state.operator.is_removed(peer_id) {
-                true => report.exempt(Exemption::RemovedNode),
-                false => report.add_outcome(
-                    ViolationKind::OneSidedMembership,
-                    deadline,
-                    vec![node, peer],
-                ),
+            if state.operator.is_removed(member.id) || state.operator.is_removed(peer_id) {
+                report.exempt(Exemption::RemovedNode);
+            } else {
+                let nodes = vec![member.node, peer];
+                report.add_outcome(ViolationKind::OneSidedMembership, deadline, nodes);
             }
         }
     }
@@ -133,16 +163,19 @@ fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
 
 /// Checks that a core with a quorum marks every unreachable node as FAIL.
 pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &mut Report) {
-    let Some((_, first, view)) = core.members().next().filter(|_| core.has_quorum()) else {
+    let Some(any_member) = core.members().next() else { return };
+    if !core.has_quorum() {
         return;
-    };
-    let reachable = core.reachable_from(first);
-    for peer in view.known().filter(|&it| !core.contains(it)) {
+    }
+
+    let reachable = core.reachable_from(any_member.node);
+    for peer in any_member.view.known().filter(|&id| !core.contains(id)) {
         let peer_node = core.state.view.named(peer);
+        if peer_node.is_some_and(|node| reachable.contains(&node)) {
+            continue;
+        }
         // Only nodes that know a peer can report it, so the quorum must know it.
-        if peer_node.is_some_and(|it| reachable.contains(&it))
-            || !core.members().all(|(.., view)| view.knows(peer))
-        {
+        if !core.members().all(|member| member.view.knows(peer)) {
             continue;
         }
         // Redis stops pinging an ID once another one answers at its address, which harms no client
@@ -151,23 +184,41 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
             report.exempt(Exemption::RemovedNode);
             continue;
         }
-        report.checked(Invariant::DeadNodesAreDetected);
-        for (_, node, view) in core.members().filter(|it| !it.2.marks_failed(peer)) {
-            let kind = if !view.suspects(peer) {
-                ViolationKind::NeverPfail
-            } else if peer_node.is_some_and(|it| core.state.view.node(it).is_running()) {
-                ViolationKind::UnreachableStuckInPfail
-            } else {
-                ViolationKind::StuckInPfail
-            };
 
-            // No node has this ID after a reset or a lost nodes.conf, so report its slots instead.
-            let owned = view.slots().runs().iter().find(|run| run.owner == peer);
-            if let (None, Some(run)) = (peer_node, owned) {
-                report.add_unserved(kind, deadline, vec![node], (run.first, run.last));
-            } else {
-                report.add_outcome(kind, deadline, peer_node.into_iter().chain([node]).collect());
+        report.checked(Invariant::DeadNodesAreDetected);
+        for member in core.members() {
+            if !member.view.marks_failed(peer) {
+                report_undetected(core, member, peer, deadline, report);
             }
         }
+    }
+}
+
+/// Reports that `member` has not marked the dead or unreachable `peer` as FAIL.
+fn report_undetected(
+    core: &Core<'_>,
+    member: Member<'_>,
+    peer: NodeIx,
+    deadline: Time,
+    report: &mut Report,
+) {
+    let peer_node = core.state.view.named(peer);
+    let kind = if !member.view.suspects(peer) {
+        ViolationKind::NeverPfail
+    } else if peer_node.is_some_and(|node| core.state.view.node(node).is_running()) {
+        ViolationKind::UnreachableStuckInPfail
+    } else {
+        ViolationKind::StuckInPfail
+    };
+
+    if let Some(peer_node) = peer_node {
+        report.add_outcome(kind, deadline, vec![peer_node, member.node]);
+        return;
+    }
+
+    // No node has this ID after a reset or a lost nodes.conf, so report its slots instead.
+    match member.view.slots().runs().iter().find(|run| run.owner == peer) {
+        Some(run) => report.add_unserved(kind, deadline, vec![member.node], (run.first, run.last)),
+        None => report.add_outcome(kind, deadline, vec![member.node]),
     }
 }

@@ -25,6 +25,14 @@ pub(super) struct Core<'a> {
     pub(super) masters: BTreeSet<NodeIx>,
 }
 
+/// A node in a [`Core`].
+#[derive(Clone, Copy)]
+pub(super) struct Member<'a> {
+    pub(super) id: NodeIx,
+    pub(super) node: NodeNo,
+    pub(super) view: &'a NodeView,
+}
+
 impl<'a> Core<'a> {
     /// Returns the core of each cluster that has a healthy node.
     pub(super) fn all(
@@ -36,17 +44,19 @@ impl<'a> Core<'a> {
         let mut clusters: BTreeMap<NodeIx, Vec<(NodeIx, NodeNo)>> = BTreeMap::new();
         for (node, view) in state.view.nodes() {
             let is_healthy = view.is_responsive() && state.faults.is_healthy(node);
-            if let Some(id) = view.name().filter(|_| is_healthy) {
+            if is_healthy && let Some(id) = view.name() {
                 clusters.entry(state.ownership.cluster(id)).or_default().push((id, node));
             }
         }
-        let core = |(cluster, healthy)| {
+
+        let mut cores = Vec::with_capacity(clusters.len());
+        for (cluster, healthy) in clusters {
             let owners = state.ownership.cluster_owners(cluster);
             let masters = owners.runs().iter().map(|run| run.owner).collect();
             let members = largest_clique(healthy, &masters, state);
-            Core { state, service, failovers, quiet_since, members, owners, masters }
-        };
-        clusters.into_iter().map(core).collect()
+            cores.push(Core { state, service, failovers, quiet_since, members, owners, masters });
+        }
+        cores
     }
 
     /// Returns true if the core contains a majority of the masters that own slots.
@@ -58,23 +68,43 @@ impl<'a> Core<'a> {
         self.members.contains_key(&id)
     }
 
-    pub(super) fn member(&self, id: NodeIx) -> Option<(NodeNo, &'a NodeView)> {
-        self.members.get(&id).map(|&node| (node, self.state.view.node(node)))
+    /// Returns true if a member owns slots in the shard that `master` is or was the master of.
+    pub(super) fn has_master_in_shard_of(&self, master: NodeIx) -> bool {
+        let ownership = &self.state.ownership;
+        self.masters.iter().any(|&id| self.contains(id) && ownership.is_same_shard(id, master))
     }
 
-    /// Returns the ID, number and view of each member.
-    pub(super) fn members(&self) -> impl Iterator<Item = (NodeIx, NodeNo, &'a NodeView)> {
-        self.members.iter().map(|(&id, &node)| (id, node, self.state.view.node(node)))
+    pub(super) fn member(&self, id: NodeIx) -> Option<Member<'a>> {
+        let node = *self.members.get(&id)?;
+        Some(Member { id, node, view: self.state.view.node(node) })
+    }
+
+    /// Returns the members, ordered by ID.
+    pub(super) fn members(&self) -> impl Iterator<Item = Member<'a>> {
+        self.members.iter().map(|(&id, &node)| Member {
+            id,
+            node,
+            view: self.state.view.node(node),
+        })
     }
 
     /// Returns the responsive nodes that `start` can exchange any traffic with, directly or through
     /// other nodes. The result includes `start`.
     pub(super) fn reachable_from(&self, start: NodeNo) -> Vec<NodeNo> {
-        let others = self.state.view.nodes().filter(|it| it.0 != start && it.1.is_responsive());
-        let mut others: Vec<NodeNo> = others.map(|(node, _)| node).collect();
-        let (mut reached, mut next) = (vec![start], 0);
+        let mut unreached = Vec::new();
+        for (node, view) in self.state.view.nodes() {
+            if node != start && view.is_responsive() {
+                unreached.push(node);
+            }
+        }
+
+        // A breadth-first search, in which `reached` is also the queue.
+        let faults = &self.state.faults;
+        let mut reached = vec![start];
+        let mut next = 0;
         while let Some(&node) = reached.get(next) {
-            reached.extend(others.extract_if(.., |it| !self.state.faults.is_link_down(node, *it)));
+            let neighbours = unreached.extract_if(.., |peer| !faults.is_link_down(node, *peer));
+            reached.extend(neighbours);
             next += 1;
         }
         reached
@@ -90,24 +120,46 @@ fn largest_clique(
     state: &ObservedState,
 ) -> BTreeMap<NodeIx, NodeNo> {
     // Membership can flap after CLUSTER FORGET, so prefer nodes that were never forgotten.
-    let is_stable_master = |id: &NodeIx| masters.contains(id) && !state.operator.is_removed(*id);
+    // Among those, masters come first.
     nodes.sort_by_key(|(id, _)| (state.operator.is_removed(*id), !masters.contains(id)));
-    let is_linked = |a, b| state.faults.is_connected(a, b) && state.are_mutual_peers(a, b);
-    let size = |clique: &[(NodeIx, NodeNo)]| {
-        (clique.iter().filter(|(id, _)| is_stable_master(id)).count(), clique.len())
-    };
-    let (mut best, mut starts) = (Vec::new(), nodes.clone());
-    while let Some(&start) = starts.first() {
-        let mut clique = vec![start];
-        for &(id, node) in &nodes {
-            if node != start.1 && clique.iter().all(|&(_, member)| is_linked(node, member)) {
-                clique.push((id, node));
-            }
-        }
-        starts.retain(|start| !clique.contains(start));
-        if size(&clique) > size(&best) {
+
+    // Grow a clique from each node that no earlier clique contains.
+    let mut best = Vec::new();
+    let mut best_masters = 0;
+    let mut uncovered = nodes.clone();
+    while let Some(&start) = uncovered.first() {
+        let clique = grow_clique(start, &nodes, state);
+        uncovered.retain(|node| !clique.contains(node));
+
+        let stable_masters = clique
+            .iter()
+            .filter(|(id, _)| masters.contains(id) && !state.operator.is_removed(*id))
+            .count();
+        if (stable_masters, clique.len()) > (best_masters, best.len()) {
             best = clique;
+            best_masters = stable_masters;
         }
     }
     best.into_iter().collect()
+}
+
+/// Returns `start`, followed by each candidate that is linked to all nodes chosen before it.
+fn grow_clique(
+    start: (NodeIx, NodeNo),
+    candidates: &[(NodeIx, NodeNo)],
+    state: &ObservedState,
+) -> Vec<(NodeIx, NodeNo)> {
+    let mut clique = vec![start];
+    for &(id, node) in candidates {
+        if (id, node) == start {
+            continue;
+        }
+        let is_linked_to_all = clique.iter().all(|&(_, member)| {
+            state.faults.is_connected(node, member) && state.are_mutual_peers(node, member)
+        });
+        if is_linked_to_all {
+            clique.push((id, node));
+        }
+    }
+    clique
 }

@@ -11,13 +11,14 @@ use crate::invariants::report::LostWrite;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
-use crate::workload::{AuditedWrites, Cause, Event, Loss};
+use crate::workload::{AuditedWrites, Cause, Event, Loss, Summary};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
 /// Returns the last time at which a client deleted a key.
 pub(super) type DeletionTimes<'a> = &'a dyn Fn(&str) -> Option<Time>;
 
+/// Counts the lost writes of all workloads, and reports those that should have survived.
 pub(super) fn check(
     audits: &[AuditedWrites],
     deleted_at: DeletionTimes<'_>,
@@ -25,61 +26,78 @@ pub(super) fn check(
     state: &ObservedState,
 ) -> Report {
     let mut report = Report::default();
-    let promotions = &log.promotions;
-    for AuditedWrites { summary, holders } in audits.iter().filter(|it| it.summary.acknowledged > 0)
-    {
-        report.checked(Invariant::Durability);
-        report.checked(Invariant::ReplicatedWritesSurvive);
-        if promotions.iter().any(|it| it.is_coordinated) {
-            report.checked(Invariant::ManualFailoversLoseNothing);
-        }
-        report.writes.acknowledged += summary.acknowledged;
-        for event in summary.events.iter().filter(|event| event.lost > 0) {
-            *report.writes.lost.entry(event.cause.word().to_owned()).or_default() += event.lost;
+    for AuditedWrites { summary, holders } in audits {
+        if summary.acknowledged == 0 {
+            continue;
         }
 
-        let mut keys: BTreeMap<&str, usize> = BTreeMap::new();
+        report.checked(Invariant::Durability);
+        report.checked(Invariant::ReplicatedWritesSurvive);
+        if log.promotions.iter().any(|promotion| promotion.is_coordinated) {
+            report.checked(Invariant::ManualFailoversLoseNothing);
+        }
+        count_writes(summary, &mut report);
+
+        // A key is numbered by the index of its first lost write, which is unique across workloads.
+        let mut key_numbers: BTreeMap<&str, usize> = BTreeMap::new();
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
-            let unused = report.lost_writes.len();
-            let key = *keys.entry(&loss.key).or_insert(unused);
+            let key = *key_numbers.entry(&loss.key).or_insert(report.lost_writes.len());
             report.lost_writes.push(LostWrite {
                 at: event.at,
                 acknowledged: loss.acknowledged.map(|(at, _)| at),
                 key,
                 slot: Slot::of_key(loss.key.as_bytes()),
             });
-            if deleted_at(&loss.key).is_some_and(|at| is_explained_by_deletion(loss, event, at)) {
-                continue;
-            }
 
-            // A replica that an operator has moved to another master can no longer be promoted.
-            let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
-            let was_moved = |node| {
-                log.reassignments
-                    .iter()
-                    .any(|it| it.1 == node && (acknowledged..event.at).contains(&it.0))
-            };
-            let holder =
-                holder.filter(|&node| !was_moved(node) && !is_replaced_writer(loss, event, node));
-            match classify(loss, event, holder, promotions) {
-                Some((kind, node)) => {
-                    let holder = holder.filter(|&it| it != node);
-                    report.add_outcome(kind, event.at, [node].into_iter().chain(holder).collect());
-                }
-                None if matches!(event.cause, Cause::Flush(_)) => {}
-                None => report.exempt(Exemption::UnreplicatedWrite),
-            }
-            if let Some(nodes) =
-                find_stale_writer(loss, promotions, handover_bound(state.faults.timeout()))
-            {
-                report.add_outcome(ViolationKind::ReplacedMasterKeptWriting, event.at, nodes);
+            let was_deleted =
+                deleted_at(&loss.key).is_some_and(|at| is_explained_by_deletion(loss, event, at));
+            if !was_deleted {
+                check_loss(loss, event, holder, log, state, &mut report);
             }
         }
-        report.harm.lost_keys += keys.len() as u64;
-        report.harm.lost_writes += summary.losses.len() as u64;
+        report.harm.lost_keys += key_numbers.len() as u64;
     }
     report
+}
+
+fn count_writes(summary: &Summary, report: &mut Report) {
+    report.writes.acknowledged += summary.acknowledged;
+    report.harm.lost_writes += summary.losses.len() as u64;
+    for event in summary.events.iter().filter(|event| event.lost > 0) {
+        *report.writes.lost.entry(event.cause.word().to_owned()).or_default() += event.lost;
+    }
+}
+
+/// Reports or exempts a write that was lost in `event`. `holder` is a replica that had received it.
+fn check_loss(
+    loss: &Loss,
+    event: &Event,
+    holder: Option<NodeNo>,
+    log: &FailoverLog,
+    state: &ObservedState,
+    report: &mut Report,
+) {
+    // A replica that an operator has moved to another master can no longer be promoted.
+    let acked_at = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
+    let holder = holder.filter(|&node| {
+        !log.was_reassigned(node, acked_at..event.at) && !is_replaced_writer(loss, event, node)
+    });
+
+    if let Some((kind, node)) = classify(loss, event, holder, &log.promotions) {
+        let nodes = match holder {
+            Some(holder) if holder != node => vec![node, holder],
+            _ => vec![node],
+        };
+        report.add_outcome(kind, event.at, nodes);
+    } else if !matches!(event.cause, Cause::Flush(_)) {
+        report.exempt(Exemption::UnreplicatedWrite);
+    }
+
+    let bound = handover_bound(state.faults.timeout());
+    if let Some(nodes) = find_stale_writer(loss, &log.promotions, bound) {
+        report.add_outcome(ViolationKind::ReplacedMasterKeptWriting, event.at, nodes);
+    }
 }
 
 /// Returns true if a write is missing because a client deleted its key at `deleted_at`.
@@ -92,12 +110,12 @@ fn is_explained_by_deletion(loss: &Loss, event: &Event, deleted_at: Time) -> boo
 /// Returns true if `node` acknowledged a write and lost it by being replaced. It may still hold the
 /// write as a replica, but that does not mean that the write was replicated.
 fn is_replaced_writer(loss: &Loss, event: &Event, node: NodeNo) -> bool {
-    let (Cause::Failover { master: Some(replaced), .. } | Cause::Merge { master: replaced, .. }) =
-        event.cause
-    else {
-        return false;
+    let was_replaced = match event.cause {
+        Cause::Failover { master, .. } => master == Some(node),
+        Cause::Merge { master, .. } => master == node,
+        _ => false,
     };
-    replaced == node && loss.acknowledged.is_some_and(|(_, writer)| writer == node)
+    was_replaced && loss.acknowledged.is_some_and(|(_, writer)| writer == node)
 }
 
 /// Returns the kind of violation that a lost write represents, and the node that lacked the write.
@@ -107,53 +125,84 @@ fn classify(
     holder: Option<NodeNo>,
     promotions: &[Promotion],
 ) -> Option<(ViolationKind, NodeNo)> {
-    let writer = loss.acknowledged.map(|(_, by)| by);
+    let was_replicated = holder.is_some();
     match event.cause {
         Cause::Flush(_) => None,
+        Cause::Restart(_) | Cause::Merge { .. } if !was_replicated => None,
         Cause::Unseen(node) => Some((ViolationKind::UnexplainedLoss, node)),
-        Cause::Restart(node) => holder.map(|_| (ViolationKind::MasterRestartedWithoutWrite, node)),
-        Cause::Merge { master, heir, .. } if writer.is_some_and(|it| it != master) => {
-            holder.map(|_| (ViolationKind::LostAfterMigration, heir))
+        Cause::Restart(node) => Some((ViolationKind::MasterRestartedWithoutWrite, node)),
+        Cause::Merge { master, heir: successor, .. } => {
+            let was_written_elsewhere =
+                loss.acknowledged.is_some_and(|(_, writer)| writer != master);
+            if was_written_elsewhere {
+                Some((ViolationKind::LostAfterMigration, successor))
+            } else {
+                Some((ViolationKind::StaleSideDiscarded, successor))
+            }
         }
-        Cause::Merge { heir, .. } => holder.map(|_| (ViolationKind::StaleSideDiscarded, heir)),
-        Cause::Failover { heir, .. } => {
-            let earlier = &promotions[..promotions.partition_point(|it| it.at <= event.at)];
-            let index = earlier.iter().rposition(|it| it.winner == heir);
-            let kind = match index.map(|index| (&earlier[index], &earlier[..index])) {
-                Some((promotion, before)) if is_write_guaranteed(loss, promotion, before) => {
-                    ViolationKind::NewMasterLacksWrites
-                }
-                Some((promotion, _)) if promotion.was_empty && promotion.was_cut_off_from_copy => {
-                    ViolationKind::EmptyReplicaCutOff
-                }
-                Some((promotion, _)) if promotion.was_empty => ViolationKind::EmptyReplicaPromoted,
-                _ if holder? == heir => ViolationKind::DroppedByWinner,
-                _ => ViolationKind::WinnerLackedWrite,
-            };
-            Some((kind, heir))
+        Cause::Failover { heir: winner, .. } => {
+            let promotions = promotions_until(promotions, event.at);
+            let kind = classify_failover(loss, winner, holder, promotions)?;
+            Some((kind, winner))
         }
+    }
+}
+
+/// Returns the kind of violation for a write that was lost in the last promotion of `winner`.
+fn classify_failover(
+    loss: &Loss,
+    winner: NodeNo,
+    holder: Option<NodeNo>,
+    promotions: &[Promotion],
+) -> Option<ViolationKind> {
+    // These cases are violations even if no replica had received the write.
+    if let Some(index) = promotions.iter().rposition(|promotion| promotion.winner == winner) {
+        let promotion = &promotions[index];
+        if is_write_guaranteed(loss, promotion, &promotions[..index]) {
+            return Some(ViolationKind::NewMasterLacksWrites);
+        }
+        if promotion.was_empty && promotion.was_cut_off_from_copy {
+            return Some(ViolationKind::EmptyReplicaCutOff);
+        }
+        if promotion.was_empty {
+            return Some(ViolationKind::EmptyReplicaPromoted);
+        }
+    }
+
+    match holder {
+        Some(holder) if holder == winner => Some(ViolationKind::DroppedByWinner),
+        Some(_) => Some(ViolationKind::WinnerLackedWrite),
+        None => None,
     }
 }
 
 /// Returns true if a coordinated failover must preserve a write. This holds if the old master
 /// acknowledged the write, and has neither restarted nor been replaced since (§8.5).
 fn is_write_guaranteed(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
-    loss.acknowledged.is_some_and(|(at, by)| {
-        promotion.is_coordinated
-            && promotion.old_master == Some(by)
-            && (promotion.old_master_started..=promotion.at).contains(&at)
-            && last_promotion_involving(earlier, by, promotion.at)
-                .is_none_or(|it| it.winner == by && it.at <= at)
-    })
+    let Some((acked_at, writer)) = loss.acknowledged else { return false };
+    if !promotion.is_coordinated || promotion.old_master != Some(writer) {
+        return false;
+    }
+    if acked_at < promotion.old_master_started || acked_at > promotion.at {
+        return false;
+    }
+
+    match last_promotion_involving(earlier, writer, promotion.at) {
+        Some(previous) => previous.winner == writer && previous.at <= acked_at,
+        None => true,
+    }
 }
 
 /// Returns a master that acknowledged a lost write more than `bound` after a replica was elected in
 /// its place, along with that replica. This violates the single owner property.
 fn find_stale_writer(loss: &Loss, promotions: &[Promotion], bound: Span) -> Option<Vec<NodeNo>> {
-    let (at, by) = loss.acknowledged?;
-    let promotion = last_promotion_involving(promotions, by, at)?;
-    (promotion.winner != by && promotion.is_automatic && promotion.at + bound < at)
-        .then(|| vec![by, promotion.winner])
+    let (acked_at, writer) = loss.acknowledged?;
+    let promotion = last_promotion_involving(promotions, writer, acked_at)?;
+    let was_voted_out = promotion.winner != writer && promotion.is_automatic;
+    if !was_voted_out || acked_at <= promotion.at + bound {
+        return None;
+    }
+    Some(vec![writer, promotion.winner])
 }
 
 /// Returns the last promotion until `until` in which a node won or was replaced.
@@ -162,6 +211,12 @@ fn last_promotion_involving(
     node: NodeNo,
     until: Time,
 ) -> Option<&Promotion> {
-    let earlier = &promotions[..promotions.partition_point(|it| it.at <= until)];
-    earlier.iter().rfind(|it| it.winner == node || it.old_master == Some(node))
+    promotions_until(promotions, until)
+        .iter()
+        .rfind(|promotion| promotion.winner == node || promotion.old_master == Some(node))
+}
+
+fn promotions_until(promotions: &[Promotion], until: Time) -> &[Promotion] {
+    let count = promotions.partition_point(|promotion| promotion.at <= until);
+    &promotions[..count]
 }

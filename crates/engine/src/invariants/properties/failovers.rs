@@ -1,6 +1,7 @@
 //! The history of promotions and CLUSTER FAILOVER commands.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
@@ -44,7 +45,7 @@ struct ShardFailover {
 pub(super) struct FailoverLog {
     pub(super) promotions: Vec<Promotion>,
     /// The time of each CLUSTER REPLICATE command, and the replica that executed it.
-    pub(super) reassignments: Vec<(Time, NodeNo)>,
+    reassignments: Vec<(Time, NodeNo)>,
     shards: BTreeMap<ShardNo, ShardFailover>,
     /// The number of promotions per shard in the current quiet period.
     counts: BTreeMap<ShardNo, usize>,
@@ -64,51 +65,78 @@ impl FailoverLog {
     pub(super) fn record(
         &mut self,
         at: Time,
-        what: &RecordPayload<'_>,
+        payload: &RecordPayload<'_>,
         is_disturbance: bool,
         state: &ObservedState,
         report: &mut Report,
     ) {
-        if is_disturbance && !self.is_initial_startup(at, what, state) {
-            self.counts.clear();
-            let notice = Notice::Ordered(AdminCommand::FailOver);
-            if !matches!(*what, RecordPayload::Notice { notice: it, .. } if it == notice) {
-                self.accepted.clear();
-                self.last_fault = Some(at);
-            }
+        if is_disturbance && !self.is_initial_startup(at, payload, state) {
+            self.record_disturbance(at, payload);
         }
-        match *what {
+
+        match *payload {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             RecordPayload::Ended { node, .. } => {
-                self.stop_tracking_winner(state.view.node(node).name())
+                if let Some(id) = state.view.node(node).name() {
+                    self.stop_tracking_winner(id);
+                }
             }
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Promoted { over, by, .. } => {
-                    self.promoted(at, node, (over, by), state, report)
+                    self.record_promotion(at, node, over, by, state, report)
                 }
                 Notice::Ordered(
                     command @ (AdminCommand::FailOver
                     | AdminCommand::ForceFailOver
                     | AdminCommand::TakeOver),
                 ) => *self.commands.of(node) = Some(command),
-                Notice::Obeyed(AdminCommand::FailOver) => self.accept(at, node, state),
-                Notice::Obeyed(
-                    AdminCommand::Replicate
-                    | AdminCommand::Reset
-                    | AdminCommand::ChangeSlots
-                    | AdminCommand::GiveSlot(..),
-                ) => {
-                    if notice == Notice::Obeyed(AdminCommand::Replicate) {
-                        self.reassignments.push((at, node));
-                    }
-                    let id = state.view.node(node).name();
-                    self.replaced.retain(|&it| Some(it) != id);
-                    self.stop_tracking_winner(id);
-                }
+                Notice::Obeyed(command) => self.record_command(at, node, command, state),
                 _ => {}
             },
             _ => {}
         }
+    }
+
+    fn record_disturbance(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        self.counts.clear();
+
+        // Any disturbance except CLUSTER FAILOVER itself may abort a manual failover.
+        let is_failover_command = matches!(
+            payload,
+            RecordPayload::Notice { notice: Notice::Ordered(AdminCommand::FailOver), .. }
+        );
+        if !is_failover_command {
+            self.accepted.clear();
+            self.last_fault = Some(at);
+        }
+    }
+
+    /// Handles an administrative command that a node has executed.
+    fn record_command(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        command: AdminCommand,
+        state: &ObservedState,
+    ) {
+        match command {
+            AdminCommand::FailOver => self.expect_manual_failover(at, node, state),
+            AdminCommand::Replicate => {
+                self.reassignments.push((at, node));
+                self.record_reconfiguration(node, state);
+            }
+            AdminCommand::Reset | AdminCommand::ChangeSlots | AdminCommand::GiveSlot(..) => {
+                self.record_reconfiguration(node, state)
+            }
+            _ => {}
+        }
+    }
+
+    /// Stops expecting a node to keep the role that the last failover gave it.
+    fn record_reconfiguration(&mut self, node: NodeNo, state: &ObservedState) {
+        let Some(id) = state.view.node(node).name() else { return };
+        self.replaced.remove(&id);
+        self.stop_tracking_winner(id);
     }
 
     /// Returns true if a record belongs to the startup of a formed cluster. A node that syncs a file
@@ -116,96 +144,123 @@ impl FailoverLog {
     fn is_initial_startup(
         &self,
         at: Time,
-        what: &RecordPayload<'_>,
+        payload: &RecordPayload<'_>,
         state: &ObservedState,
     ) -> bool {
-        match *what {
+        match *payload {
             RecordPayload::Started { .. } => at == Time::ZERO,
             RecordPayload::Notice { node, notice: Notice::Serving | Notice::Settings(_) } => {
-                at == Time::ZERO
-                    || self.started.get(node) == Time::ZERO && state.faults.is_loading(node)
+                let is_first_process = self.started.get(node) == Time::ZERO;
+                at == Time::ZERO || (is_first_process && state.faults.is_loading(node))
             }
             _ => false,
         }
     }
 
     /// Allows the last failover of `winner` to be reverted.
-    fn stop_tracking_winner(&mut self, winner: Option<NodeIx>) {
-        let won = self.shards.values_mut().filter(|it| Some(it.winner) == winner);
-        won.for_each(|it| it.must_last = false);
+    fn stop_tracking_winner(&mut self, winner: NodeIx) {
+        for failover in self.shards.values_mut() {
+            if failover.winner == winner {
+                failover.must_last = false;
+            }
+        }
     }
 
-    fn accept(&mut self, at: Time, node: NodeNo, state: &ObservedState) {
+    /// Requires an accepted CLUSTER FAILOVER to complete, if the cluster is undisturbed.
+    fn expect_manual_failover(&mut self, at: Time, node: NodeNo, state: &ObservedState) {
         let view = state.view.node(node);
-        let is_undisturbed = self
+        let is_recovering = self
             .last_fault
-            .is_none_or(|fault| fault + recovery_bound(state.faults.timeout()) <= at);
-        if let (Some(id), NodeRole::Replica(Some(master))) = (view.name(), view.role())
-            && let Some(shard) = state.ownership.shard(master)
-            && is_undisturbed
-            && view.master_link()
-        {
+            .is_some_and(|fault| at < fault + recovery_bound(state.faults.timeout()));
+        if is_recovering || !view.master_link() {
+            return;
+        }
+
+        let Some(id) = view.name() else { return };
+        let NodeRole::Replica(Some(master)) = view.role() else { return };
+        if let Some(shard) = state.ownership.shard(master) {
             self.accepted.insert(shard, id);
         }
     }
 
-    fn promoted(
+    /// Records that `node` has replaced the master with the ID `old_id`.
+    fn record_promotion(
         &mut self,
         at: Time,
         node: NodeNo,
-        (over, by): (NodeIx, PromotionBasis),
+        old_id: NodeIx,
+        basis: PromotionBasis,
         state: &ObservedState,
         report: &mut Report,
     ) {
-        let (view, old_master) = (state.view.node(node), state.view.named(over));
-        let is_automatic = by != PromotionBasis::Nobody && view.marks_failed(over);
-        let command = self.commands.of(node).take().filter(|_| !is_automatic);
-        let is_alive = old_master.is_some_and(|it| state.view.node(it).is_responsive());
-        let was_cut_off_from_copy = state.view.nodes().any(|(other, other_view)| {
-            other != node
-                && other_view.is_running()
-                && !state.faults.is_connected(node, other)
-                && state
-                    .ownership
-                    .shard(over)
-                    .is_some_and(|it| state.ownership.has_copy(other, it, at))
-        });
-        self.promotions.push(Promotion {
+        let view = state.view.node(node);
+        let old_master = state.view.named(old_id);
+        let is_old_master_alive =
+            old_master.is_some_and(|old| state.view.node(old).is_responsive());
+
+        // An election against a failed master is automatic even if a command is pending.
+        let command = self.commands.of(node).take();
+        let is_automatic = basis != PromotionBasis::Nobody && view.marks_failed(old_id);
+        let is_manual = !is_automatic && command.is_some();
+        let is_coordinated =
+            is_manual && command == Some(AdminCommand::FailOver) && is_old_master_alive;
+
+        let promotion = Promotion {
             at,
             winner: node,
             old_master,
             is_automatic,
-            is_coordinated: command == Some(AdminCommand::FailOver) && is_alive,
-            was_empty: state.ownership.lacks_data(node, over, &state.view),
-            was_cut_off_from_copy,
-            old_master_started: old_master.map_or(at, |it| self.started.get(it)),
-        });
+            is_coordinated,
+            was_empty: state.ownership.lacks_data(node, old_id, &state.view),
+            was_cut_off_from_copy: is_cut_off_from_copy(state, node, old_id, at),
+            old_master_started: old_master.map_or(at, |old| self.started.get(old)),
+        };
+        self.promotions.push(promotion);
         if is_automatic {
             report.checked(Invariant::ShardsGetNewMasters);
         }
-        let (Some(winner), Some(shard)) = (view.name(), state.ownership.shard(over)) else {
-            return;
-        };
+
+        let Some(winner) = view.name() else { return };
+        let Some(shard) = state.ownership.shard(old_id) else { return };
         self.replaced.remove(&winner);
-        self.replaced.insert(over);
+        self.replaced.insert(old_id);
         self.accepted.remove(&shard);
-        let must_last = command.is_some();
-        self.shards.insert(shard, ShardFailover { winner, old_master: over, must_last });
-        if old_master.is_some_and(|it| state.faults.is_degraded(it)) {
+        self.shards
+            .insert(shard, ShardFailover { winner, old_master: old_id, must_last: is_manual });
+
+        self.check_flapping(shard, &promotion, state, report);
+    }
+
+    /// Counts a promotion, and reports a shard that has had too many in this quiet period.
+    fn check_flapping(
+        &mut self,
+        shard: ShardNo,
+        promotion: &Promotion,
+        state: &ObservedState,
+        report: &mut Report,
+    ) {
+        let Promotion { at, winner, old_master, .. } = *promotion;
+        // A degraded master may time out at any moment.
+        if old_master.is_some_and(|old| state.faults.is_degraded(old)) {
             return;
         }
-        // Concurrent elections can promote each node of a shard once.
-        let has_copy = |(node, _): &_| state.ownership.has_copy(*node, shard, at);
-        let limit = state.view.nodes().filter(has_copy).count().max(2);
+
         let count = self.counts.entry(shard).or_default();
         *count += 1;
+
+        // Concurrent elections can promote each node of a shard once.
+        let copies =
+            state.view.nodes().filter(|&(node, _)| state.ownership.has_copy(node, shard, at));
+        let limit = copies.count().max(2);
         if *count > limit {
-            report.add_outcome(
-                ViolationKind::RolesKeepChanging,
-                at,
-                old_master.into_iter().chain([node]).collect(),
-            );
+            let nodes = old_master.into_iter().chain([winner]).collect();
+            report.add_outcome(ViolationKind::RolesKeepChanging, at, nodes);
         }
+    }
+
+    /// Returns true if a replica executed CLUSTER REPLICATE during `period`.
+    pub(super) fn was_reassigned(&self, replica: NodeNo, period: Range<Time>) -> bool {
+        self.reassignments.iter().any(|(at, node)| *node == replica && period.contains(at))
     }
 
     pub(super) fn was_replaced(&self, id: NodeIx) -> bool {
@@ -214,8 +269,10 @@ impl FailoverLog {
 
     /// Returns true if `master` won its shard's last failover, and the old master is out of reach.
     pub(super) fn is_old_master_down(&self, master: NodeIx, core: &Core<'_>) -> bool {
-        let is_down = |id| core.member(master).is_some_and(|(_, view)| view.marks_failed(id));
-        self.shards.values().any(|it| it.winner == master && is_down(it.old_master))
+        let Some(member) = core.member(master) else { return false };
+        self.shards.values().any(|failover| {
+            failover.winner == master && member.view.marks_failed(failover.old_master)
+        })
     }
 
     /// Checks that each accepted CLUSTER FAILOVER has happened and was not reverted.
@@ -225,23 +282,38 @@ impl FailoverLog {
         deadline: Time,
         report: &mut Report,
     ) {
-        for failover in self.shards.values().filter(|it| it.must_last) {
-            let Some((node, _)) = core.member(failover.winner) else { continue };
+        for failover in self.shards.values().filter(|failover| failover.must_last) {
+            let Some(winner) = core.member(failover.winner) else { continue };
             report.checked(Invariant::MovedSlotsStayMoved);
-            if !core.masters.contains(&failover.winner)
-                && core.masters.contains(&failover.old_master)
-            {
+
+            let is_reverted =
+                !core.masters.contains(&winner.id) && core.masters.contains(&failover.old_master);
+            if is_reverted {
                 let slots = core.state.ownership.slots_of(failover.old_master);
                 let witness = slots.first().map(|&(first, _)| first);
-                report.add_for_slot(ViolationKind::FailoverReverted, deadline, vec![node], witness);
+                let nodes = vec![winner.node];
+                report.add_for_slot(ViolationKind::FailoverReverted, deadline, nodes, witness);
             }
         }
-        for (node, view) in self.accepted.values().filter_map(|&id| core.member(id)) {
-            let has_master =
-                matches!(view.role(), NodeRole::Replica(Some(it)) if core.contains(it));
-            if has_master && core.has_quorum() {
-                report.add_outcome(ViolationKind::AcceptedFailoverMissing, deadline, vec![node]);
+
+        // A promotion removes its shard from `accepted`, so these failovers have not happened.
+        for replica in self.accepted.values().filter_map(|&id| core.member(id)) {
+            let NodeRole::Replica(Some(master)) = replica.view.role() else { continue };
+            if core.contains(master) && core.has_quorum() {
+                let nodes = vec![replica.node];
+                report.add_outcome(ViolationKind::AcceptedFailoverMissing, deadline, nodes);
             }
         }
     }
+}
+
+/// Returns true if a fault separates `node` from a running node that has the data of `master`.
+fn is_cut_off_from_copy(state: &ObservedState, node: NodeNo, master: NodeIx, at: Time) -> bool {
+    let Some(shard) = state.ownership.shard(master) else { return false };
+    state.view.nodes().any(|(peer, view)| {
+        peer != node
+            && view.is_running()
+            && !state.faults.is_connected(node, peer)
+            && state.ownership.has_copy(peer, shard, at)
+    })
 }

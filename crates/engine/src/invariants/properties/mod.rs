@@ -99,25 +99,29 @@ impl PropertyChecker {
     }
 
     /// Processes a record. Each batch of a node's notices must end with [`Notice::AllTold`].
-    pub fn record(&mut self, at: Time, what: &RecordPayload<'_>) {
-        self.service_log.absorb(at, what);
-        if let RecordPayload::Service(..) = what {
+    pub fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        self.service_log.absorb(at, payload);
+        if let RecordPayload::Service(..) = payload {
             return;
         }
 
-        if let RecordPayload::Notice { node, notice: Notice::Stalled(stall) } = *what {
+        // Judge the state that has lasted until now, before the record changes it.
+        if let RecordPayload::Notice { node, notice: Notice::Stalled(stall) } = *payload {
             self.handle_stall(at, node, stall.span());
         }
         self.check_availability_before(at);
-        let is_disturbance = self.state.faults.is_disturbance(what);
+        let is_disturbance = self.state.faults.is_disturbance(payload);
         if is_disturbance {
             self.end_quiet_period(at);
         }
-        if let RecordPayload::Notice { node, notice } = *what {
+
+        if let RecordPayload::Notice { node, notice } = *payload {
             self.handle_notice(at, node, notice);
         }
-        self.failovers.record(at, what, is_disturbance, &self.state, &mut self.history);
-        if self.state.apply(at, what) {
+        self.failovers.record(at, payload, is_disturbance, &self.state, &mut self.history);
+
+        let may_affect_service = self.state.apply(at, payload);
+        if may_affect_service {
             self.service.update(at, &self.state, &mut self.history);
             self.history.shards.get_or_insert_default().update(at, &self.state);
             self.next_availability_check = Some(at);
@@ -131,14 +135,17 @@ impl PropertyChecker {
             if at <= deadline {
                 return;
             }
+
             let mut report = self.run(availability::check, deadline);
             self.next_availability_check = report.defer_after(deadline);
             self.history.add_violations_of(report);
-            self.history
-                .add_violations_of(self.run(convergence::check_failure_detection, deadline));
+
+            let undetected = self.run(convergence::check_failure_detection, deadline);
+            self.history.add_violations_of(undetected);
         }
     }
 
+    /// Updates the timers and the counts of checks that a notice affects.
     fn handle_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         if let Notice::Pfail { .. }
         | Notice::PfailCleared(_)
@@ -149,6 +156,7 @@ impl PropertyChecker {
         {
             self.last_flag_change = at;
         }
+
         match notice {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
             Notice::Asleep(span) => {
@@ -238,22 +246,33 @@ impl PropertyChecker {
     /// Runs a check on the current state, as if its deadline had passed.
     fn run(&self, check: CoreCheck, deadline: Time) -> Report {
         let mut report = Report::default();
-        self.cores().iter().for_each(|core| check(core, deadline, &mut report));
+        for core in &self.cores() {
+            check(core, deadline, &mut report);
+        }
         report
     }
 
     /// Checks the current state. Also returns whether any deadline is still needed for a verdict.
     fn check_state(&self, now: Time, is_stalled: bool) -> (Report, bool) {
-        let (cores, mut total) = (self.cores(), Report::default());
+        let cores = self.cores();
+        let mut total = Report::default();
         let mut is_pending = self.service.check_overlaps(now, &self.state, &mut total);
+
         for (check, deadline) in self.deadlines() {
             let mut report = Report::default();
-            cores.iter().for_each(|core| check(core, deadline, &mut report));
+            for core in &cores {
+                check(core, deadline, &mut report);
+            }
+
+            // A violation is undecided before its deadline, or while a node's view is out of date.
             if now < deadline || is_stalled {
                 is_pending |= !report.is_clean();
                 report.defer();
             }
-            is_pending |= report.defer_after(now).is_some();
+            // A check may also give a single violation a later deadline.
+            let next_due = report.defer_after(now);
+            is_pending |= next_due.is_some();
+
             total.merge(report);
         }
         (total, is_pending)
@@ -262,7 +281,11 @@ impl PropertyChecker {
     /// Returns true if the cluster has recovered and converged, or if all deadlines have passed.
     #[must_use]
     pub fn is_settled(&self, now: Time) -> bool {
-        self.last_deadline() <= now || !self.check_state(now, false).1
+        if self.last_deadline() <= now {
+            return true;
+        }
+        let (_, is_pending) = self.check_state(now, false);
+        !is_pending
     }
 
     /// Returns true if the current state violates no property.
@@ -295,6 +318,7 @@ impl PropertyChecker {
             // A write can reappear until the cluster has settled.
             writes.defer();
         }
+
         let mut report = self.history.clone();
         report.merge(writes);
         report.merge(current);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::{Core, Member};
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
@@ -12,35 +12,49 @@ use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
+/// Checks that each member has the right role, and that each replica follows a working master.
 pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
-    let ownership = &core.state.ownership;
-    let mut replicas: BTreeMap<NodeIx, Vec<&NodeView>> = BTreeMap::new();
-    for (id, node, view) in core.members() {
-        let shard_has_slots =
-            || core.masters.iter().any(|&it| ownership.shard(it) == ownership.shard(id));
-        if core.failovers.was_replaced(id) && shard_has_slots() {
-            report.checked(Invariant::OldMastersBecomeReplicas);
-            if view.role() == NodeRole::Master && ownership.slots_of(id).is_empty() {
-                report.add_outcome(ViolationKind::StaysEmptyMaster, deadline, vec![node]);
-            }
+    let mut replicas_by_master: BTreeMap<NodeIx, Vec<&NodeView>> = BTreeMap::new();
+    for member in core.members() {
+        if core.failovers.was_replaced(member.id) {
+            check_replaced_master(core, member, deadline, report);
         }
-        let NodeRole::Replica(Some(master)) = view.role() else { continue };
+
+        let NodeRole::Replica(Some(master_id)) = member.view.role() else { continue };
         report.checked(Invariant::ReplicasFollowMasters);
-        let is_successor =
-            |&it: &NodeIx| core.contains(it) && ownership.shard(it) == ownership.shard(master);
-        match core.member(master) {
-            Some((_, own)) if own.role() == NodeRole::Master => {
-                replicas.entry(master).or_default().push(view);
+        match core.member(master_id) {
+            Some(master) if master.view.role() == NodeRole::Master => {
+                replicas_by_master.entry(master_id).or_default().push(member.view);
             }
-            Some(_) => report.add_outcome(ViolationKind::FollowsReplica, deadline, vec![node]),
-            None if !core.masters.contains(&master) && core.masters.iter().any(is_successor) => {
-                report.add_outcome(ViolationKind::FollowsDeadNode, deadline, vec![node]);
+            Some(_) => {
+                report.add_outcome(ViolationKind::FollowsReplica, deadline, vec![member.node])
             }
-            None => {}
+            None => {
+                let has_successor =
+                    !core.masters.contains(&master_id) && core.has_master_in_shard_of(master_id);
+                if has_successor {
+                    report.add_outcome(ViolationKind::FollowsDeadNode, deadline, vec![member.node]);
+                }
+            }
         }
     }
-    check_orphans(core, &replicas, deadline, report);
+
+    check_orphans(core, &replicas_by_master, deadline, report);
     core.failovers.check_manual_failovers(core, deadline, report);
+}
+
+/// Checks that a replaced master does not remain a master without slots.
+fn check_replaced_master(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut Report) {
+    let ownership = &core.state.ownership;
+    let shard_has_slots = core.masters.iter().any(|&id| ownership.is_same_shard(id, member.id));
+    if !shard_has_slots {
+        return;
+    }
+
+    report.checked(Invariant::OldMastersBecomeReplicas);
+    if member.view.role() == NodeRole::Master && ownership.slots_of(member.id).is_empty() {
+        report.add_outcome(ViolationKind::StaysEmptyMaster, deadline, vec![member.node]);
+    }
 }
 
 fn listed_replicas(view: &NodeView, master: NodeIx) -> impl Iterator<Item = NodeIx> {
@@ -64,20 +78,10 @@ fn check_orphans(
     deadline: Time,
     report: &mut Report,
 ) {
-    let most = replicas.values().map(Vec::len).max().unwrap_or(0);
-    let can_migrate = |view: &&NodeView| {
-        let settings = view.settings();
-        settings.allow_replica_migration
-            && most > settings.migration_barrier.max(1) as usize
-            && view.state_ok()
-    };
-    let mut spares = replicas.values().filter(|it| it.len() == most).flatten().copied().peekable();
-    let Some(spare) = spares.peek().copied() else { return };
-    if !spares.all(|it| can_migrate(&it)) {
-        return;
-    }
-    for &master in core.masters.iter().filter(|it| !replicas.contains_key(it)) {
-        let Some((node, view)) = core.member(master) else { continue };
+    let Some(spare) = find_spare(replicas) else { return };
+
+    for &master in core.masters.iter().filter(|id| !replicas.contains_key(id)) {
+        let Some(Member { node, view, .. }) = core.member(master) else { continue };
         if has_working_replica(core.state, master, node) {
             continue;
         }
@@ -85,13 +89,33 @@ fn check_orphans(
         // A master that never had a replica is not an orphan, unless it was one itself (§2.3).
         let had_replica = listed_replicas(view, master).next().is_some()
             || core.failovers.is_old_master_down(master, core);
+        if !had_replica {
+            continue;
+        }
+
         // A spare goes by its own FAIL flags, and it may know of replicas that the master does not.
         let has_lost_all = listed_replicas(view, master)
             .chain(listed_replicas(spare, master))
             .all(|replica| core.state.view.named(replica).is_none() || spare.marks_failed(replica));
-        if had_replica && has_lost_all {
+        if has_lost_all {
             report.checked(Invariant::OrphansGetReplicas);
             report.add_outcome(ViolationKind::NoReplicaMigrates, deadline, vec![node]);
         }
     }
+}
+
+/// Returns a replica of one of the masters with the most replicas, provided that all replicas of
+/// those masters are able to migrate.
+fn find_spare<'a>(replicas: &BTreeMap<NodeIx, Vec<&'a NodeView>>) -> Option<&'a NodeView> {
+    let most_replicas = replicas.values().map(Vec::len).max()?;
+    let mut spares = replicas.values().filter(|group| group.len() == most_replicas).flatten();
+
+    for spare in spares.clone() {
+        let settings = spare.settings();
+        let barrier = settings.migration_barrier.max(1) as usize;
+        if !settings.allow_replica_migration || most_replicas <= barrier || !spare.state_ok() {
+            return None;
+        }
+    }
+    spares.next().copied()
 }

@@ -6,7 +6,7 @@ use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::PropertyChecker;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
-use crate::world::World;
+use crate::world::{ProcessStatus, World};
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::notice::NodeRole;
@@ -41,27 +41,35 @@ impl ReplicaState {
         ReplicaState::LinkDown(Span::secs(seconds.unsigned_abs()))
     }
 
+    /// Inspects a simulated replica and its master.
     pub(in crate::invariants) fn simulated(
         world: &World,
-        replica: NodeNo,
-        master: NodeNo,
+        replica_node: NodeNo,
+        master_node: NodeNo,
     ) -> ReplicaState {
-        let (Some(follower), Some(leader)) = (world.node(replica), world.node(master)) else {
-            return ReplicaState::Undecided;
-        };
-        if follower.is_loading() || leader.is_loading() {
+        if world.status(replica_node) == ProcessStatus::Blocked
+            || world.status(master_node) == ProcessStatus::Blocked
+        {
             return ReplicaState::Undecided;
         }
-        if world.upstream_of(replica) != Some(master) {
+        let Some(replica) = world.node(replica_node) else { return ReplicaState::Undecided };
+        let Some(master) = world.node(master_node) else { return ReplicaState::Undecided };
+        if replica.is_loading() || master.is_loading() {
+            return ReplicaState::Undecided;
+        }
+
+        if world.upstream_of(replica_node) != Some(master_node) {
             return ReplicaState::WrongAddress;
         }
-        if !follower.replication.upstream.is_connected() {
-            return ReplicaState::without_link(&follower.config, &leader.config);
+        if !replica.replication.upstream.is_connected() {
+            return ReplicaState::without_link(&replica.config, &master.config);
         }
-        if follower.replication.history.position() != leader.replication.history.position() {
+
+        // The data is only comparable at the same offset.
+        if replica.replication.history.position() != master.replication.history.position() {
             return ReplicaState::Streaming;
         }
-        if has_same_data(follower, leader) { ReplicaState::InSync } else { ReplicaState::Diverged }
+        if has_same_data(replica, master) { ReplicaState::InSync } else { ReplicaState::Diverged }
     }
 }
 
@@ -69,25 +77,33 @@ impl ReplicaState {
 /// keys of a lost slot on the replicas, where no client can read them.
 fn has_same_data(replica: &Node, master: &Node) -> bool {
     let slots = &master.bus.table.peer(master.bus.myself).slots;
+
+    // Each of the master's keys must be on the replica, with the same value.
     let mut is_same = true;
-    let mut compared = 0;
+    let mut master_keys = 0;
     master.keys.for_each_entry(&mut |database, key, entry| {
         if is_same && slots.contains(key.slot) {
             let copy = replica.keys.get_in(database, key);
             is_same =
                 copy == Some(entry) || digest::of_entry(copy) == digest::of_entry(Some(entry));
-            compared += 1;
+            master_keys += 1;
         }
     });
-    if !is_same || replica.keys.total_len() == compared {
-        return is_same;
+    if !is_same {
+        return false;
     }
 
-    let mut on_replica = 0;
-    replica
-        .keys
-        .for_each_entry(&mut |_, key, _| on_replica += usize::from(slots.contains(key.slot)));
-    on_replica == compared
+    // The replica must have no other keys in these slots.
+    if replica.keys.total_len() == master_keys {
+        return true;
+    }
+    let mut replica_keys = 0;
+    replica.keys.for_each_entry(&mut |_, key, _| {
+        if slots.contains(key.slot) {
+            replica_keys += 1;
+        }
+    });
+    replica_keys == master_keys
 }
 
 impl PropertyChecker {
@@ -101,15 +117,15 @@ impl PropertyChecker {
     ) {
         let converged = self.convergence_deadline();
         for core in self.cores() {
-            for (_, replica, view) in core.members() {
-                let NodeRole::Replica(Some(master)) = view.role() else { continue };
-                let Some((master, master_view)) = core.member(master) else { continue };
+            for replica in core.members() {
+                let NodeRole::Replica(Some(master_id)) = replica.view.role() else { continue };
+                let Some(master) = core.member(master_id) else { continue };
                 // `replicas::check` reports a replica that follows another replica.
-                if master_view.role() != NodeRole::Master {
+                if master.view.role() != NodeRole::Master {
                     continue;
                 }
 
-                let (kind, deadline) = match inspect(replica, master) {
+                let (kind, deadline) = match inspect(replica.node, master.node) {
                     ReplicaState::InSync | ReplicaState::Streaming => continue,
                     ReplicaState::Diverged => (ViolationKind::ReplicaDataDiffers, converged),
                     ReplicaState::WrongAddress => {
@@ -127,7 +143,7 @@ impl PropertyChecker {
                     report.leave_undecided(Invariant::Convergence);
                 } else {
                     // The state is only known for this instant, not for the deadline.
-                    report.add_outcome(kind, now, vec![replica, master]);
+                    report.add_outcome(kind, now, vec![replica.node, master.node]);
                 }
             }
         }

@@ -9,6 +9,7 @@ use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
+use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
@@ -34,44 +35,45 @@ struct SplitBrainPeriod {
     is_partitioned: bool,
 }
 
+/// A slot range for which a master accepts commands.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ServedRange {
+    first: Slot,
+    last: Slot,
+    node: NodeNo,
+}
+
+/// Returns the ranges of all serving masters, sorted by their first slot.
+fn served_ranges(state: &ObservedState) -> Vec<ServedRange> {
+    let mut ranges = Vec::new();
+    for (node, view) in state.view.nodes() {
+        if state.is_serving(node)
+            && let Some(id) = view.name()
+        {
+            let slots = state.ownership.slots_of(id);
+            ranges.extend(slots.iter().map(|&(first, last)| ServedRange { first, last, node }));
+        }
+    }
+    ranges.sort_unstable();
+    ranges
+}
+
 impl SlotAvailability {
     /// Recomputes the served slots, and reports the overlaps that have ended.
     pub(super) fn update(&mut self, at: Time, state: &ObservedState, report: &mut Report) {
-        let serving = state.view.nodes().filter(|&(node, _)| state.is_serving(node));
-        let mut runs: Vec<(Slot, Slot, NodeNo)> = Vec::new();
-        for (node, id) in serving.filter_map(|(node, view)| Some((node, view.name()?))) {
-            runs.extend(
-                state.ownership.slots_of(id).iter().map(|&(first, last)| (first, last, node)),
-            );
-        }
-        runs.sort_unstable();
-        let mut ended = std::mem::take(&mut self.overlaps);
+        let ranges = served_ranges(state);
         self.served = Owners::new();
-        for (index, &(first, last, node)) in runs.iter().enumerate() {
-            self.served.assign(first, last, Some(()));
-            for &(from, to, other) in runs[index + 1..].iter().take_while(|it| it.0 <= last) {
-                if state.are_mutual_peers(node, other)
-                    && !state.operator.is_range_migrating(from, to.min(last))
-                {
-                    let pair = (node.min(other), node.max(other));
-                    let is_partitioned = !state.faults.is_connected(node, other);
-                    let overlap = ended
-                        .remove(&pair)
-                        .unwrap_or(SplitBrainPeriod { since: at, is_partitioned });
-                    self.overlaps.entry(pair).or_insert(overlap);
-                }
-            }
+        for range in &ranges {
+            self.served.assign(range.first, range.last, Some(()));
         }
-        for (pair, overlap) in ended {
-            self.longest_overlap = self.longest_overlap.max(elapsed(overlap.since, at));
-            check_overlap(pair, overlap, at, state, report);
-        }
+        self.update_overlaps(at, &ranges, state, report);
+        self.changed_at = at;
+
         if !self.has_started {
             let assigned = state.ownership.assigned().runs();
             self.has_started = !assigned.is_empty()
                 && assigned.iter().all(|run| self.is_served(run.first, run.last));
         }
-        self.changed_at = at;
 
         for (node, view) in state.view.nodes() {
             if view.state_ok() {
@@ -79,6 +81,43 @@ impl SlotAvailability {
             } else {
                 self.down_since.entry(node).or_insert(at);
             }
+        }
+    }
+
+    /// Finds the pairs of masters that serve a common slot. `ranges` must be sorted.
+    fn update_overlaps(
+        &mut self,
+        at: Time,
+        ranges: &[ServedRange],
+        state: &ObservedState,
+        report: &mut Report,
+    ) {
+        let mut previous = std::mem::take(&mut self.overlaps);
+        for (index, range) in ranges.iter().enumerate() {
+            let overlapping =
+                ranges[index + 1..].iter().take_while(|next| next.first <= range.last);
+            for rival in overlapping {
+                if !state.are_mutual_peers(range.node, rival.node) {
+                    continue;
+                }
+                if state.operator.is_range_migrating(rival.first, rival.last.min(range.last)) {
+                    continue;
+                }
+
+                // An overlap that continues keeps its start time.
+                let pair = (range.node.min(rival.node), range.node.max(rival.node));
+                let overlap = previous.remove(&pair).unwrap_or(SplitBrainPeriod {
+                    since: at,
+                    is_partitioned: !state.faults.is_connected(range.node, rival.node),
+                });
+                self.overlaps.entry(pair).or_insert(overlap);
+            }
+        }
+
+        // The overlaps that were not carried over have ended.
+        for (pair, overlap) in previous {
+            self.longest_overlap = self.longest_overlap.max(elapsed(overlap.since, at));
+            check_overlap(pair, overlap, at, state, report);
         }
     }
 
@@ -99,8 +138,11 @@ impl SlotAvailability {
 
     /// Resets the single owner deadline for a master that was blocked until `at`.
     pub(super) fn reset_overlap_timers(&mut self, node: NodeNo, at: Time) {
-        let own = self.overlaps.iter_mut().filter(|(pair, _)| pair.0 == node || pair.1 == node);
-        own.for_each(|(_, overlap)| overlap.since = at);
+        for (&(master, rival), overlap) in &mut self.overlaps {
+            if master == node || rival == node {
+                overlap.since = at;
+            }
+        }
     }
 
     /// Checks the ongoing overlaps. Returns true if one of them is still within the bound.
@@ -113,12 +155,16 @@ impl SlotAvailability {
         if self.has_started {
             report.checked(Invariant::SingleOwner);
         }
+
         let mut pending = Report::default();
         for (&pair, &overlap) in &self.overlaps {
-            if !check_overlap(pair, overlap, now, state, report) {
+            let is_overdue = check_overlap(pair, overlap, now, state, report);
+            if !is_overdue {
                 pending.add_outcome(ViolationKind::TwoMastersServe, now, Vec::new());
             }
         }
+
+        // An overlap that may still end in time leaves the property undecided.
         let is_pending = !pending.is_clean();
         pending.defer();
         report.merge(pending);
@@ -137,40 +183,51 @@ fn elapsed(since: Time, until: Time) -> Span {
 
 /// Reports an overlap that has exceeded the bound by `now`, and returns true if it has.
 fn check_overlap(
-    (one, other): (NodeNo, NodeNo),
+    (master, rival): (NodeNo, NodeNo),
     overlap: SplitBrainPeriod,
     now: Time,
     state: &ObservedState,
     report: &mut Report,
 ) -> bool {
     let deadline = overlap.since + handover_bound(state.faults.timeout());
-    if deadline < now {
-        let kind = if overlap.is_partitioned {
-            ViolationKind::BothSidesServe
-        } else {
-            ViolationKind::TwoMastersServe
-        };
-        report.add_outcome(kind, deadline, vec![one, other]);
+    if now <= deadline {
+        return false;
     }
-    deadline < now
+
+    let kind = if overlap.is_partitioned {
+        ViolationKind::BothSidesServe
+    } else {
+        ViolationKind::TwoMastersServe
+    };
+    report.add_outcome(kind, deadline, vec![master, rival]);
+    true
 }
 
 /// Checks that no master serves without being able to reach a majority of masters (§6.6).
 pub(super) fn check_minority_partitions(core: &Core<'_>, deadline: Time, report: &mut Report) {
-    let ObservedState { view, ownership, faults, .. } = core.state;
-    let Some((member, ..)) = core.members().next() else { return };
-    let has_slots = |node: NodeNo| {
-        view.node(node).name().is_some_and(|id| {
-            !ownership.slots_of(id).is_empty() && ownership.cluster(id) == ownership.cluster(member)
-        })
-    };
-    let mut unchecked: Vec<NodeNo> = view.nodes().map(|(node, _)| node).collect();
-    unchecked.retain(|&it| core.state.is_serving(it) && faults.is_healthy(it) && has_slots(it));
-    while let Some(&node) = unchecked.first() {
-        let side = core.reachable_from(node);
-        if side.iter().filter(|&&it| has_slots(it)).count() < majority(core.masters.len()) {
-            report.add_outcome(ViolationKind::ServesInMinority, deadline, vec![node]);
+    let state = core.state;
+    let Some(member) = core.members().next() else { return };
+    let cluster = state.ownership.cluster(member.id);
+
+    let mut unchecked: Vec<NodeNo> = state.view.nodes().map(|(node, _)| node).collect();
+    unchecked.retain(|&node| {
+        state.is_serving(node)
+            && state.faults.is_healthy(node)
+            && owns_slots_in(state, node, cluster)
+    });
+
+    // One serving master stands for its whole side of the partition.
+    while let Some(&master) = unchecked.first() {
+        let side = core.reachable_from(master);
+        let owners = side.iter().filter(|&&node| owns_slots_in(state, node, cluster)).count();
+        if owners < majority(core.masters.len()) {
+            report.add_outcome(ViolationKind::ServesInMinority, deadline, vec![master]);
         }
-        unchecked.retain(|it| !side.contains(it));
+        unchecked.retain(|node| !side.contains(node));
     }
+}
+
+fn owns_slots_in(state: &ObservedState, node: NodeNo, cluster: NodeIx) -> bool {
+    let Some(id) = state.view.node(node).name() else { return false };
+    !state.ownership.slots_of(id).is_empty() && state.ownership.cluster(id) == cluster
 }

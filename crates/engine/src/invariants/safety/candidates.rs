@@ -7,6 +7,7 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use sim_node::effect::notice::{NodeRole, Notice, PromotionBasis};
+use sim_store::id::NodeIx;
 use sim_store::time::{Millis, Time};
 
 /// Two cron ticks: one to schedule an election and one to start it.
@@ -30,45 +31,74 @@ struct ScheduledElection {
 impl CandidateChecks {
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let RecordPayload::Notice { node, notice } = ctx.record.what else { return };
-        let at = ctx.record.at;
         match notice {
             Notice::Candidate { delay, offset, .. } => {
-                // A replica postpones its election when it learns of a better sibling.
-                let since =
-                    self.scheduled.get(node).filter(|it| at <= it.due).map_or(at, |it| it.since);
-                let (role, due) = (ctx.view(node).role(), at + delay.span());
-                *self.scheduled.of(node) = Some(ScheduledElection { role, since, due, offset });
+                self.schedule_election(ctx, node, delay, offset)
             }
-            Notice::Election { delay, offset, .. } => {
-                let own = self.scheduled.of(node).take().filter(|_| delay > Millis(0));
-                // A master that is marked as FAIL may still have sent writes during the delay.
-                let own = own.map(|own| ScheduledElection { offset, ..own });
-                *self.overtook.of(node) =
-                    own.is_some_and(|own| self.preempts_better_replica(ctx, node, own));
-            }
+            Notice::Election { delay, offset, .. } => self.start_election(ctx, node, delay, offset),
             // A full resync replaces the offset with which the election was scheduled.
             Notice::Loaded => {
                 if let Some(scheduled) = self.scheduled.of(node) {
                     scheduled.offset = 0;
                 }
             }
-            // A master without slots has no data to lose. The view still shows the old owner,
-            // because slot changes are published later.
-            Notice::Promoted { over, by: PromotionBasis::Votes { .. }, .. }
-                if ctx.view(node).marks_failed(over) && ctx.view(node).owns_slots(over) =>
-            {
-                report.checked(Invariant::BestReplicaWins);
-                if ctx.state.ownership.lacks_data(node, over, &ctx.state.view) {
-                    report.add_violation(ViolationKind::WinnerLackedData, ctx.record, vec![node]);
-                } else if self.overtook.get(node) {
-                    report.add_violation(
-                        ViolationKind::BetterReplicaWaiting,
-                        ctx.record,
-                        vec![node],
-                    );
-                }
+            Notice::Promoted { over, by: PromotionBasis::Votes { .. }, .. } => {
+                self.check_winner(ctx, report, node, over)
             }
             _ => {}
+        }
+    }
+
+    fn schedule_election(
+        &mut self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        delay: Millis,
+        offset: u64,
+    ) {
+        let now = ctx.record.at;
+        // A replica postpones its election when it learns of a better sibling.
+        let since = match self.scheduled.get(node) {
+            Some(postponed) if now <= postponed.due => postponed.since,
+            _ => now,
+        };
+        let role = ctx.view(node).role();
+        let due = now + delay.span();
+        *self.scheduled.of(node) = Some(ScheduledElection { role, since, due, offset });
+    }
+
+    fn start_election(&mut self, ctx: &EventContext<'_>, node: NodeNo, delay: Millis, offset: u64) {
+        let scheduled = self.scheduled.of(node).take();
+        *self.overtook.of(node) = match scheduled {
+            Some(mut election) if delay > Millis(0) => {
+                // A master that is marked as FAIL may still have sent writes during the delay.
+                election.offset = offset;
+                self.preempts_better_replica(ctx, node, election)
+            }
+            _ => false,
+        };
+    }
+
+    /// Checks that the replica that has replaced a failed master was the best candidate.
+    fn check_winner(
+        &self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        winner: NodeNo,
+        old_master: NodeIx,
+    ) {
+        // A master without slots has no data to lose. The view still shows the old owner, because
+        // slot changes are published later.
+        let view = ctx.view(winner);
+        if !view.marks_failed(old_master) || !view.owns_slots(old_master) {
+            return;
+        }
+
+        report.checked(Invariant::BestReplicaWins);
+        if ctx.state.ownership.lacks_data(winner, old_master, &ctx.state.view) {
+            report.add_violation(ViolationKind::WinnerLackedData, ctx.record, vec![winner]);
+        } else if self.overtook.get(winner) {
+            report.add_violation(ViolationKind::BetterReplicaWaiting, ctx.record, vec![winner]);
         }
     }
 
@@ -78,20 +108,25 @@ impl CandidateChecks {
         &self,
         ctx: &EventContext<'_>,
         node: NodeNo,
-        own: ScheduledElection,
+        election: ScheduledElection,
     ) -> bool {
+        // The lead that a better rank guarantees, despite jitter and cron ticks.
         let timing = ctx.view(node).timing();
         let head_start = timing.rank_delay() - timing.election_jitter() - CRON_SLACK;
-        let mut others = ctx.state.view.nodes().filter(|(_, view)| view.is_responsive());
-        head_start > Millis(0)
-            && others.any(|(other, _)| {
-                self.scheduled.get(other).is_some_and(|it| {
-                    it.role == own.role
-                        && it.offset > own.offset
-                        && it.due >= ctx.record.at
-                        && it.since <= own.since + head_start.span()
-                })
-            })
+        if head_start <= Millis(0) {
+            return false;
+        }
+
+        for (peer, view) in ctx.state.view.nodes() {
+            let Some(rival) = self.scheduled.get(peer) else { continue };
+            let is_better_sibling = rival.role == election.role && rival.offset > election.offset;
+            let is_waiting = view.is_responsive() && rival.due >= ctx.record.at;
+            if is_better_sibling && is_waiting && rival.since <= election.since + head_start.span()
+            {
+                return true;
+            }
+        }
+        false
     }
 }
 

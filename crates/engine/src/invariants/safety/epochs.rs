@@ -40,21 +40,24 @@ impl KnownEpochs {
         if self.id != Some(id) {
             *self = KnownEpochs { id: Some(id), ..KnownEpochs::default() };
         }
-        (self.in_memory, self.syncing) = (self.on_disk, None);
+        self.in_memory = self.on_disk;
+        self.syncing = None;
     }
 
-    /// Completes a finished fsync, and returns the durable values.
-    fn on_disk(&mut self, now: Time) -> DurableEpochs {
-        if let Some((_, synced)) = self.syncing.take_if(|(end, _)| *end <= now) {
+    /// Updates `on_disk` if the fsync in progress has finished by `now`.
+    fn complete_fsync(&mut self, now: Time) {
+        if let Some((end, synced)) = self.syncing
+            && end <= now
+        {
             self.on_disk = synced;
+            self.syncing = None;
         }
-        self.on_disk
     }
 }
 
 /// Returns the epoch that a record is about to replace.
-pub(crate) fn epoch_before(view: &View, what: &RecordPayload<'_>) -> Epoch {
-    match *what {
+pub(crate) fn epoch_before(view: &View, payload: &RecordPayload<'_>) -> Epoch {
+    match *payload {
         RecordPayload::Notice { node, notice: Notice::ConfigEpoch { of, .. } } => {
             view.node(node).config_epoch_of(of)
         }
@@ -73,14 +76,14 @@ impl EpochChecks {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
                 if fsync {
-                    epochs.on_disk(at);
+                    epochs.complete_fsync(at);
                     epochs.syncing = Some((at + takes, epochs.in_memory));
                 }
             }
             RecordPayload::Ended { node, .. } => {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
-                epochs.on_disk(at);
+                epochs.complete_fsync(at);
             }
             // Restoring an old disk is expected to bring back old epochs.
             RecordPayload::Fault(&Fault::Restore(node)) => self.0.of(node).announced = Epoch(0),
@@ -96,82 +99,142 @@ impl EpochChecks {
         node: NodeNo,
         notice: Notice,
     ) {
-        let (at, trigger, view) = (ctx.record.at, ctx.state.trigger, &ctx.state.view);
-        let mut check = |invariant, holds: bool, kind, node| {
-            report.checked(invariant);
-            if !holds {
-                report.add_violation(kind, ctx.record, vec![node]);
-            }
-        };
-        let (own, saved) = (Invariant::OwnEpochsNeverFall, Invariant::SavedBeforeSaid);
+        let is_start = ctx.state.trigger.is_start;
         match notice {
             Notice::Myself(id) => self.0.of(node).on_start(id),
-            // Not every increase of the current epoch is saved, so a restart may lower it (15.20).
-            Notice::CurrentEpoch(epoch)
-                if !trigger.is_start && trigger.order != Some(AdminCommand::Reset) =>
-            {
-                check(own, epoch >= ctx.epoch_before, ViolationKind::CurrentEpochDecreased, node);
-            }
-            Notice::ConfigEpoch { of, epoch } if view.node(node).name() == Some(of) => {
-                let epochs = self.0.of(node);
-                epochs.in_memory.config = epoch;
-                // A node without peers does not sync its epoch, and cannot announce it (§9.16).
-                match trigger.is_start || view.node(node).known().len() == 0 {
-                    true => epochs.on_disk.config = epoch,
-                    false => check(
-                        own,
-                        epoch >= ctx.epoch_before,
-                        ViolationKind::ConfigEpochDecreased,
-                        node,
-                    ),
-                }
-            }
-            Notice::ConfigEpoch { of, epoch } if !trigger.is_start => {
-                let known = Invariant::KnownEpochsNeverFall;
-                check(known, epoch >= ctx.epoch_before, ViolationKind::PeerEpochDecreased, node);
-                // A replica announces its master's epoch, not its own (§4.2).
-                let Some(peer) = view.named(of) else { return };
-                let epochs = self.0.of(peer);
-                if epochs.in_memory.config == epoch && view.node(peer).role() == NodeRole::Master {
-                    epochs.announced = epochs.announced.max(epoch);
-                    check(
-                        saved,
-                        epochs.on_disk(at).config >= epoch,
-                        ViolationKind::ConfigEpochSentUnsaved,
-                        peer,
-                    );
+            Notice::CurrentEpoch(epoch) => check_current_epoch(ctx, report, node, epoch),
+            Notice::ConfigEpoch { of, epoch } => {
+                if ctx.view(node).name() == Some(of) {
+                    self.check_own_config_epoch(ctx, report, node, epoch);
+                } else if !is_start {
+                    check_peer_epoch(ctx, report, node, epoch);
+                    self.check_announcement(ctx, report, of, epoch);
                 }
             }
             Notice::Election { epoch, .. } => self.0.of(node).unsaved_election = Some(epoch),
-            // A replica may write its epoch just after it sends the request, without fsync (§0.4).
             Notice::Vote { to, epoch } => {
                 self.0.of(node).in_memory.last_vote = epoch;
-                let Some(replica) = view.named(to) else { return };
-                let is_saved = self.0.of(replica).unsaved_election != Some(epoch);
-                check(saved, is_saved, ViolationKind::VoteRequestSentUnsaved, replica);
+                self.check_vote_request(ctx, report, to, epoch);
             }
-            Notice::VoteReceived { from, epoch, .. } => {
-                let Some(voter) = view.named(from) else { return };
-                check(
-                    saved,
-                    self.0.of(voter).on_disk(at).last_vote >= epoch,
-                    ViolationKind::VoteSentUnsaved,
-                    voter,
-                );
-            }
-            Notice::AllTold if trigger.is_start && view.node(node).role() == NodeRole::Master => {
-                let KnownEpochs { in_memory, announced, .. } = *self.0.of(node);
-                if announced > Epoch(0) {
-                    check(
-                        own,
-                        in_memory.config >= announced,
-                        ViolationKind::RestartedWithOldEpoch,
-                        node,
-                    );
-                }
-            }
+            Notice::VoteReceived { from, epoch, .. } => self.check_vote(ctx, report, from, epoch),
+            Notice::AllTold if is_start => self.check_restart(ctx, report, node),
             _ => {}
         }
+    }
+
+    /// Records a node's new config epoch, and checks that it has not decreased.
+    fn check_own_config_epoch(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        node: NodeNo,
+        epoch: Epoch,
+    ) {
+        let epochs = self.0.of(node);
+        epochs.in_memory.config = epoch;
+
+        // At startup, the epoch comes from disk. A node without peers does not sync its epoch, but
+        // cannot announce it either (§9.16), so that epoch also counts as saved.
+        if ctx.state.trigger.is_start || ctx.view(node).known().len() == 0 {
+            epochs.on_disk.config = epoch;
+            return;
+        }
+
+        report.checked(Invariant::OwnEpochsNeverFall);
+        if epoch < ctx.epoch_before {
+            report.add_violation(ViolationKind::ConfigEpochDecreased, ctx.record, vec![node]);
+        }
+    }
+
+    /// Checks that a master has saved the config epoch that a peer has received from it.
+    fn check_announcement(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        sender_id: NodeIx,
+        epoch: Epoch,
+    ) {
+        let Some(sender) = ctx.state.view.named(sender_id) else { return };
+        let epochs = self.0.of(sender);
+        // A replica announces its master's epoch, not its own (§4.2).
+        if epochs.in_memory.config != epoch || ctx.view(sender).role() != NodeRole::Master {
+            return;
+        }
+
+        epochs.announced = epochs.announced.max(epoch);
+        epochs.complete_fsync(ctx.record.at);
+
+        report.checked(Invariant::SavedBeforeSaid);
+        if epochs.on_disk.config < epoch {
+            report.add_violation(ViolationKind::ConfigEpochSentUnsaved, ctx.record, vec![sender]);
+        }
+    }
+
+    /// Checks that a replica has written the epoch of its election by the time a master votes. It
+    /// may do so just after it sends the request, and without fsync (§0.4).
+    fn check_vote_request(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        replica_id: NodeIx,
+        epoch: Epoch,
+    ) {
+        let Some(replica) = ctx.state.view.named(replica_id) else { return };
+        report.checked(Invariant::SavedBeforeSaid);
+        if self.0.of(replica).unsaved_election == Some(epoch) {
+            report.add_violation(ViolationKind::VoteRequestSentUnsaved, ctx.record, vec![replica]);
+        }
+    }
+
+    /// Checks that a vote is on the voter's disk by the time it arrives.
+    fn check_vote(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        voter_id: NodeIx,
+        epoch: Epoch,
+    ) {
+        let Some(voter) = ctx.state.view.named(voter_id) else { return };
+        let epochs = self.0.of(voter);
+        epochs.complete_fsync(ctx.record.at);
+
+        report.checked(Invariant::SavedBeforeSaid);
+        if epochs.on_disk.last_vote < epoch {
+            report.add_violation(ViolationKind::VoteSentUnsaved, ctx.record, vec![voter]);
+        }
+    }
+
+    /// Checks that a master restarts with at least the config epoch that it has announced.
+    fn check_restart(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo) {
+        let epochs = self.0.of(node);
+        if ctx.view(node).role() != NodeRole::Master || epochs.announced == Epoch(0) {
+            return;
+        }
+
+        report.checked(Invariant::OwnEpochsNeverFall);
+        if epochs.in_memory.config < epochs.announced {
+            report.add_violation(ViolationKind::RestartedWithOldEpoch, ctx.record, vec![node]);
+        }
+    }
+}
+
+fn check_current_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
+    // Not every increase of the current epoch is saved, so a restart may lower it (15.20).
+    let trigger = ctx.state.trigger;
+    if trigger.is_start || trigger.order == Some(AdminCommand::Reset) {
+        return;
+    }
+
+    report.checked(Invariant::OwnEpochsNeverFall);
+    if epoch < ctx.epoch_before {
+        report.add_violation(ViolationKind::CurrentEpochDecreased, ctx.record, vec![node]);
+    }
+}
+
+fn check_peer_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
+    report.checked(Invariant::KnownEpochsNeverFall);
+    if epoch < ctx.epoch_before {
+        report.add_violation(ViolationKind::PeerEpochDecreased, ctx.record, vec![node]);
     }
 }
 

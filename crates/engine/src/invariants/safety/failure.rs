@@ -32,6 +32,12 @@ struct ServingDelays {
     resumed: Option<Time>,
 }
 
+struct ReportCounts {
+    from_owners: usize,
+    /// The number of reports that come from slot owners and have not expired.
+    valid: usize,
+}
+
 impl FailureChecks {
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         self.reports.record(ctx);
@@ -64,82 +70,112 @@ impl FailureChecks {
         }
     }
 
-    /// Checks that a majority of the slot owners has recently flagged `about` (§6.3, §6.4).
+    /// Checks that a majority of the slot owners has recently flagged `peer` (§6.3, §6.4).
+    /// `needed` is the quorum that `node` itself applied.
     fn check_quorum(
         &self,
         ctx: &EventContext<'_>,
         report: &mut Report,
         node: NodeNo,
-        about: NodeIx,
+        peer: NodeIx,
         reporters: &[NodeIx],
         needed: u32,
     ) {
-        let (view, state) = (ctx.view(node), ctx.state);
-        let is_replaced = self.has_address_changed || state.view.named(about).is_none();
-        if is_replaced && view.settings().version.has(Rule::OtherIdMeansFail) {
+        // Some versions need no quorum if another ID replies at the peer's address.
+        let view = ctx.view(node);
+        let may_be_replaced = self.has_address_changed || ctx.state.view.named(peer).is_none();
+        if may_be_replaced && view.settings().version.has(Rule::OtherIdMeansFail) {
             return;
         }
+
         report.checked(Invariant::FailNeedsAMajority);
-        let validity = view.timing().report_validity().span() + REPORT_SLACK;
-        let since = Time(ctx.record.at.0.saturating_sub(validity.0));
-        let reports = &self.reports;
-        let is_fresh = |&reporter: &NodeIx| reports.is_fresh(ctx, node, reporter, about, since);
-        let voters =
-            || reporters.iter().copied().filter(|&it| reports.is_from_owner(ctx, node, it, since));
-        let (valid, quorum) = (voters().filter(is_fresh).count(), ctx.quorum(node));
-        let is_replica = |&it: &NodeIx| {
-            matches!(view.role_of(it), NodeRole::Replica(_)) && state.ownership.claim(it).is_none()
-        };
-        let is_starting = self.nodes.get(node).started.is_some_and(|started| {
-            ctx.record.at < started + view.timing().writable_delay().span() + REPORT_SLACK
-        });
-        // The cluster size is zero until it is first computed, which makes the quorum one.
-        let lacks_size = needed == 1 && view.voters().len() > 1;
-        let kind = if valid >= quorum {
+        let counts = self.count_reports(ctx, node, peer, reporters);
+        let quorum = ctx.quorum(node);
+        if counts.valid >= quorum {
             return;
-        } else if voters().count() >= quorum {
+        }
+
+        // Find the mistake that made the node see a quorum.
+        let kind = if counts.from_owners >= quorum {
             ViolationKind::ExpiredReportsCounted
-        } else if reporters.len() >= quorum && reporters.iter().any(is_replica) {
+        } else if reporters.len() >= quorum && includes_replica(ctx, node, reporters) {
             ViolationKind::ReplicaReportsCounted
         } else if reporters.len() >= quorum {
             ViolationKind::NonOwnerReportsCounted
-        } else if is_starting && lacks_size {
+        } else if self.is_starting(ctx, node) && needed == 1 && view.voters().len() > 1 {
+            // The cluster size is zero until it is first computed, which makes the quorum one.
             ViolationKind::FailBeforeClusterSize
-        } else if valid >= majority(view.voters().len()) {
+        } else if counts.valid >= majority(view.voters().len()) {
             ViolationKind::FailWithStaleMasterSet
         } else {
             ViolationKind::FailByMinority
         };
-        report.add_violation(
-            kind,
-            ctx.record,
-            [node].into_iter().chain(state.view.named(about)).collect(),
-        );
+        report.add_violation(kind, ctx.record, ctx.node_and_peer(node, peer));
+    }
+
+    /// Counts the failure reports that `node` has received about `peer`.
+    fn count_reports(
+        &self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        peer: NodeIx,
+        reporters: &[NodeIx],
+    ) -> ReportCounts {
+        let validity = ctx.view(node).timing().report_validity().span() + REPORT_SLACK;
+        let valid_since = Time(ctx.record.at.0.saturating_sub(validity.0));
+
+        let mut counts = ReportCounts { from_owners: 0, valid: 0 };
+        for &reporter in reporters {
+            if !self.reports.is_from_owner(ctx, node, reporter, valid_since) {
+                continue;
+            }
+            counts.from_owners += 1;
+            if self.reports.is_fresh(ctx, node, reporter, peer, valid_since) {
+                counts.valid += 1;
+            }
+        }
+        counts
+    }
+
+    /// Returns true if a node may still be in the delay that follows its start.
+    fn is_starting(&self, ctx: &EventContext<'_>, node: NodeNo) -> bool {
+        let Some(started) = self.nodes.get(node).started else { return false };
+        ctx.record.at < started + ctx.view(node).timing().writable_delay().span() + REPORT_SLACK
     }
 
     /// Checks that a master waited after starting or leaving a minority (§6.6.2, §6.6.6).
     fn check_delays(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo) {
         let delays = self.nodes.of(node);
         let Some(resumed) = delays.resumed.take() else { return };
-        let (entered_minority, view) = (delays.entered_minority.take(), ctx.view(node));
+        let entered_minority = delays.entered_minority.take();
+        let view = ctx.view(node);
         if view.role() != NodeRole::Master {
             return;
         }
+
         report.checked(Invariant::RejoiningMastersWait);
         let timing = view.timing();
-        for (kind, since, delay) in [
+        let required_waits = [
             (ViolationKind::ServedEarlyAfterStart, delays.started, timing.writable_delay()),
             (ViolationKind::ServedEarlyAfterMinority, entered_minority, timing.rejoin_delay()),
-        ] {
+        ];
+        for (kind, since, delay) in required_waits {
+            let Some(since) = since else { continue };
             // The node's clock may drift by up to 1 %, and it counts whole milliseconds.
-            let shortest = Span(delay.span().0 / 100 * 98);
-            if since.is_some_and(|it| {
-                resumed < it + shortest && ctx.state.faults.has_steady_clock(node, it)
-            }) {
+            let shortest_wait = Span(delay.span().0 / 100 * 98);
+            if resumed < since + shortest_wait && ctx.state.faults.has_steady_clock(node, since) {
                 report.add_violation(kind, ctx.record, vec![node]);
             }
         }
     }
+}
+
+/// Returns true if a reporter has never owned slots, and is a replica in the view of `node`.
+fn includes_replica(ctx: &EventContext<'_>, node: NodeNo, reporters: &[NodeIx]) -> bool {
+    let view = ctx.view(node);
+    reporters.iter().any(|&id| {
+        matches!(view.role_of(id), NodeRole::Replica(_)) && ctx.state.ownership.claim(id).is_none()
+    })
 }
 
 #[cfg(test)]
@@ -176,9 +212,10 @@ mod tests {
             (3, false, 0, None),
         ] {
             let mut mock = MockCluster::new();
-            match restarts {
-                true => mock.start(node),
-                false => mock.emit(node, [minority]),
+            if restarts {
+                mock.start(node);
+            } else {
+                mock.emit(node, [minority]);
             }
             mock.advance(Span::millis(millis));
             mock.emit(node, [state(true)]);

@@ -28,9 +28,9 @@ impl MembershipChecks {
         let at = ctx.record.at;
         match ctx.record.what {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
-            // The process died before it could reply to the command.
+            // A CLUSTER FORGET does not count if the process died before it could reply.
             RecordPayload::Ended { node, .. } => {
-                self.forgotten.retain(|it, since| (it.0, *since) != (node, at))
+                self.forgotten.retain(|&(by, _), forgotten_at| by != node || *forgotten_at != at);
             }
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Obeyed(AdminCommand::Meet) => {
@@ -41,7 +41,9 @@ impl MembershipChecks {
                     report.checked(Invariant::ForgottenNodesStayAway);
                     self.forgotten.insert((node, peer), at);
                 }
-                Notice::Obeyed(AdminCommand::Reset) => self.forgotten.retain(|it, _| it.0 != node),
+                Notice::Obeyed(AdminCommand::Reset) => {
+                    self.forgotten.retain(|&(by, _), _| by != node)
+                }
                 Notice::Known(peer) => self.check_new_peer(ctx, report, node, peer),
                 _ => {}
             },
@@ -49,6 +51,7 @@ impl MembershipChecks {
         }
     }
 
+    /// Checks that `node` was allowed to add `peer` to its node table.
     fn check_new_peer(
         &mut self,
         ctx: &EventContext<'_>,
@@ -56,35 +59,55 @@ impl MembershipChecks {
         node: NodeNo,
         peer: NodeIx,
     ) {
-        let (view, state) = (ctx.view(node), ctx.state);
-        let nodes: Vec<NodeNo> = [node].into_iter().chain(state.view.named(peer)).collect();
+        let is_start = ctx.state.trigger.is_start;
+        let pair = ctx.node_and_peer(node, peer);
         let was_introduced = self.meet_sender_ids.contains(&peer)
-            || nodes.iter().any(|it| self.meet_senders.contains(it));
+            || pair.iter().any(|node| self.meet_senders.contains(node));
         // These versions send MEET without a command, to whichever node has a peer's address.
-        let repeats_meet =
-            nodes.iter().any(|&it| ctx.view(it).settings().version.has(Rule::MeetingsAreRepeated));
-        if let Some(since) = self.forgotten.remove(&(node, peer)) {
-            // The blacklist counts whole seconds, and does not apply to a handshake.
-            let expiry = since + Span(view.timing().blacklist().span().0 / 100 * 98);
-            let is_handshake = !state.trigger.is_start && (was_introduced || repeats_meet);
-            if ctx.record.at < expiry && !is_handshake && state.faults.has_steady_clock(node, since)
-            {
-                let has_restarted = self.started.get(node) > since;
-                let kind = if state.trigger.is_start {
-                    ViolationKind::ForgottenNodeReloaded
-                } else if has_restarted {
-                    ViolationKind::BlacklistLostInRestart
-                } else {
-                    ViolationKind::ReaddedByGossip
-                };
-                report.add_violation(kind, ctx.record, nodes.clone());
-            }
+        let repeats_meet = pair
+            .iter()
+            .any(|&node| ctx.view(node).settings().version.has(Rule::MeetingsAreRepeated));
+
+        // A forgotten peer must stay away, but the blacklist does not apply to a handshake.
+        let forgotten_at = self.forgotten.remove(&(node, peer));
+        let is_handshake = !is_start && (was_introduced || repeats_meet);
+        if let Some(forgotten_at) = forgotten_at
+            && !is_handshake
+            && let Some(kind) = self.blacklist_violation(ctx, node, forgotten_at)
+        {
+            report.add_violation(kind, ctx.record, pair.clone());
         }
-        if !state.trigger.is_start && (was_introduced || !repeats_meet) {
-            report.checked(Invariant::StrangersStayOut);
-            if state.ownership.has_merged_clusters && !was_introduced {
-                report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, nodes);
-            }
+
+        // A peer from another cluster must have been introduced with CLUSTER MEET.
+        if is_start || (repeats_meet && !was_introduced) {
+            return;
+        }
+        report.checked(Invariant::StrangersStayOut);
+        if ctx.state.ownership.has_merged_clusters && !was_introduced {
+            report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, pair);
+        }
+    }
+
+    /// Classifies the return of a forgotten peer. Returns `None` if the ban may have expired.
+    fn blacklist_violation(
+        &self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        forgotten_at: Time,
+    ) -> Option<ViolationKind> {
+        // Allow a margin of 2 %, because the blacklist counts whole seconds.
+        let ban = ctx.view(node).timing().blacklist().span();
+        let expiry = forgotten_at + Span(ban.0 / 100 * 98);
+        if ctx.record.at >= expiry || !ctx.state.faults.has_steady_clock(node, forgotten_at) {
+            return None;
+        }
+
+        if ctx.state.trigger.is_start {
+            Some(ViolationKind::ForgottenNodeReloaded)
+        } else if self.started.get(node) > forgotten_at {
+            Some(ViolationKind::BlacklistLostInRestart)
+        } else {
+            Some(ViolationKind::ReaddedByGossip)
         }
     }
 }
@@ -132,9 +155,10 @@ mod tests {
             let (mut mock, peer) = (MockCluster::new(), NodeIx(5));
             mock.emit(0, [Notice::Obeyed(AdminCommand::Forget(peer)), Notice::Forgotten(peer)]);
             mock.advance(Span::secs(seconds));
-            match restarts {
-                true => mock.start(0),
-                false => mock.emit(0, [Notice::Known(peer)]),
+            if restarts {
+                mock.start(0);
+            } else {
+                mock.emit(0, [Notice::Known(peer)]);
             }
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }

@@ -38,19 +38,27 @@ impl EventContext<'_> {
         self.state.view.node(node)
     }
 
+    /// Returns `node`, followed by the node that has the ID `peer` if there is one.
+    fn node_and_peer(&self, node: NodeNo, peer: NodeIx) -> Vec<NodeNo> {
+        match self.state.view.named(peer) {
+            Some(peer_node) => vec![node, peer_node],
+            None => vec![node],
+        }
+    }
+
     /// Returns the quorum that a node should apply. It counts the masters in the node's view, plus
     /// the true owners of any slots that the node has lost track of.
     fn quorum(&self, node: NodeNo) -> usize {
         let view = self.view(node);
         let mut masters: BTreeSet<NodeIx> = view.voters().into_iter().collect();
-        let owners =
-            view.name().map(|id| self.state.ownership.cluster_owners(id)).unwrap_or_default();
-        for run in owners.changes(view.slots()) {
-            if let (Some(owner), listed) = run.owner
-                && listed.is_none_or(|it| !masters.contains(&it))
-                && !self.state.operator.is_removed(owner)
-            {
-                masters.insert(owner);
+        let Some(id) = view.name() else { return majority(masters.len()) };
+
+        let true_owners = self.state.ownership.cluster_owners(id);
+        for mismatch in true_owners.changes(view.slots()) {
+            let (Some(true_owner), listed_owner) = mismatch.owner else { continue };
+            let is_counted = listed_owner.is_some_and(|listed| masters.contains(&listed));
+            if !is_counted && !self.state.operator.is_removed(true_owner) {
+                masters.insert(true_owner);
             }
         }
         majority(masters.len())

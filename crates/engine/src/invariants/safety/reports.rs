@@ -66,10 +66,12 @@ impl ReportHistory {
         since: Time,
     ) -> bool {
         let filed = self.filed.get(&node).and_then(|filed| filed.get(&(reporter, about)));
-        if filed.copied().max(self.read_backlog.get(node)) >= Some(since) {
+        let last_read = filed.copied().max(self.read_backlog.get(node));
+        if last_read.is_some_and(|at| at >= since) {
             return true;
         }
 
+        // Gossip renews a report for as long as the reporter keeps its flag.
         let Some(sender) = ctx.state.view.named(reporter) else { return true };
         let view = ctx.view(sender);
         view.suspects(about)

@@ -9,6 +9,8 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use crate::world::{ProcessStatus, World};
+use sim_node::Node;
+use sim_node::bus::Bus;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
@@ -36,6 +38,7 @@ impl SlotChecks {
             *self.granted.of(node) = Owners::new();
             return;
         }
+
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) } => {
                 self.changed.of(node).push((of, SlotChange::BecomesReplica));
@@ -52,27 +55,12 @@ impl SlotChecks {
                 }
             }
             Notice::Slots { first, last, from, to } => {
-                let granted = self.granted.of(node);
-                let is_granted = first.up_to(last).all(|slot| granted.owner(slot).is_some());
-                granted.assign(first, last, None);
-
-                let from = from.filter(|_| ctx.state.trigger.order.is_none());
-                if from.is_some() {
-                    // Slots that pass straight to their next owner also test this.
-                    report.checked(Invariant::OwnedSlotsStayAssigned);
+                self.check_owner_change(ctx, report, node, (first, last), from, to);
+                if let Some(new_owner) = to {
+                    self.changed.of(node).push((new_owner, SlotChange::GetsSlots));
                 }
-                match (from, to) {
-                    (Some(_), Some(_)) if is_granted => {}
-                    (Some(from), Some(to)) => {
-                        check_claim(ctx, report, node, (first, last), (from, to))
-                    }
-                    (Some(from), None) => {
-                        check_unassignment(ctx, report, node, (first, last), from)
-                    }
-                    (None, _) => {}
-                }
-                self.changed.of(node).extend(to.map(|to| (to, SlotChange::GetsSlots)));
             }
+            // Roles and slots only have to be consistent at the end of a batch of notices.
             Notice::AllTold => {
                 for (peer, change) in self.changed.of(node).drain(..) {
                     check_role(ctx, report, node, peer, change);
@@ -81,10 +69,40 @@ impl SlotChecks {
             _ => {}
         }
     }
+
+    /// Checks a change to the slot table of `node`.
+    fn check_owner_change(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        node: NodeNo,
+        (first, last): (Slot, Slot),
+        old_owner: Option<NodeIx>,
+        new_owner: Option<NodeIx>,
+    ) {
+        // A grant from an atomic migration allows one change of owner, whatever the epochs.
+        let granted = self.granted.of(node);
+        let is_granted = first.up_to(last).all(|slot| granted.owner(slot).is_some());
+        granted.assign(first, last, None);
+
+        // Any node may take an unassigned slot, and an operator may reassign any slot.
+        let Some(old_owner) = old_owner else { return };
+        if ctx.state.trigger.order.is_some() {
+            return;
+        }
+
+        // Slots that pass straight to their next owner also test this.
+        report.checked(Invariant::OwnedSlotsStayAssigned);
+        match new_owner {
+            Some(_) if is_granted => {}
+            Some(new_owner) => check_claim(ctx, report, node, (first, last), old_owner, new_owner),
+            None => check_unassignment(ctx, report, node, (first, last), old_owner),
+        }
+    }
 }
 
 fn claims_any(ctx: &EventContext<'_>, id: NodeIx, (first, last): (Slot, Slot)) -> bool {
-    ctx.state.ownership.slots_of(id).iter().any(|run| run.0 <= last && first <= run.1)
+    ctx.state.ownership.slots_of(id).iter().any(|&(start, end)| start <= last && first <= end)
 }
 
 /// Checks that a peer takes slots only with a higher config epoch (§5.8.3).
@@ -93,23 +111,29 @@ fn check_claim(
     report: &mut Report,
     node: NodeNo,
     slots: (Slot, Slot),
-    (from, to): (NodeIx, NodeIx),
+    old_owner: NodeIx,
+    new_owner: NodeIx,
 ) {
     let view = ctx.view(node);
+    if view.name() == Some(new_owner) {
+        return;
+    }
+
     // Later versions ignore the epoch of an owner whose last message lacked the slots. That
     // message may be a late one, from before the owner got them.
     let version = view.settings().version;
-    let has_released = !claims_any(ctx, from, slots)
-        || ctx.state.ownership.claim(from).is_some_and(|it| it.was_resized);
-    let frees_slots =
-        version.has(Rule::UnclaimedSlotsAreFree) || version.has(Rule::SlotsAreHandedOver);
-    if view.name() == Some(to) || frees_slots && has_released {
-        return;
+    if version.has(Rule::UnclaimedSlotsAreFree) || version.has(Rule::SlotsAreHandedOver) {
+        let may_have_omitted_slots = !claims_any(ctx, old_owner, slots)
+            || ctx.state.ownership.claim(old_owner).is_some_and(|claim| claim.was_resized);
+        if may_have_omitted_slots {
+            return;
+        }
     }
+
     report.checked(Invariant::NewerClaimsWin);
-    if view.config_epoch_of(to) <= view.config_epoch_of(from) {
-        let nodes = [node].into_iter().chain(ctx.state.view.named(to));
-        report.add_violation(ViolationKind::ClaimWithoutHigherEpoch, ctx.record, nodes.collect());
+    if view.config_epoch_of(new_owner) <= view.config_epoch_of(old_owner) {
+        let nodes = ctx.node_and_peer(node, new_owner);
+        report.add_violation(ViolationKind::ClaimWithoutHigherEpoch, ctx.record, nodes);
     }
 }
 
@@ -119,19 +143,24 @@ fn check_unassignment(
     report: &mut Report,
     node: NodeNo,
     slots: (Slot, Slot),
-    from: NodeIx,
+    old_owner: NodeIx,
 ) {
-    let mut live = ctx.state.view.nodes().filter(|it| it.0 != node && it.1.is_responsive());
-    let owner = live.find(|(_, view)| view.name().is_some_and(|id| claims_any(ctx, id, slots)));
-    let Some((owner, owner_view)) = owner else { return };
-    let kind = match ctx.view(node).role_of(from) {
-        NodeRole::Replica(_) if owner_view.name() == Some(from) => {
-            ViolationKind::UnassignedByStaleMessage
-        }
-        NodeRole::Replica(_) => ViolationKind::UnassignedBeforeNewClaim,
-        _ => ViolationKind::UnassignedWhileOwned,
+    let live_claimant = ctx.state.view.nodes().find(|&(peer, view)| {
+        peer != node
+            && view.is_responsive()
+            && view.name().is_some_and(|id| claims_any(ctx, id, slots))
+    });
+    let Some((claimant, claimant_view)) = live_claimant else { return };
+
+    let is_seen_as_replica = matches!(ctx.view(node).role_of(old_owner), NodeRole::Replica(_));
+    let kind = if !is_seen_as_replica {
+        ViolationKind::UnassignedWhileOwned
+    } else if claimant_view.name() == Some(old_owner) {
+        ViolationKind::UnassignedByStaleMessage
+    } else {
+        ViolationKind::UnassignedBeforeNewClaim
     };
-    report.add_violation(kind, ctx.record, vec![node, owner]);
+    report.add_violation(kind, ctx.record, vec![node, claimant]);
 }
 
 /// Checks that a node does not list a replica as a slot owner.
@@ -144,54 +173,68 @@ fn check_role(
 ) {
     report.checked(Invariant::OnlyMastersOwnSlots);
     let view = ctx.view(node);
-    if !matches!(view.role_of(peer), NodeRole::Replica(_)) || !view.owns_slots(peer) {
+    let is_replica = matches!(view.role_of(peer), NodeRole::Replica(_));
+    if !is_replica || !view.owns_slots(peer) {
         return;
     }
+
     // With these rules, a demoted master keeps its slots until its successor claims them.
     let version = view.settings().version;
-    let waits = version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::LeftSlotsWait);
-    let kind = match change {
-        SlotChange::GetsSlots => ViolationKind::ReplicaGivenSlots,
-        SlotChange::BecomesReplica if waits => return,
-        SlotChange::BecomesReplica if ctx.state.ownership.slots_of(peer).is_empty() => {
-            ViolationKind::DemotedOwnerKeptSlots
-        }
-        SlotChange::BecomesReplica => ViolationKind::OwnerSeenAsReplica,
+    let keeps_slots = version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::LeftSlotsWait);
+    if change == SlotChange::BecomesReplica && keeps_slots {
+        return;
+    }
+
+    let kind = if change == SlotChange::GetsSlots {
+        ViolationKind::ReplicaGivenSlots
+    } else if ctx.state.ownership.slots_of(peer).is_empty() {
+        ViolationKind::DemotedOwnerKeptSlots
+    } else {
+        ViolationKind::OwnerSeenAsReplica
     };
-    report.add_violation(
-        kind,
-        ctx.record,
-        [node].into_iter().chain(ctx.state.view.named(peer)).collect(),
-    );
+    report.add_violation(kind, ctx.record, ctx.node_and_peer(node, peer));
 }
 
 /// Checks that no key exists on both ends of a slot migration (§9.9). Blocked nodes are skipped,
 /// because a key exists twice while MIGRATE is in progress.
 pub(crate) fn check_key_copies(world: &World, report: &mut Report) {
-    let masters = || {
-        let nodes = (0..world.node_count() as u32).map(NodeNo);
-        let running = nodes.filter(|&it| world.status(it) == ProcessStatus::Running);
-        let masters =
-            running.filter_map(|it| Some((it, world.node(it)?))).filter(|it| it.1.is_master());
-        masters.filter_map(|(number, node)| Some((number, &node.keys, node.cluster()?)))
-    };
-    for (target, target_keys, bus) in masters() {
-        for (&slot, &from) in &bus.slots.importing {
-            let source =
-                masters().find(|(.., it)| it.table.node(it.myself) == bus.table.node(from));
-            let Some((source, source_keys, _)) = source else { continue };
-            for key in target_keys.keys_in_slot(slot) {
+    for target in running_masters(world) {
+        for (&slot, &peer) in &target.bus.slots.importing {
+            let source_id = target.bus.table.node(peer);
+            let source = running_masters(world).find(|master| master.id() == source_id);
+            let Some(source) = source else { continue };
+
+            for key in target.server.keys.keys_in_slot(slot) {
                 report.checked(Invariant::OneCopyOfEachKey);
-                if source_keys.get(key).is_some() {
-                    report.add_outcome(
-                        ViolationKind::KeyOnBothMasters,
-                        world.now(),
-                        vec![source, target],
-                    );
+                if source.server.keys.get(key).is_some() {
+                    let nodes = vec![source.node, target.node];
+                    report.add_outcome(ViolationKind::KeyOnBothMasters, world.now(), nodes);
                 }
             }
         }
     }
+}
+
+struct RunningMaster<'a> {
+    node: NodeNo,
+    server: &'a Node,
+    bus: &'a Bus,
+}
+
+impl RunningMaster<'_> {
+    fn id(&self) -> NodeIx {
+        self.bus.table.node(self.bus.myself)
+    }
+}
+
+fn running_masters(world: &World) -> impl Iterator<Item = RunningMaster<'_>> {
+    (0..world.node_count() as u32).map(NodeNo).filter_map(|node| {
+        let server = world.node(node)?;
+        if world.status(node) != ProcessStatus::Running || !server.is_master() {
+            return None;
+        }
+        Some(RunningMaster { node, server, bus: server.cluster()? })
+    })
 }
 
 #[cfg(test)]

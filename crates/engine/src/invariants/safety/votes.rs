@@ -12,7 +12,6 @@ use sim_node::effect::notice::{Notice, PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
-use sim_store::slot::owners::OwnedRun;
 use sim_store::time::Time;
 
 #[derive(Debug, Default)]
@@ -47,7 +46,7 @@ impl VoteChecks {
                     *self.elections.of(node) = LastElection { at, epoch, quorum, has_won: false };
                 }
                 Notice::VoteReceived { from, epoch, .. } => {
-                    self.check_vote(ctx, report, node, (from, epoch))
+                    self.check_vote(ctx, report, node, from, epoch);
                 }
                 Notice::ConfigEpoch { of, .. } if ctx.view(node).name() == Some(of) => {
                     self.bumped.insert(of, at);
@@ -60,7 +59,7 @@ impl VoteChecks {
                         PromotionBasis::Nobody => true,
                     };
                     if is_legitimate {
-                        self.check_epoch(ctx, report, node, (over, epoch), by);
+                        self.check_epoch(ctx, report, node, over, epoch, by);
                     }
                 }
                 _ => {}
@@ -75,12 +74,15 @@ impl VoteChecks {
         ctx: &EventContext<'_>,
         report: &mut Report,
         replica: NodeNo,
-        vote: (NodeIx, Epoch),
+        voter_id: NodeIx,
+        epoch: Epoch,
     ) {
         report.checked(Invariant::OneVotePerEpoch);
-        let Some((_, first)) = self.votes.insert(vote, (replica, ctx.record.at)) else { return };
-        let voter = ctx.state.view.named(vote.0);
-        let has_restarted = voter.is_some_and(|voter| self.started.get(voter) > first);
+        let earlier_vote = self.votes.insert((voter_id, epoch), (replica, ctx.record.at));
+        let Some((_, voted_at)) = earlier_vote else { return };
+
+        let voter = ctx.state.view.named(voter_id);
+        let has_restarted = voter.is_some_and(|voter| self.started.get(voter) > voted_at);
         let kind = if has_restarted {
             ViolationKind::VoteLostInRestart
         } else {
@@ -99,30 +101,41 @@ impl VoteChecks {
     ) -> bool {
         report.checked(Invariant::ElectedByMajority);
         report.checked(Invariant::OneWinnerPerEpoch);
+
         let election = self.elections.get(winner);
+        let had_already_won = election.has_won;
         self.elections.of(winner).has_won = true;
-        let previous = self.winners.insert(election.epoch, winner);
-        let problem = match previous == Some(winner) {
-            true if election.has_won => Some(ViolationKind::WonAgainWithoutRequest),
-            true => Some(ViolationKind::WonTwiceInEpoch),
-            false => self.quorum_violation(ctx, winner, election, voters),
-        };
-        if let Some(kind) = problem {
+        let previous_winner = self.winners.insert(election.epoch, winner);
+
+        if previous_winner == Some(winner) {
+            let kind = if had_already_won {
+                ViolationKind::WonAgainWithoutRequest
+            } else {
+                ViolationKind::WonTwiceInEpoch
+            };
             report.add_violation(kind, ctx.record, vec![winner]);
+            return false;
         }
-        let rival = previous.filter(|&it| it != winner);
-        if let Some(rival) = rival {
-            let has_voted = ctx.view(rival).name().is_some_and(|id| voters.contains(&id));
-            let kind = if has_voted {
+
+        let mut is_legitimate = true;
+        if let Some(kind) = self.quorum_violation(ctx, winner, election, voters) {
+            report.add_violation(kind, ctx.record, vec![winner]);
+            is_legitimate = false;
+        }
+        if let Some(rival) = previous_winner {
+            let has_rival_voted = ctx.view(rival).name().is_some_and(|id| voters.contains(&id));
+            let kind = if has_rival_voted {
                 ViolationKind::WinnerVotedForRival
             } else {
                 ViolationKind::TwoWinners
             };
             report.add_violation(kind, ctx.record, vec![rival, winner]);
+            is_legitimate = false;
         }
-        problem.is_none() && rival.is_none()
+        is_legitimate
     }
 
+    /// Returns the reason why a winner lacks a quorum of valid votes, or `None` if it has one.
     fn quorum_violation(
         &self,
         ctx: &EventContext<'_>,
@@ -130,16 +143,18 @@ impl VoteChecks {
         election: LastElection,
         voters: &[NodeIx],
     ) -> Option<ViolationKind> {
+        // The number of masters may have changed during the election. Either quorum is enough.
         let quorum = election.quorum.min(ctx.quorum(winner));
         let voters: BTreeSet<NodeIx> = voters.iter().copied().collect();
-        // A vote carries the voter's current epoch, which may have advanced since (§5.10).
-        let is_current = |&&voter: &&NodeIx| {
-            let mut votes = self.votes.range((voter, election.epoch)..=(voter, Epoch(u64::MAX)));
-            votes.any(|(_, &(replica, _))| replica == winner)
-        };
-        if voters.iter().filter(is_current).count() >= quorum {
-            None
-        } else if voters.len() >= quorum {
+        let valid_votes = voters
+            .iter()
+            .filter(|&&voter| self.has_voted_for(voter, winner, election.epoch))
+            .count();
+        if valid_votes >= quorum {
+            return None;
+        }
+
+        if voters.len() >= quorum {
             Some(ViolationKind::StaleVotesCounted)
         } else if voters.len() >= majority(ctx.view(winner).voters().len()) {
             Some(ViolationKind::ElectedWithStaleMasterSet)
@@ -148,42 +163,69 @@ impl VoteChecks {
         }
     }
 
+    /// Returns true if `voter` has voted for `replica` in `epoch` or later. A vote carries the
+    /// voter's current epoch, which may have advanced since the request (§5.10).
+    fn has_voted_for(&self, voter: NodeIx, replica: NodeNo, epoch: Epoch) -> bool {
+        let mut votes = self.votes.range((voter, epoch)..=(voter, Epoch(u64::MAX)));
+        votes.any(|(_, &(recipient, _))| recipient == replica)
+    }
+
     /// Checks that a new master's epoch exceeds that of every listed owner of its slots (§8.2.8).
     fn check_epoch(
         &self,
         ctx: &EventContext<'_>,
         report: &mut Report,
         winner: NodeNo,
-        (over, epoch): (NodeIx, Epoch),
-        by: PromotionBasis,
+        old_master: NodeIx,
+        epoch: Epoch,
+        basis: PromotionBasis,
     ) {
         report.checked(Invariant::WinnerIsNewest);
-        let is_elected = by != PromotionBasis::Nobody;
-        let taken = || ctx.view(winner).slots().runs().iter().filter(|run| run.owner == over);
-        let is_taken = |run: &&OwnedRun<NodeIx>| {
-            taken().any(|it| it.first <= run.last && run.first <= it.last)
-        };
-        let owners = ctx.state.view.nodes().flat_map(|(_, view)| {
-            view.slots()
-                .runs()
-                .iter()
-                .filter(is_taken)
-                .map(|run| (view.config_epoch_of(run.owner), run.owner))
-        });
-        // A master that imports one of the slots during the election rightly keeps it (§5.8.3).
-        let is_importer = |&(its_epoch, owner): &(Epoch, NodeIx)| {
-            let is_recent = self.bumped.get(&owner) >= Some(&self.elections.get(winner).at);
-            is_elected && owner != over && its_epoch > epoch && is_recent
-        };
-        let newest = owners.filter(|it| !is_importer(it)).max();
-        let Some((_, owner)) = newest.filter(|it| it.0 >= epoch) else { return };
-        let kind = match (is_elected, owner == over) {
+        let is_elected = basis != PromotionBasis::Nobody;
+
+        // The winner's view still lists the slots that it takes under the old master.
+        let winner_slots = ctx.view(winner).slots();
+
+        // Find the owner with the highest epoch that any node lists for those slots.
+        let mut newest = None;
+        for (_, view) in ctx.state.view.nodes() {
+            for run in view.slots().runs() {
+                let is_taken = winner_slots
+                    .within(run.first, run.last)
+                    .any(|listed| listed.owner == old_master);
+                if !is_taken {
+                    continue;
+                }
+
+                // A master that imports a slot during the election rightly keeps it (§5.8.3).
+                let owner_epoch = view.config_epoch_of(run.owner);
+                let is_importer = is_elected
+                    && run.owner != old_master
+                    && owner_epoch > epoch
+                    && self.has_bumped_during_election(run.owner, winner);
+                if !is_importer {
+                    newest = newest.max(Some((owner_epoch, run.owner)));
+                }
+            }
+        }
+
+        let Some((owner_epoch, owner)) = newest else { return };
+        if epoch > owner_epoch {
+            return;
+        }
+        let kind = match (is_elected, owner == old_master) {
             (true, true) => ViolationKind::WinnerNotAboveMaster,
             (true, false) => ViolationKind::WinnerNotAboveOwner,
             (false, true) => ViolationKind::TakeoverNotAboveMaster,
             (false, false) => ViolationKind::TakeoverNotAboveOwner,
         };
         report.add_violation(kind, ctx.record, vec![winner]);
+    }
+
+    /// Returns true if `master` has changed its config epoch since `replica` requested votes.
+    fn has_bumped_during_election(&self, master: NodeIx, replica: NodeNo) -> bool {
+        let requested_at = self.elections.get(replica).at;
+        self.bumped.get(&master).is_some_and(|&bumped_at| bumped_at >= requested_at)
     }
 }
 
@@ -216,7 +258,9 @@ mod tests {
 
     fn elect(mock: &mut MockCluster, replica: u32, epoch: u64, voters: &[u32]) {
         request(mock, replica, epoch);
-        voters.iter().for_each(|&by| vote(mock, by, replica, epoch));
+        for &by in voters {
+            vote(mock, by, replica, epoch);
+        }
         win(mock, replica, epoch, voters);
     }
 
@@ -301,7 +345,9 @@ mod tests {
         let mut mock = MockCluster::new();
         request(&mut mock, 3, 8);
         mock.emit(1, [Notice::ConfigEpoch { of: NodeIx(1), epoch: Epoch(9) }, moved(0, Some(1))]);
-        [1, 2].into_iter().for_each(|by| vote(&mut mock, by, 3, 8));
+        for by in [1, 2] {
+            vote(&mut mock, by, 3, 8);
+        }
         win(&mut mock, 3, 8, &[1, 2]);
         assert_eq!(mock.violations(), [""; 0]);
     }

@@ -53,31 +53,9 @@ impl ActiveFaults {
 
     /// Returns true if a record is a fault, a repair or an administrative command. Must be called
     /// before the record is applied.
-    pub(crate) fn is_disturbance(&self, what: &RecordPayload<'_>) -> bool {
-        let changes_path = |from: Site, to: Site, change: &dyn Fn(Path) -> Path| {
-            let path = self.paths.between(from, to);
-            let quality = |path: Path| (path.is_closed(), self.is_tolerated(path));
-            from.node().and(to.node()).is_some() && quality(path) != quality(change(path))
-        };
-        match *what {
-            RecordPayload::Fault(fault) => match *fault {
-                Fault::Delay(from, to, delay) => changes_path(from, to, &|it| Path { delay, ..it }),
-                Fault::Loss(from, to, loss_per_mille) => {
-                    changes_path(from, to, &|it| Path { loss_per_mille, ..it })
-                }
-                Fault::Cut(ref paths) | Fault::Mend(ref paths) => {
-                    let cut = matches!(fault, Fault::Cut(_));
-                    paths.iter().any(|&(from, to)| changes_path(from, to, &|it| Path { cut, ..it }))
-                }
-                Fault::SlowDisk(node, takes) => {
-                    self.machines.get(node).has_slow_disk != (takes > self.tolerated_delay())
-                }
-                Fault::Drift(node, drift) => {
-                    self.machines.get(node).is_drifting != (drift.unsigned_abs() > TOLERATED_DRIFT)
-                }
-                Fault::Snapshot(_) | Fault::Arm(..) | Fault::Disarm(_) | Fault::Trap(..) => false,
-                _ => true,
-            },
+    pub(crate) fn is_disturbance(&self, payload: &RecordPayload<'_>) -> bool {
+        match *payload {
+            RecordPayload::Fault(fault) => self.is_disturbing_fault(fault),
             RecordPayload::Started { .. }
             | RecordPayload::Crashed { .. }
             | RecordPayload::Ended { .. }
@@ -90,8 +68,46 @@ impl ActiveFaults {
         }
     }
 
-    pub(super) fn apply(&mut self, at: Time, what: &RecordPayload<'_>) {
-        match *what {
+    /// Returns false if a fault has no immediate effect, or crosses no threshold of tolerance.
+    fn is_disturbing_fault(&self, fault: &Fault) -> bool {
+        match *fault {
+            Fault::Delay(from, to, delay) => {
+                self.changes_link_health(from, to, |path| Path { delay, ..path })
+            }
+            Fault::Loss(from, to, loss_per_mille) => {
+                self.changes_link_health(from, to, |path| Path { loss_per_mille, ..path })
+            }
+            Fault::Cut(ref paths) | Fault::Mend(ref paths) => {
+                let cut = matches!(fault, Fault::Cut(_));
+                paths.iter().any(|&(from, to)| {
+                    self.changes_link_health(from, to, |path| Path { cut, ..path })
+                })
+            }
+            Fault::SlowDisk(node, latency) => {
+                let is_slow = latency > self.tolerated_delay();
+                is_slow != self.machines.get(node).has_slow_disk
+            }
+            Fault::Drift(node, drift) => {
+                let is_drifting = drift.unsigned_abs() > TOLERATED_DRIFT;
+                is_drifting != self.machines.get(node).is_drifting
+            }
+            Fault::Snapshot(_) | Fault::Arm(..) | Fault::Disarm(_) | Fault::Trap(..) => false,
+            _ => true,
+        }
+    }
+
+    /// Returns true if `change` would open, close, degrade or repair a path between two nodes.
+    fn changes_link_health(&self, from: Site, to: Site, change: impl Fn(Path) -> Path) -> bool {
+        if from.node().is_none() || to.node().is_none() {
+            return false;
+        }
+        let old = self.paths.between(from, to);
+        let new = change(old);
+        old.is_closed() != new.is_closed() || self.is_tolerated(old) != self.is_tolerated(new)
+    }
+
+    pub(super) fn apply(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        match *payload {
             RecordPayload::Fault(fault) => self.apply_fault(at, fault),
             RecordPayload::Trapped((from, to, _), Interception::Hold) => {
                 self.held.insert((from, to));
@@ -100,7 +116,9 @@ impl ActiveFaults {
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Serving => self.machines.of(node).is_loading = false,
                 Notice::Asleep(span) => self.machines.of(node).last_time_skip = Some(at + span),
-                Notice::Settings(it) => self.timeout = self.timeout.max(it.node_timeout.span()),
+                Notice::Settings(settings) => {
+                    self.timeout = self.timeout.max(settings.node_timeout.span())
+                }
                 _ => {}
             },
             _ => {}
@@ -130,9 +148,13 @@ impl ActiveFaults {
 
     fn set_clock(&mut self, at: Time, node: NodeNo, offset: i64) {
         let machine = self.machines.of(node);
+        let rollback = machine.clock_offset.saturating_sub(offset);
+        machine.clock_offset = offset;
         machine.last_time_skip = Some(at);
-        let back = std::mem::replace(&mut machine.clock_offset, offset).saturating_sub(offset);
-        self.clock_rollback.0 = self.clock_rollback.0.saturating_add(back.max(0).unsigned_abs());
+
+        if rollback > 0 {
+            self.clock_rollback.0 = self.clock_rollback.0.saturating_add(rollback.unsigned_abs());
+        }
     }
 
     /// Returns the largest node timeout so far.
@@ -171,27 +193,31 @@ impl ActiveFaults {
     }
 
     /// Returns true if the link between two nodes is healthy in both directions.
-    pub(crate) fn is_connected(&self, one: NodeNo, other: NodeNo) -> bool {
-        [(one, other), (other, one)].into_iter().all(|(from, to)| {
-            self.is_tolerated(self.paths.between(from.into(), to.into()))
-                && !self.held.contains(&(from, to))
-        })
+    pub(crate) fn is_connected(&self, node: NodeNo, peer: NodeNo) -> bool {
+        self.is_path_healthy(node, peer) && self.is_path_healthy(peer, node)
+    }
+
+    #[inline]
+    fn is_path_healthy(&self, from: NodeNo, to: NodeNo) -> bool {
+        let path = self.paths.between(from.into(), to.into());
+        self.is_tolerated(path) && !self.held.contains(&(from, to))
     }
 
     /// Returns true if nothing passes between two nodes in either direction.
-    pub(crate) fn is_link_down(&self, one: NodeNo, other: NodeNo) -> bool {
-        let is_closed = |from: NodeNo, to: NodeNo| self.paths.between(from.into(), to.into());
-        is_closed(one, other).is_closed() && is_closed(other, one).is_closed()
+    pub(crate) fn is_link_down(&self, node: NodeNo, peer: NodeNo) -> bool {
+        self.paths.between(node.into(), peer.into()).is_closed()
+            && self.paths.between(peer.into(), node.into()).is_closed()
     }
 
     /// Returns true if a node is unhealthy, or has a link that is open but slow or lossy. Such a
     /// node may time out at any moment.
     pub(crate) fn is_degraded(&self, node: NodeNo) -> bool {
-        !self.is_healthy(node)
-            || self.paths.impaired().any(|(from, to, path)| {
-                from.node().zip(to.node()).is_some_and(|(from, to)| from == node || to == node)
-                    && !path.is_closed()
-                    && !self.is_tolerated(path)
-            })
+        if !self.is_healthy(node) {
+            return true;
+        }
+        self.paths.impaired().any(|(from, to, path)| {
+            let Some((from, to)) = from.node().zip(to.node()) else { return false };
+            (from == node || to == node) && !path.is_closed() && !self.is_tolerated(path)
+        })
     }
 }

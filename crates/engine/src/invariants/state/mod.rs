@@ -47,12 +47,12 @@ impl ObservedState {
     }
 
     /// Applies a record. Returns true if the slots that some node serves may have changed.
-    pub(super) fn apply(&mut self, at: Time, what: &RecordPayload<'_>) -> bool {
-        self.view.absorb(what);
-        self.trigger = self.triggers.of(what);
-        self.faults.apply(at, what);
-        self.operator.apply(what, &self.view);
-        self.ownership.apply(at, what, self.trigger, &self.view)
+    pub(super) fn apply(&mut self, at: Time, payload: &RecordPayload<'_>) -> bool {
+        self.view.absorb(payload);
+        self.trigger = self.triggers.of(payload);
+        self.faults.apply(at, payload);
+        self.operator.apply(payload, &self.view);
+        self.ownership.apply(at, payload, self.trigger, &self.view)
     }
 
     /// Returns true if a node is a master that accepts commands.
@@ -62,8 +62,12 @@ impl ObservedState {
     }
 
     /// Returns true if each of two nodes has the other in its node table.
-    pub(super) fn are_mutual_peers(&self, one: NodeNo, other: NodeNo) -> bool {
-        let knows = |a, b| self.view.node(b).name().is_some_and(|id| self.view.node(a).knows(id));
-        knows(one, other) && knows(other, one)
+    pub(super) fn are_mutual_peers(&self, node: NodeNo, peer: NodeNo) -> bool {
+        self.knows(node, peer) && self.knows(peer, node)
+    }
+
+    #[inline]
+    fn knows(&self, node: NodeNo, peer: NodeNo) -> bool {
+        self.view.node(peer).name().is_some_and(|id| self.view.node(node).knows(id))
     }
 }

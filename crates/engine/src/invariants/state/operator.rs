@@ -36,8 +36,8 @@ impl SlotMove {
 }
 
 impl OperatorActions {
-    pub(super) fn apply(&mut self, what: &RecordPayload<'_>, view: &View) {
-        match *what {
+    pub(super) fn apply(&mut self, payload: &RecordPayload<'_>, view: &View) {
+        match *payload {
             RecordPayload::Notice { node, notice } => self.apply_notice(node, notice, view),
             // A node that loses its files also loses the commands that it has confirmed.
             RecordPayload::Fault(
@@ -53,41 +53,8 @@ impl OperatorActions {
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, view: &View) {
         let id = view.node(node).name();
         match notice {
-            // The view still shows the old owner, because slot changes are published later.
-            Notice::Obeyed(AdminCommand::GiveSlot(slot, to)) => {
-                self.open.remove(&(slot, node));
-                let from = view.node(node).slots().owner(slot);
-                let new = SlotMove {
-                    from,
-                    to,
-                    is_confirmed_by_source: from.is_none(),
-                    is_confirmed_by_target: false,
-                };
-                let entry = self.moves.entry(slot).or_insert(new);
-                if entry.to != to {
-                    let resumed = self.overtaken.remove(&(slot, to)).unwrap_or(new);
-                    let old = std::mem::replace(entry, resumed);
-                    self.overtaken.extend((!old.is_confirmed()).then_some(((slot, old.to), old)));
-                }
-                entry.is_confirmed_by_source |= id == entry.from;
-                entry.is_confirmed_by_target |= id == Some(to);
-            }
-            Notice::Obeyed(AdminCommand::Import(slot) | AdminCommand::Migrate(slot)) => {
-                self.open.insert((slot, node));
-            }
-            Notice::Obeyed(AdminCommand::Close(slot)) => {
-                self.open.remove(&(slot, node));
-            }
-            Notice::Obeyed(AdminCommand::ChangeSlots) => {
-                self.moves.retain(|_, it| !it.is_confirmed())
-            }
-            Notice::Obeyed(AdminCommand::Forget(peer)) => {
-                self.removed.insert(peer);
-            }
-            Notice::Obeyed(AdminCommand::Reset) => {
-                self.removed.extend(id);
-                self.cancel_moves(node, view);
-            }
+            Notice::Obeyed(command) => self.apply_command(node, command, view),
+            // An atomic migration needs no further confirmation.
             Notice::Imported { from, first, last } => {
                 let Some(to) = id else { return };
                 let atomic = SlotMove {
@@ -99,26 +66,93 @@ impl OperatorActions {
                 self.moves.extend(first.up_to(last).map(|slot| (slot, atomic)));
             }
             Notice::SlotMigration { from, to, begins: false, .. } => {
-                self.moves
-                    .retain(|_, it| !it.is_confirmed() || (it.from, it.to) != (Some(from), to));
+                self.drop_confirmed_moves(from, to)
             }
             Notice::Role { of, role: NodeRole::Replica(_) } if id == Some(of) => {
-                self.open.retain(|&(_, by)| by != node);
+                self.close_slots(node)
             }
             _ => {}
         }
     }
 
-    fn cancel_moves(&mut self, node: NodeNo, view: &View) {
-        self.open.retain(|&(_, by)| by != node);
+    /// Applies an administrative command that `node` has executed.
+    fn apply_command(&mut self, node: NodeNo, command: AdminCommand, view: &View) {
+        match command {
+            AdminCommand::GiveSlot(slot, to) => {
+                self.open.remove(&(slot, node));
+                self.record_move(node, slot, to, view);
+            }
+            AdminCommand::Import(slot) | AdminCommand::Migrate(slot) => {
+                self.open.insert((slot, node));
+            }
+            AdminCommand::Close(slot) => {
+                self.open.remove(&(slot, node));
+            }
+            AdminCommand::ChangeSlots => {
+                self.moves.retain(|_, slot_move| !slot_move.is_confirmed())
+            }
+            AdminCommand::Forget(peer) => {
+                self.removed.insert(peer);
+            }
+            AdminCommand::Reset => {
+                self.removed.extend(view.node(node).name());
+                self.cancel_moves(node, view);
+            }
+            _ => {}
+        }
+    }
+
+    /// Records that `node` has executed `CLUSTER SETSLOT <slot> NODE <to>`.
+    fn record_move(&mut self, node: NodeNo, slot: Slot, to: NodeIx, view: &View) {
+        // The view still shows the old owner, because slot changes are published later.
+        let from = view.node(node).slots().owner(slot);
+        let new_move = SlotMove {
+            from,
+            to,
+            is_confirmed_by_source: from.is_none(),
+            is_confirmed_by_target: false,
+        };
+
+        // Moves to different targets can interleave. Set an unfinished one aside, so that it keeps
+        // its confirmations if it resumes.
+        let current = self.moves.entry(slot).or_insert(new_move);
+        if current.to != to {
+            if !current.is_confirmed() {
+                self.overtaken.insert((slot, current.to), *current);
+            }
+            *current = self.overtaken.remove(&(slot, to)).unwrap_or(new_move);
+        }
+
         let id = view.node(node).name();
-        let to_node = self.moves.values_mut().filter(|it| Some(it.to) == id);
-        to_node.for_each(|it| it.is_confirmed_by_target = false);
+        current.is_confirmed_by_source |= id == current.from;
+        current.is_confirmed_by_target |= id == Some(to);
+    }
+
+    fn drop_confirmed_moves(&mut self, from: NodeIx, to: NodeIx) {
+        self.moves.retain(|_, slot_move| {
+            let has_same_ends = slot_move.from == Some(from) && slot_move.to == to;
+            !(has_same_ends && slot_move.is_confirmed())
+        });
+    }
+
+    fn close_slots(&mut self, node: NodeNo) {
+        self.open.retain(|&(_, opened_by)| opened_by != node);
+    }
+
+    fn cancel_moves(&mut self, node: NodeNo, view: &View) {
+        self.close_slots(node);
+
+        let Some(id) = view.node(node).name() else { return };
+        for slot_move in self.moves.values_mut() {
+            if slot_move.to == id {
+                slot_move.is_confirmed_by_target = false;
+            }
+        }
     }
 
     /// Returns true if a slot was reassigned, but its old or its new owner has not confirmed that.
     pub(crate) fn is_partly_assigned(&self, slot: Slot) -> bool {
-        self.moves.get(&slot).is_some_and(|it| !it.is_confirmed())
+        self.moves.get(&slot).is_some_and(|slot_move| !slot_move.is_confirmed())
     }
 
     /// Returns true if every slot in a range is part of an unfinished migration.
@@ -131,7 +165,10 @@ impl OperatorActions {
 
     /// Returns the slots whose migration is complete, with their new owners.
     pub(crate) fn confirmed_moves(&self) -> impl Iterator<Item = (Slot, NodeIx)> {
-        self.moves.iter().filter(|(_, it)| it.is_confirmed()).map(|(&slot, it)| (slot, it.to))
+        self.moves
+            .iter()
+            .filter(|(_, slot_move)| slot_move.is_confirmed())
+            .map(|(&slot, slot_move)| (slot, slot_move.to))
     }
 
     pub(crate) fn is_removed(&self, id: NodeIx) -> bool {

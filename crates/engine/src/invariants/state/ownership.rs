@@ -10,6 +10,7 @@ use crate::invariants::state::trigger::NoticeTrigger;
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
+use crate::world::view::NodeView;
 use sim_node::config::Config;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
@@ -79,109 +80,178 @@ impl Ownership {
     pub(super) fn apply(
         &mut self,
         at: Time,
-        what: &RecordPayload<'_>,
+        payload: &RecordPayload<'_>,
         trigger: NoticeTrigger,
         view: &View,
     ) -> bool {
-        let (node, notice) = match *what {
-            RecordPayload::Notice { node, notice } => (node, notice),
+        match *payload {
+            RecordPayload::Notice { node, notice } => {
+                self.apply_notice(at, node, notice, trigger, view.node(node))
+            }
             RecordPayload::Ended { node, .. } => {
                 let data = self.nodes.of(node);
-                (data.copy, data.previous_copy) = (data.copy.filter(|_| data.has_aof), None);
-                return true;
+                if !data.has_aof {
+                    data.copy = None;
+                }
+                data.previous_copy = None;
+                true
             }
             RecordPayload::Fault(&Fault::LoseDisk(node)) => {
                 self.nodes.of(node).copy = None;
-                return false;
+                false
             }
             RecordPayload::Crashed { .. }
-            | RecordPayload::Fault(Fault::Pause(_) | Fault::Resume(_)) => return true,
-            _ => return false,
-        };
-        let Some(id) = view.node(node).name() else { return false };
-        let is_own_change = match notice {
-            Notice::AllTold => {
-                let is_dirty = std::mem::take(&mut self.nodes.of(node).is_dirty);
-                if is_dirty {
-                    self.refresh(at, node, id, trigger, view);
-                }
-                return is_dirty;
-            }
+            | RecordPayload::Fault(Fault::Pause(_) | Fault::Resume(_)) => true,
+            _ => false,
+        }
+    }
+
+    /// Applies a notice. Returns true if it has caused a refresh of the node's claim, which
+    /// normally waits for the end of the batch.
+    fn apply_notice(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        notice: Notice,
+        trigger: NoticeTrigger,
+        view: &NodeView,
+    ) -> bool {
+        let Some(id) = view.name() else { return false };
+        if changes_own_state(notice, id) {
             // The nodes of a formed cluster report their initial state outside of any batch.
-            Notice::State { .. } if at == Time::ZERO => {
+            if at == Time::ZERO && matches!(notice, Notice::State { .. }) {
                 self.refresh(at, node, id, trigger, view);
                 return true;
             }
-            Notice::Known(peer) => {
-                self.merge_clusters(id, peer);
-                false
+            self.nodes.of(node).is_dirty = true;
+        }
+
+        match notice {
+            Notice::AllTold if self.nodes.get(node).is_dirty => {
+                self.nodes.of(node).is_dirty = false;
+                self.refresh(at, node, id, trigger, view);
+                return true;
             }
-            Notice::Promoted { over, .. } => {
-                let shard = self.get_or_create_shard(over);
+            Notice::Known(peer) => self.merge_clusters(id, peer),
+            Notice::Promoted { over: old_master, .. } => {
+                let shard = self.get_or_create_shard(old_master);
                 self.shards.insert(id, shard);
-                true
             }
             Notice::Obeyed(AdminCommand::Reset) => {
                 self.shards.remove(&id);
                 self.nodes.of(node).copy = None;
-                true
             }
-            Notice::Obeyed(AdminCommand::Replicate) => {
-                self.nodes.of(node).is_reassigned = true;
-                false
-            }
-            Notice::Slots { from, to, .. } => from == Some(id) || to == Some(id),
-            Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => of == id,
-            Notice::Myself(_) | Notice::State { .. } | Notice::MasterLink { .. } => true,
-            _ => false,
-        };
-        self.nodes.of(node).is_dirty |= is_own_change;
+            Notice::Obeyed(AdminCommand::Replicate) => self.nodes.of(node).is_reassigned = true,
+            _ => {}
+        }
         false
     }
 
     /// Updates a node's claim and copy from its view.
-    fn refresh(&mut self, at: Time, node: NodeNo, id: NodeIx, trigger: NoticeTrigger, view: &View) {
-        let own = view.node(node);
-        let is_master = own.role() == NodeRole::Master;
-        let runs = own.slots().runs().iter().filter(|run| is_master && run.owner == id);
-        let slots: Vec<_> = runs.map(|run| (run.first, run.last)).collect();
-        let old_id = self.nodes.of(node).id.replace(id).unwrap_or(id);
+    fn refresh(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        id: NodeIx,
+        trigger: NoticeTrigger,
+        view: &NodeView,
+    ) {
+        let is_master = view.role() == NodeRole::Master;
+        let mut slots = Vec::new();
+        if is_master {
+            let owned = view.slots().runs().iter().filter(|run| run.owner == id);
+            slots.extend(owned.map(|run| (run.first, run.last)));
+        }
+
+        // A node with a new ID no longer counts as a copy of its shard.
+        let data = self.nodes.of(node);
+        let old_id = data.id.unwrap_or(id);
+        data.id = Some(id);
+        if old_id != id {
+            data.copy = None;
+        }
+
+        let was_empty_master = data.is_empty_master;
+        data.is_empty_master = is_master && slots.is_empty();
+
+        // Slots that an operator has removed need not be served. The rest are claimed again below.
         if matches!(trigger.order, Some(AdminCommand::ChangeSlots | AdminCommand::Reset)) {
-            for (first, last) in self.claims.remove(&old_id).unwrap_or_default().slots {
+            let old_claim = self.claims.remove(&old_id).unwrap_or_default();
+            for (first, last) in old_claim.slots {
                 self.last_claimants.assign(first, last, None);
             }
         }
-        let source = match own.role() {
-            NodeRole::Replica(master) => master.filter(|_| own.master_link()),
-            _ => Some(id).filter(|_| !slots.is_empty()),
+
+        self.update_copy(at, node, id, !slots.is_empty(), view);
+        self.update_claim(at, id, slots, view.config_epoch(), was_empty_master);
+    }
+
+    /// Records which shard's data a node holds: that of its master once the link is up, or its own
+    /// once it serves slots.
+    fn update_copy(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        id: NodeIx,
+        has_slots: bool,
+        view: &NodeView,
+    ) {
+        let master = match view.role() {
+            NodeRole::Replica(Some(master)) if view.master_link() => master,
+            NodeRole::Master if has_slots => id,
+            _ => return,
         };
-        let synced = source.map(|master| self.get_or_create_shard(master));
+        let shard = self.get_or_create_shard(master);
+
         let data = self.nodes.of(node);
-        data.copy = data.copy.filter(|_| old_id == id);
-        if synced.is_some() && synced != data.copy && (!is_master || own.state_ok()) {
-            let is_migration = !std::mem::take(&mut data.is_reassigned);
-            data.previous_copy =
-                std::mem::replace(&mut data.copy, synced).zip(is_migration.then_some(at));
+        let is_master_down = view.role() == NodeRole::Master && !view.state_ok();
+        if is_master_down || data.copy == Some(shard) {
+            return;
         }
-        let was_empty_master = data.is_empty_master;
-        data.is_empty_master = is_master && slots.is_empty();
+
+        // The old shard is only remembered if the node has left it without an operator's command.
+        data.previous_copy = match data.copy {
+            Some(old_shard) if !data.is_reassigned => Some((old_shard, at)),
+            _ => None,
+        };
+        data.copy = Some(shard);
+        data.is_reassigned = false;
+    }
+
+    /// Replaces a node's claim if its slots or its config epoch have changed.
+    fn update_claim(
+        &mut self,
+        at: Time,
+        id: NodeIx,
+        slots: Vec<(Slot, Slot)>,
+        epoch: Epoch,
+        was_empty_master: bool,
+    ) {
         if slots.is_empty() && !self.claims.contains_key(&id) {
             return;
         }
         let claim = self.claims.entry(id).or_default();
-        if (&claim.slots, claim.epoch) != (&slots, own.config_epoch()) {
-            claim.was_resized |=
-                (was_empty_master || !claim.slots.is_empty()) && claim.slots != slots;
-            let is_kept =
-                |old: &(Slot, Slot)| slots.iter().any(|it| it.0 <= old.0 && old.1 <= it.1);
-            if !claim.slots.iter().all(is_kept) {
-                claim.shrunk_at = Some(at);
-            }
-            slots
-                .iter()
-                .for_each(|&(first, last)| self.last_claimants.assign(first, last, Some(id)));
-            (claim.slots, claim.epoch, claim.changed_at) = (slots, own.config_epoch(), at);
+        if claim.slots == slots && claim.epoch == epoch {
+            return;
         }
+
+        let was_master = was_empty_master || !claim.slots.is_empty();
+        if was_master && claim.slots != slots {
+            claim.was_resized = true;
+        }
+        let keeps_all_slots = claim.slots.iter().all(|&(old_first, old_last)| {
+            slots.iter().any(|&(first, last)| first <= old_first && old_last <= last)
+        });
+        if !keeps_all_slots {
+            claim.shrunk_at = Some(at);
+        }
+
+        for &(first, last) in &slots {
+            self.last_claimants.assign(first, last, Some(id));
+        }
+        claim.slots = slots;
+        claim.epoch = epoch;
+        claim.changed_at = at;
     }
 
     fn get_or_create_shard(&mut self, id: NodeIx) -> ShardNo {
@@ -191,13 +261,21 @@ impl Ownership {
         })
     }
 
-    fn merge_clusters(&mut self, one: NodeIx, other: NodeIx) {
+    fn merge_clusters(&mut self, id: NodeIx, peer: NodeIx) {
+        // Each new ID starts as a cluster of its own.
         let known = self.clusters.len() as u32;
-        self.clusters.extend((known..=one.max(other).0).map(NodeIx));
-        let (kept, merged) = (self.cluster(one), self.cluster(other));
+        self.clusters.extend((known..=id.max(peer).0).map(NodeIx));
+
+        let kept = self.cluster(id);
+        let merged = self.cluster(peer);
         self.has_merged_clusters = kept != merged;
-        if kept != merged {
-            self.clusters.iter_mut().filter(|it| **it == merged).for_each(|it| *it = kept);
+        if kept == merged {
+            return;
+        }
+        for representative in &mut self.clusters {
+            if *representative == merged {
+                *representative = kept;
+            }
         }
     }
 
@@ -217,16 +295,21 @@ impl Ownership {
 
     /// Returns true if a node has claimed slots at any time since `since`.
     pub(crate) fn had_slots_since(&self, id: NodeIx, since: Time) -> bool {
-        self.claim(id).is_some_and(|it| !it.slots.is_empty() || it.shrunk_at >= Some(since))
+        let Some(claim) = self.claim(id) else { return false };
+        !claim.slots.is_empty() || claim.shrunk_at.is_some_and(|at| at >= since)
     }
 
     /// Returns the owner of each slot among the nodes that `includes` selects.
     pub(crate) fn owners(&self, includes: impl Fn(NodeIx) -> bool) -> Owners<NodeIx> {
         let mut claims: Vec<_> = self.claims.iter().filter(|(id, _)| includes(**id)).collect();
         claims.sort_by_key(|(_, claim)| (claim.epoch, claim.changed_at));
+
+        // Newer claims overwrite older ones.
         let mut owners = Owners::new();
         for (&id, claim) in claims {
-            claim.slots.iter().for_each(|&(first, last)| owners.assign(first, last, Some(id)));
+            for &(first, last) in &claim.slots {
+                owners.assign(first, last, Some(id));
+            }
         }
         owners
     }
@@ -246,17 +329,38 @@ impl Ownership {
         self.shards.get(&id).copied()
     }
 
+    pub(crate) fn is_same_shard(&self, id: NodeIx, peer: NodeIx) -> bool {
+        self.shard(id) == self.shard(peer)
+    }
+
     /// Returns true if a node holds a shard's data, or migrated away after `since`.
     pub(crate) fn has_copy(&self, node: NodeNo, shard: ShardNo, since: Time) -> bool {
         let data = self.nodes.get(node);
         data.copy == Some(shard)
-            || data.previous_copy.is_some_and(|it| it.0 == shard && it.1 > since)
+            || data.previous_copy.is_some_and(|(old, left_at)| old == shard && left_at > since)
     }
 
     /// Returns true if `winner` replaces `master` without its data, although a running node has it.
     pub(crate) fn lacks_data(&self, winner: NodeNo, master: NodeIx, view: &View) -> bool {
-        let has_data =
-            |node| self.shard(master).is_some_and(|it| self.nodes.get(node).copy == Some(it));
-        !has_data(winner) && view.nodes().any(|(node, own)| own.is_running() && has_data(node))
+        let Some(shard) = self.shard(master) else { return false };
+        if self.nodes.get(winner).copy == Some(shard) {
+            return false;
+        }
+        view.nodes()
+            .any(|(node, view)| view.is_running() && self.nodes.get(node).copy == Some(shard))
+    }
+}
+
+/// Returns true if a notice from the node with the given ID concerns that node, not a peer.
+fn changes_own_state(notice: Notice, id: NodeIx) -> bool {
+    match notice {
+        Notice::Slots { from, to, .. } => from == Some(id) || to == Some(id),
+        Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => of == id,
+        Notice::Myself(_)
+        | Notice::State { .. }
+        | Notice::MasterLink { .. }
+        | Notice::Promoted { .. }
+        | Notice::Obeyed(AdminCommand::Reset) => true,
+        _ => false,
     }
 }

@@ -20,21 +20,22 @@ pub(super) struct NoticeTriggers(PerNode<NoticeTrigger>);
 
 impl NoticeTriggers {
     /// Returns the trigger of a record. Must be called for every record.
-    pub(super) fn of(&mut self, what: &RecordPayload<'_>) -> NoticeTrigger {
-        match *what {
-            RecordPayload::Started { node, .. } => *self.0.of(node) = NoticeTrigger::default(),
-            RecordPayload::Notice { node, notice } => {
-                let current = self.0.of(node);
-                match notice {
-                    Notice::Ordered(order) => current.order = Some(order),
-                    Notice::Myself(_) if current.order.is_none() => current.is_start = true,
-                    Notice::AllTold => return std::mem::take(current),
-                    _ => {}
-                }
-                return *current;
-            }
+    pub(super) fn of(&mut self, payload: &RecordPayload<'_>) -> NoticeTrigger {
+        if let RecordPayload::Started { node, .. } = *payload {
+            *self.0.of(node) = NoticeTrigger::default();
+        }
+        let RecordPayload::Notice { node, notice } = *payload else {
+            return NoticeTrigger::default();
+        };
+
+        let current = self.0.of(node);
+        match notice {
+            Notice::Ordered(order) => current.order = Some(order),
+            Notice::Myself(_) if current.order.is_none() => current.is_start = true,
+            // This notice ends the batch, but still belongs to it.
+            Notice::AllTold => return std::mem::take(current),
             _ => {}
         }
-        NoticeTrigger::default()
+        *current
     }
 }
