@@ -11,7 +11,7 @@ use sim_node::effect::admission::{Access, AskTarget, Obstacle, SlotRoute};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::slot::Slot;
-use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_store::slot::owners::Owners;
 
 pub(super) struct ServingNodes<'a> {
     pub(super) nodes: Vec<ServingNode>,
@@ -104,23 +104,32 @@ impl<'a> ServingNodes<'a> {
         }
     }
 
+    /// Adds `node` to the claimants of a slot range, or removes it if `is_owner` is false.
     pub(super) fn claim(&mut self, node: NodeNo, first: Slot, last: Slot, is_owner: bool) {
         self.nodes[node.index()].claims.assign(first, last, is_owner.then_some(()));
 
-        let changes = |run: &OwnedRun<usize>| self.groups[run.owner].contains(&node) != is_owner;
-        let runs: Vec<_> = self.claimants.within(first, last).filter(changes).collect();
-        for run in runs {
+        let runs = self.claimants.within(first, last);
+        let outdated: Vec<_> =
+            runs.filter(|run| self.groups[run.owner].contains(&node) != is_owner).collect();
+        for run in outdated {
             let mut group = self.groups[run.owner].clone();
-            match group.binary_search(&node) {
-                Ok(position) => drop(group.remove(position)),
-                Err(position) => group.insert(position, node),
+            let position = group.partition_point(|&claimant| claimant < node);
+            if is_owner {
+                group.insert(position, node);
+            } else {
+                group.remove(position);
             }
-            let index = *self.group_indexes.entry(group.clone()).or_insert(self.groups.len());
-            if index == self.groups.len() {
-                self.groups.push(group);
-            }
+            let index = self.intern_group(group);
             self.claimants.assign(run.first, run.last, Some(index));
         }
+    }
+
+    /// Returns the index of a sorted group of claimants, adding the group if it is new.
+    fn intern_group(&mut self, group: Vec<NodeNo>) -> usize {
+        *self.group_indexes.entry(group).or_insert_with_key(|group| {
+            self.groups.push(group.clone());
+            self.groups.len() - 1
+        })
     }
 
     pub(super) fn unassign(&mut self, node: NodeNo, first: Slot, last: Slot, is_unassigned: bool) {
@@ -133,10 +142,12 @@ impl<'a> ServingNodes<'a> {
     pub(super) fn claimants(&self, first: Slot, limit: Slot) -> (&[NodeNo], Slot) {
         let limit = self.boundaries.range(first..limit).next().copied().unwrap_or(limit);
         let run = self.claimants.within(first, limit).next().expect("the map covers all slots");
+
+        // A slot that is open for migration forms a range of its own.
         let last = match self.routes.range((first, NodeNo(0))..).next() {
             Some((&(open, _), _)) if open == first => first,
             Some((&(open, _), _)) => {
-                Slot::new(open.number() - 1).map_or(first, |it| it.min(run.last))
+                Slot::new(open.number() - 1).map_or(first, |before_open| before_open.min(run.last))
             }
             None => run.last,
         };
@@ -154,36 +165,62 @@ impl<'a> ServingNodes<'a> {
         claimants: &[NodeNo],
         reach: &[bool],
     ) -> SlotClient {
-        let rank = |&(node, service): &(NodeNo, SlotService)| {
-            let is_down = matches!(service.access, Access::Down(_));
-            let epoch = Reverse(self.nodes[node.index()].epoch);
-            (!service.is_served(), is_down, !service.access.is_responsive(), epoch)
-        };
-        let offers = claimants.iter().map(|&node| (node, self.request(node, slot, reach)));
-        let best = offers.min_by_key(rank);
-        let serving = best.filter(|(_, service)| service.is_served()).map(|(node, _)| node);
+        let (serving_node, best_service) = self.best_service(slot, claimants, reach);
 
+        // A held write is released when the pause on the client's node ends.
         if client.home.is_some_and(|home| !self.nodes[home.index()].holds_writes) {
             client.held_by = None;
         }
-        if let Some(mut service) = self.service_at_home(client, slot, claimants, reach) {
-            service.served_by = serving.filter(|_| !service.is_served());
+
+        // The client stays with its node, even if another one would serve it better.
+        if let Some(service) = self.service_at_home(client, slot, claimants, reach) {
+            client.service = service;
+            if !service.is_served() {
+                client.service.served_by = serving_node;
+            }
             if let Some(home) = client.home
                 && let Access::WritesHeld(pause) = self.nodes[home.index()].access()
             {
                 client.held_by = Some(pause);
             }
-            return SlotClient { service, ..client };
+            return client;
         }
 
-        // The client keeps trying its node until that node shows that it does not claim the slot.
-        let home = client
-            .home
-            .filter(|&home| claimants.contains(&home) || !self.access(home, reach).is_responsive());
-        SlotClient {
-            home: serving.or(home),
-            held_by: client.held_by.filter(|_| serving.is_none()),
-            service: best.map_or(SlotService::UNCLAIMED, |(_, service)| service),
+        if serving_node.is_some() {
+            return SlotClient { home: serving_node, held_by: None, service: best_service };
+        }
+
+        // No node serves the slot. The client keeps trying its node until that node shows that it
+        // does not claim the slot.
+        if let Some(home) = client.home
+            && !claimants.contains(&home)
+            && self.access(home, reach).is_responsive()
+        {
+            client.home = None;
+        }
+        client.service = best_service;
+        client
+    }
+
+    /// Returns the claimant that serves a slot, if any, and the best service among all claimants.
+    fn best_service(
+        &self,
+        slot: Slot,
+        claimants: &[NodeNo],
+        reach: &[bool],
+    ) -> (Option<NodeNo>, SlotService) {
+        // Prefer full service, then reads only, then any reply, and then the highest epoch.
+        let offers = claimants.iter().map(|&node| (node, self.request(node, slot, reach)));
+        let best = offers.min_by_key(|&(node, service)| {
+            let is_down = matches!(service.access, Access::Down(_));
+            let epoch = self.nodes[node.index()].epoch;
+            (!service.is_served(), is_down, !service.access.is_responsive(), Reverse(epoch))
+        });
+
+        match best {
+            Some((node, service)) if service.is_served() => (Some(node), service),
+            Some((_, service)) => (None, service),
+            None => (None, SlotService::UNCLAIMED),
         }
     }
 
@@ -195,21 +232,28 @@ impl<'a> ServingNodes<'a> {
         claimants: &[NodeNo],
         reach: &[bool],
     ) -> Option<SlotService> {
-        let home = client.home.filter(|&home| self.access(home, reach).is_responsive())?;
+        let home = client.home?;
+        if !self.access(home, reach).is_responsive() {
+            return None;
+        }
         let state = &self.nodes[home.index()];
         if state.is_blocked {
             // A slow load can keep a server from even replying LOADING.
             return None;
         }
+
         if claimants.contains(&home) {
             return Some(self.request(home, slot, reach));
         }
 
+        // The node has lost the slot, but the client stays until it is redirected.
         let access = if state.withholds_redirects() && state.unassigned.owner(slot).is_none() {
             state.access()
-        } else {
+        } else if let Some(pause) = client.held_by {
             // A postponed write is not redirected until the pause ends (§8.5.4).
-            Access::WritesHeld(client.held_by?)
+            Access::WritesHeld(pause)
+        } else {
+            return None;
         };
         Some(SlotService { access, node: Some(home), ..SlotService::UNCLAIMED })
     }
@@ -225,9 +269,10 @@ impl<'a> ServingNodes<'a> {
     /// Returns the result of sending a command to an owner of `slot` and following ASK.
     fn request(&self, owner: NodeNo, slot: Slot, reach: &[bool]) -> SlotService {
         let access = self.access(owner, reach);
-        let veto =
-            self.nodes[owner.index()].veto.filter(|_| access == Access::Down(Obstacle::Stopped));
-        let at_owner = SlotService { access, node: Some(owner), veto, ..SlotService::UNCLAIMED };
+        let mut at_owner = SlotService { access, node: Some(owner), ..SlotService::UNCLAIMED };
+        if access == Access::Down(Obstacle::Stopped) {
+            at_owner.veto = self.nodes[owner.index()].veto;
+        }
         if matches!(access, Access::Down(_)) {
             return at_owner;
         }
@@ -238,6 +283,7 @@ impl<'a> ServingNodes<'a> {
             }
             Some(&SlotRoute::Migrating(target)) => {
                 let (node, after_ask) = self.follow_ask(target, slot, reach);
+                // The worse result counts. `Access` is ordered from best to worst.
                 if after_ask <= access {
                     return at_owner;
                 }
@@ -254,8 +300,10 @@ impl<'a> ServingNodes<'a> {
         slot: Slot,
         reach: &[bool],
     ) -> (Option<NodeNo>, Access) {
-        let first = self.names.get(&target.name).copied();
-        for _ in &self.nodes {
+        let first_target = self.names.get(&target.name).copied();
+
+        // A chain with more hops than there are nodes is a loop.
+        for _ in 0..self.nodes.len() {
             let Some(&node) = self.names.get(&target.name) else {
                 return (None, Access::Down(Obstacle::Stopped));
             };
@@ -263,10 +311,10 @@ impl<'a> ServingNodes<'a> {
             if matches!(access, Access::Down(_)) {
                 return (Some(node), access);
             }
+
             let state = &self.nodes[node.index()];
-            if target.address.is_none()
-                || state.moved_to.is_some_and(|it| Some(it) != target.address)
-            {
+            let has_moved_away = state.moved_to.is_some() && state.moved_to != target.address;
+            if target.address.is_none() || has_moved_away {
                 return (Some(node), Access::Down(Obstacle::StaleAddress));
             }
 
@@ -276,9 +324,10 @@ impl<'a> ServingNodes<'a> {
                 Some(SlotRoute::Trimming) => return (Some(node), Access::Down(Obstacle::Trimming)),
                 Some(SlotRoute::Importing) => return (Some(node), access),
                 None if is_owner => return (Some(node), access),
+                // The node replies MOVED, which sends the client back to the owner.
                 None => break,
             }
         }
-        (first, Access::Down(Obstacle::RedirectLoop))
+        (first_target, Access::Down(Obstacle::RedirectLoop))
     }
 }

@@ -1,5 +1,6 @@
 //! Finds the periods in which a master accepted writes that its successor never received.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
@@ -73,16 +74,17 @@ impl Takeovers {
         }
     }
 
+    /// Records the closed paths between nodes. A path that stays closed keeps its time.
     pub(super) fn set_paths(&mut self, at: Time, paths: &Paths) {
         let closed = paths.impaired().filter(|(.., path)| path.is_closed());
         let pairs = closed.filter_map(|(from, to, _)| from.node().zip(to.node()));
-        let since = |pair| (pair, self.closed_since.get(&pair).copied().unwrap_or(at));
-        self.closed_since = pairs.map(since).collect();
+        self.closed_since =
+            pairs.map(|pair| (pair, self.closed_since.get(&pair).copied().unwrap_or(at))).collect();
     }
 
     /// Processes the changes of one instant, which `cluster` already reflects.
     pub(super) fn update(&mut self, instant: &[(Time, ServiceChange)], cluster: &ServingNodes<'_>) {
-        let at = instant[0].0;
+        let (at, _) = instant[0];
         for (_, change) in instant {
             match *change {
                 ServiceChange::Node(node, _) => {
@@ -90,69 +92,90 @@ impl Takeovers {
                     self.set_writable(at, node, is_writable);
                 }
                 ServiceChange::Promoted { new, old, synced_at, synced_with } => {
-                    // The writes survive if the replaced master, or a replica that stayed with it,
-                    // is promoted before it has resynced.
-                    self.doomed.retain(|period| !period.may_be_on(new, synced_at, synced_with));
-                    for takeover in &mut self.contested {
-                        if synced_with == Some(takeover.old) && !takeover.cut_off.contains(&new) {
-                            takeover.diverged_at = at;
-                        }
-                    }
+                    self.rescue_writes(at, new, synced_at, synced_with);
                     self.promotions.insert(new, old);
                 }
                 _ => {}
             }
         }
 
+        // Both steps put back the entries that have to wait for a later instant.
         for (new, old) in std::mem::take(&mut self.promotions) {
-            self.contest(at, new, old, cluster);
+            self.start_takeover(at, new, old, cluster);
+        }
+        for takeover in std::mem::take(&mut self.contested) {
+            self.try_decide(at, takeover, cluster);
+        }
+    }
+
+    /// Stops counting the writes that a promoted node may have. They survive if the replaced
+    /// master, or a replica that stayed with it, is promoted before it has resynced.
+    fn rescue_writes(
+        &mut self,
+        at: Time,
+        promoted: NodeNo,
+        synced_at: Time,
+        synced_with: Option<NodeNo>,
+    ) {
+        self.doomed.retain(|period| !period.may_be_on(promoted, synced_at, synced_with));
+        for takeover in &mut self.contested {
+            if synced_with == Some(takeover.old) && !takeover.cut_off.contains(&promoted) {
+                takeover.diverged_at = at;
+            }
+        }
+    }
+
+    /// Decides a takeover if one side has given up its slots, and keeps it contested otherwise.
+    fn try_decide(&mut self, at: Time, mut takeover: Takeover, cluster: &ServingNodes<'_>) {
+        let (claimants, _) = cluster.claimants(takeover.first, takeover.first);
+        if claimants.len() > 1 && claimants.contains(&takeover.old) {
+            self.contested.push(takeover);
+            return;
         }
 
-        for mut takeover in std::mem::take(&mut self.contested) {
-            let (claimants, _) = cluster.claimants(takeover.first, takeover.first);
-            if claimants.len() > 1 && claimants.contains(&takeover.old) {
-                self.contested.push(takeover);
-                continue;
-            }
-
-            // A single slot can be deleted or migrated without deciding the others.
-            let remaining =
-                shared_claims(cluster, takeover.old, takeover.new).intersection(&takeover.slots);
-            if let Some(first) = remaining.first_from(0) {
-                takeover.first = first;
-                takeover.slots = remaining;
-                self.contested.push(takeover);
-                continue;
-            }
-
-            let winner = if claimants == [takeover.old] { takeover.old } else { takeover.new };
-            self.decide(at, &takeover, winner);
+        // The first slot can be deleted or migrated without deciding the others.
+        let remaining =
+            shared_claims(cluster, takeover.old, takeover.new).intersection(&takeover.slots);
+        if let Some(first) = remaining.first_from(0) {
+            takeover.first = first;
+            takeover.slots = remaining;
+            self.contested.push(takeover);
+            return;
         }
+
+        let winner = if claimants == [takeover.old] { takeover.old } else { takeover.new };
+        self.decide(at, &takeover, winner);
     }
 
     pub(super) fn finish(mut self, end: Time, cluster: &ServingNodes<'_>) -> Vec<DoomedWrites> {
         for takeover in std::mem::take(&mut self.contested) {
             // The higher config epoch will win (§7.1). A tie is still undecided.
-            let epoch = |node: NodeNo| cluster.nodes[node.index()].epoch;
-            if epoch(takeover.new) != epoch(takeover.old) {
-                let winner = std::cmp::max_by_key(takeover.old, takeover.new, |&node| epoch(node));
-                self.decide(end, &takeover, winner);
+            let new_epoch = cluster.nodes[takeover.new.index()].epoch;
+            let old_epoch = cluster.nodes[takeover.old.index()].epoch;
+            match new_epoch.cmp(&old_epoch) {
+                Ordering::Greater => self.decide(end, &takeover, takeover.new),
+                Ordering::Less => self.decide(end, &takeover, takeover.old),
+                Ordering::Equal => {}
             }
         }
+
         self.doomed.sort_by_key(|period| period.from);
         self.doomed
     }
 
     fn set_writable(&mut self, at: Time, node: NodeNo, is_writable: bool) {
         let periods = &mut self.writable[node.index()];
-        match periods.last_mut() {
-            Some((_, end @ None)) if !is_writable => *end = Some(at),
-            Some((_, Some(_))) | None if is_writable => periods.push((at, None)),
+        let ongoing = periods.last_mut().filter(|(_, end)| end.is_none());
+        match ongoing {
+            Some((_, end)) if !is_writable => *end = Some(at),
+            None if is_writable => periods.push((at, None)),
             _ => {}
         }
     }
 
-    fn contest(&mut self, at: Time, new: NodeNo, old: NodeNo, cluster: &ServingNodes<'_>) {
+    /// Starts tracking a promotion if the `new` and the `old` master claim the same slots.
+    fn start_takeover(&mut self, at: Time, new: NodeNo, old: NodeNo, cluster: &ServingNodes<'_>) {
+        // Try again later if the new master has not announced its slots yet.
         if cluster.nodes[new.index()].claims.runs().is_empty() {
             self.promotions.insert(new, old);
             return;
@@ -161,7 +184,8 @@ impl Takeovers {
         let slots = shared_claims(cluster, old, new);
         let Some(first) = slots.first_from(0) else { return };
 
-        // If two replicas replace the same master, its writes must not be counted twice.
+        // If two replicas replace the same master, its writes must not be counted twice. The
+        // second replica therefore competes with the first.
         let rival = self.contested.iter().find(|takeover| takeover.old == old);
         let (old, diverged_at) = match rival {
             Some(rival) => (rival.new, rival.promoted_at),
@@ -171,6 +195,7 @@ impl Takeovers {
             return;
         }
 
+        // Find the nodes that cannot have received the old master's writes since then.
         let mut cut_off = vec![new];
         for (&(from, to), &since) in &self.closed_since {
             if from == old && since <= diverged_at {
@@ -195,6 +220,8 @@ impl Takeovers {
         } else {
             (takeover.new, takeover.promoted_at, Vec::new())
         };
+
+        // Each period in which the loser has accepted writes since then is doomed.
         for &(start, end) in self.writable[node.index()].iter().rev() {
             let from = start.max(since);
             let to = end.unwrap_or(at);
@@ -210,10 +237,10 @@ impl Takeovers {
     }
 }
 
-fn shared_claims(cluster: &ServingNodes<'_>, one: NodeNo, other: NodeNo) -> SlotSet {
+fn shared_claims(cluster: &ServingNodes<'_>, master: NodeNo, rival: NodeNo) -> SlotSet {
     let mut slots = SlotSet::default();
-    for claim in cluster.nodes[one.index()].claims.runs() {
-        for run in cluster.nodes[other.index()].claims.within(claim.first, claim.last) {
+    for claim in cluster.nodes[master.index()].claims.runs() {
+        for run in cluster.nodes[rival.index()].claims.within(claim.first, claim.last) {
             slots.insert_run(run.first, run.last);
         }
     }

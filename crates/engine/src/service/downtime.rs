@@ -1,5 +1,6 @@
 //! Adds up outages.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
@@ -30,6 +31,13 @@ pub struct OutageCause {
     pub service: SlotService,
     pub nodes: Vec<NodeNo>,
     pub downtime: Downtime,
+}
+
+/// The downtime of one slot.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SlotDowntime {
+    time: Span,
+    lasts: bool,
 }
 
 impl ServiceHistory {
@@ -87,10 +95,12 @@ impl Downtime {
     /// Returns the downtime in microseconds, summed over all slots.
     #[must_use]
     pub fn slot_micros(&self) -> u128 {
-        let area = |period: &OutagePeriod| {
-            period.first.up_to(period.last).len() as u128 * u128::from(period.length().0)
-        };
-        self.0.iter().map(area).sum()
+        let mut total = 0;
+        for period in &self.0 {
+            let slots = period.first.up_to(period.last).len() as u128;
+            total += slots * u128::from(period.length().0);
+        }
+        total
     }
 
     /// Returns the slots that had an outage.
@@ -106,36 +116,41 @@ impl Downtime {
     /// Returns the downtime of each group of slots, longest first.
     #[must_use]
     pub fn by_slots(&self) -> Vec<SlotsOutage> {
-        let mut totals: Owners<(Span, bool)> = Owners::new();
-        for period in &self.0 {
-            let earlier: Vec<_> = totals.within(period.first, period.last).collect();
-            totals.assign(period.first, period.last, Some((period.length(), period.lasts)));
-            for run in earlier {
-                totals.assign(
-                    run.first,
-                    run.last,
-                    Some((run.owner.0 + period.length(), period.lasts)),
-                );
-            }
-        }
+        let mut runs = self.per_slot().runs().to_vec();
+        runs.sort_by_key(|run| Reverse(run.owner));
 
-        let mut runs = totals.runs().to_vec();
-        runs.sort_by_key(|run| std::cmp::Reverse(run.owner));
+        // A range joins the previous group if their downtimes are nearly equal.
         let mut groups: Vec<SlotsOutage> = Vec::new();
         for run in runs {
-            let (time, lasts) = run.owner;
-            match groups.last_mut() {
-                Some(longer) if longer.lasts == lasts && is_alike(longer.time, time) => {
-                    longer.slots.insert_run(run.first, run.last);
-                }
-                _ => {
-                    let mut slots = SlotSet::default();
-                    slots.insert_run(run.first, run.last);
-                    groups.push(SlotsOutage { slots, time, lasts });
-                }
+            let SlotDowntime { time, lasts } = run.owner;
+            if let Some(group) = groups.last_mut()
+                && group.lasts == lasts
+                && is_alike(group.time, time)
+            {
+                group.slots.insert_run(run.first, run.last);
+            } else {
+                let mut slots = SlotSet::default();
+                slots.insert_run(run.first, run.last);
+                groups.push(SlotsOutage { slots, time, lasts });
             }
         }
         groups
+    }
+
+    /// Adds up the outages of each slot.
+    fn per_slot(&self) -> Owners<SlotDowntime> {
+        let mut totals: Owners<SlotDowntime> = Owners::new();
+        for period in &self.0 {
+            // Overwrite the whole range, and then add the earlier totals back.
+            let earlier: Vec<_> = totals.within(period.first, period.last).collect();
+            let added = SlotDowntime { time: period.length(), lasts: period.lasts };
+            totals.assign(period.first, period.last, Some(added));
+            for run in earlier {
+                let sum = SlotDowntime { time: run.owner.time + added.time, ..added };
+                totals.assign(run.first, run.last, Some(sum));
+            }
+        }
+        totals
     }
 
     /// Groups the outages by their reason. Ongoing ones come first, and then the longest.
@@ -149,13 +164,14 @@ impl Downtime {
 
         let mut causes = Vec::new();
         for (service, downtime) in groups {
-            let mut nodes: Vec<_> = downtime.0.iter().filter_map(|it| it.service.node).collect();
+            let mut nodes: Vec<_> =
+                downtime.0.iter().filter_map(|period| period.service.node).collect();
             nodes.sort_unstable();
             nodes.dedup();
             causes.push(OutageCause { service, nodes, downtime });
         }
         causes
-            .sort_by_cached_key(|it| std::cmp::Reverse((it.downtime.lasts(), it.downtime.total())));
+            .sort_by_cached_key(|cause| Reverse((cause.downtime.lasts(), cause.downtime.total())));
         causes
     }
 }

@@ -75,7 +75,18 @@ pub struct OutagePeriod {
     pub lasts: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct OngoingOutage {
+    since: Time,
+    service: SlotService,
+}
+
 impl OutagePeriod {
+    fn ending_at(to: Time, run: OwnedRun<OngoingOutage>) -> OutagePeriod {
+        let OwnedRun { first, last, owner: outage } = run;
+        OutagePeriod { first, last, from: outage.since, to, service: outage.service, lasts: false }
+    }
+
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)
@@ -129,19 +140,27 @@ impl ServiceHistory {
             return periods;
         }
 
-        let period = |run: OwnedRun<(Time, SlotService)>, to, lasts| {
-            let OwnedRun { first, last, owner: (from, service) } = run;
-            OutagePeriod { first, last, from, to, service, lasts }
-        };
-        let mut ongoing = Owners::full((self.start, SlotService::UNCLAIMED));
+        // Each change ends the ongoing outages of its slots, and may begin a new one.
+        let mut ongoing =
+            Owners::full(OngoingOutage { since: self.start, service: SlotService::UNCLAIMED });
         for &(at, OwnedRun { first, last, owner: service }) in &self.changes {
-            let ended = ongoing.within(first, last).filter(|run| run.owner.0 < at);
-            periods.extend(ended.map(|run| period(run, at, false)));
-            let outage = (!service.is_served()).then_some((at.max(self.start), service));
-            ongoing.assign(first, last, outage);
-        }
-        periods.extend(ongoing.runs().iter().map(|&run| period(run, self.end, true)));
+            for run in ongoing.within(first, last) {
+                if run.owner.since < at {
+                    periods.push(OutagePeriod::ending_at(at, run));
+                }
+            }
 
+            if service.is_served() {
+                ongoing.assign(first, last, None);
+            } else {
+                let since = at.max(self.start);
+                ongoing.assign(first, last, Some(OngoingOutage { since, service }));
+            }
+        }
+
+        for &run in ongoing.runs() {
+            periods.push(OutagePeriod { lasts: true, ..OutagePeriod::ending_at(self.end, run) });
+        }
         periods.sort_by_key(|period| (period.from, period.first));
         periods
     }
@@ -149,22 +168,27 @@ impl ServiceHistory {
     /// Moves the start to the first time at which no slot was down, or to an earlier fault. Writes
     /// that are refused from the beginning are an outage, not a part of the startup.
     pub(super) fn skip_startup(&mut self, first_disturbance: Option<Time>) {
+        // Find the earliest time with the fewest slots down, up to the first fault.
         let mut cursor = self.cursor();
         let mut fewest_down = SLOTS;
-        let mut start = self.changes.first().map_or(self.end, |change| change.0);
-        for instant in self.changes.chunk_by(|one, other| one.0 == other.0) {
-            let at = instant[0].0;
+        let mut best_time = self.changes.first().map_or(self.end, |&(at, _)| at);
+        for instant in self.changes.chunk_by(|(at, _), (next_at, _)| at == next_at) {
+            let (at, _) = instant[0];
             if fewest_down == 0 || first_disturbance.is_some_and(|fault| fault < at) {
                 break;
             }
-            // A cluster that never covers all slots starts at its best.
             let down = cursor.seek(at).down_count();
             if down < fewest_down {
                 fewest_down = down;
-                start = at;
+                best_time = at;
             }
         }
-        self.start = first_disturbance.filter(|_| fewest_down > 0).unwrap_or(start);
+
+        // Without a fault, a cluster that never covers all slots starts at its best.
+        self.start = match first_disturbance {
+            Some(fault) if fewest_down > 0 => fault,
+            _ => best_time,
+        };
     }
 }
 
@@ -177,21 +201,26 @@ pub struct ServiceCursor<'a> {
     served: u16,
 }
 
+fn served_slots(run: OwnedRun<SlotService>) -> u16 {
+    if run.owner.is_served() { run.last.number() - run.first.number() + 1 } else { 0 }
+}
+
 impl ServiceCursor<'_> {
     /// Moves to the state after all changes up to `at`. Moving backwards replays the history.
     pub fn seek(&mut self, at: Time) -> &Self {
-        if self.changes[..self.applied].last().is_some_and(|change| change.0 > at) {
+        let last_applied = self.changes[..self.applied].last();
+        if last_applied.is_some_and(|&(changed_at, _)| changed_at > at) {
             self.applied = 0;
             self.slots = Owners::full(SlotService::UNCLAIMED);
             self.served = 0;
         }
 
-        let served = |run: OwnedRun<SlotService>| {
-            if run.owner.is_served() { run.last.number() - run.first.number() + 1 } else { 0 }
-        };
-        for &(_, run) in self.changes[self.applied..].iter().take_while(|change| change.0 <= at) {
-            self.served -= self.slots.within(run.first, run.last).map(served).sum::<u16>();
-            self.served += served(run);
+        for &(changed_at, run) in &self.changes[self.applied..] {
+            if changed_at > at {
+                break;
+            }
+            self.served -= self.slots.within(run.first, run.last).map(served_slots).sum::<u16>();
+            self.served += served_slots(run);
             self.slots.assign(run.first, run.last, Some(run.owner));
             self.applied += 1;
         }

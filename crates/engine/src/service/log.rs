@@ -107,11 +107,11 @@ impl ServiceLog {
 
     /// Processes a record of the run.
     #[inline]
-    pub fn absorb(&mut self, at: Time, what: &RecordPayload<'_>) {
-        match *what {
-            RecordPayload::Notice { node, notice } => self.notice(at, node, notice),
+    pub fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        match *payload {
+            RecordPayload::Notice { node, notice } => self.record_notice(at, node, notice),
             RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
-                self.admission(at, node, admission);
+                self.record_admission(at, node, admission);
             }
             RecordPayload::Service(node, ServiceUpdate::Blocked) => self.begin_stall(at, node),
             RecordPayload::Service(node, ServiceUpdate::Unblocked) => self.end_stall(at, node),
@@ -119,7 +119,7 @@ impl ServiceLog {
             RecordPayload::Crashed { node } | RecordPayload::Ended { node, .. } => {
                 self.stop(at, node);
             }
-            RecordPayload::Fault(fault) => self.fault(at, fault),
+            RecordPayload::Fault(fault) => self.record_fault(at, fault),
             _ => {}
         }
     }
@@ -151,7 +151,8 @@ impl ServiceLog {
         }
     }
 
-    fn fault(&mut self, at: Time, fault: &Fault) {
+    /// Logs a fault if it affects the clients' access to a node.
+    fn record_fault(&mut self, at: Time, fault: &Fault) {
         // Partial packet loss is latency, and only matters if it replaces a total one.
         if let Fault::Loss(.., per_mille) = *fault {
             self.has_total_loss |= per_mille >= 1_000;
@@ -160,79 +161,57 @@ impl ServiceLog {
             }
         }
 
+        // Grow the node table, because the fault may name a node that has never run.
         if let Some(highest) = fault.nodes().into_iter().max() {
             self.node(highest);
         }
+
         match *fault {
-            Fault::Pause(node) => self.push(at, node, NodeChange::Frozen(true)),
-            Fault::Resume(node) => self.push(at, node, NodeChange::Frozen(false)),
-            Fault::Move(node, address) => return self.push(at, node, NodeChange::Moved(address)),
+            Fault::Pause(node) | Fault::Resume(node) => {
+                let is_frozen = matches!(fault, Fault::Pause(_));
+                self.push(at, node, NodeChange::Frozen(is_frozen));
+                self.note_disturbance(at);
+            }
+            Fault::Move(node, address) => self.push(at, node, NodeChange::Moved(address)),
             Fault::Partition(_)
             | Fault::Heal
             | Fault::Cut(_)
             | Fault::Mend(_)
             | Fault::Loss(..) => {
                 self.changes.push((at, ServiceChange::Network(Box::new(fault.clone()))));
+                self.note_disturbance(at);
             }
-            _ => return,
+            _ => {}
         }
-        self.note_disturbance(at);
     }
 
     fn stop(&mut self, at: Time, node: NodeNo) {
         self.note_disturbance(at);
         self.end_stall(at, node);
         if let Some(admission) = self.node(node).admission.take() {
-            self.routes(at, node, &admission.open_slots, &[]);
+            self.record_routes(at, node, &admission.open_slots, &[]);
         }
         self.push(at, node, NodeChange::Stopped);
         self.set_master(at, node, None);
     }
 
-    fn notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
-        let name = self.node(node).name;
-        if let Notice::Slots { first, last, from, to } = notice
-            && (to.is_none() || from.is_none() && self.node(node).has_unassigned)
-        {
-            self.node(node).has_unassigned = true;
-            let is_unassigned = to.is_none();
-            self.changes.push((at, ServiceChange::Unassigned { node, first, last, is_unassigned }));
-        }
-
+    fn record_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
+        let own_id = self.node(node).name;
         match notice {
-            // The node's whole view follows.
-            Notice::Myself(name) => {
-                self.node(node).name = Some(name);
-                self.names.insert(name, node);
-                self.set_handed_over(at, node, false);
-                let (first, last) = (Slot::FIRST, Slot::LAST);
-                self.changes
-                    .push((at, ServiceChange::Claim { node, first, last, is_owner: false }));
+            Notice::Myself(id) => self.record_identity(at, node, id),
+            Notice::Slots { first, last, from, to } => {
+                self.record_owner_change(at, node, (first, last), from, to)
             }
-            Notice::Slots { first, last, from, to } if from == name || to == name => {
-                let is_owner = to == name;
-                self.has_claims = true;
-                if !is_owner && to.is_some() {
-                    self.set_handed_over(at, node, true);
-                }
-                self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
-            }
-            Notice::ConfigEpoch { of, epoch } if Some(of) == name => {
+            Notice::ConfigEpoch { of, epoch } if Some(of) == own_id => {
                 self.push(at, node, NodeChange::Epoch(epoch));
             }
-            Notice::Promoted { over, .. } => {
-                if let Some(&old) = self.names.get(&over) {
-                    let synced_at = self.node(node).synced_at;
-                    let synced_with =
-                        self.node(node).synced_with.and_then(|name| self.names.get(&name).copied());
-                    let change = ServiceChange::Promoted { new: node, old, synced_at, synced_with };
-                    self.changes.push((at, change));
-                }
-            }
+            Notice::Promoted { over, .. } => self.record_promotion(at, node, over),
             Notice::Ordered(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
                 self.note_disturbance(at);
             }
-            Notice::Role { of, role } if Some(of) == name => {
+
+            // The remaining notices determine whether a replica may replace its master.
+            Notice::Role { of, role } if Some(of) == own_id => {
                 let master = if let NodeRole::Replica(master) = role { master } else { None };
                 self.set_master(at, node, master);
             }
@@ -240,19 +219,69 @@ impl ServiceLog {
                 self.node(node).never_fails_over = settings.replica_no_failover;
                 self.update_veto(at, self.nodes[node.index()].master);
             }
-            Notice::DataTooOld { .. }
-            | Notice::Candidate { .. }
-            | Notice::MasterLink { up: true } => {
-                if matches!(notice, Notice::MasterLink { .. }) {
-                    let state = self.node(node);
-                    state.synced_at = at;
-                    state.synced_with = state.master;
-                }
-                self.node(node).has_old_data = matches!(notice, Notice::DataTooOld { .. });
-                self.update_veto(at, self.nodes[node.index()].master);
+            Notice::DataTooOld { .. } => self.set_has_old_data(at, node, true),
+            Notice::Candidate { .. } => self.set_has_old_data(at, node, false),
+            Notice::MasterLink { up: true } => {
+                let state = self.node(node);
+                state.synced_at = at;
+                state.synced_with = state.master;
+                self.set_has_old_data(at, node, false);
             }
             _ => {}
         }
+    }
+
+    /// Records a node's ID and clears its claims, because the node's whole view follows.
+    fn record_identity(&mut self, at: Time, node: NodeNo, id: NodeIx) {
+        self.node(node).name = Some(id);
+        self.names.insert(id, node);
+        self.set_handed_over(at, node, false);
+
+        let release =
+            ServiceChange::Claim { node, first: Slot::FIRST, last: Slot::LAST, is_owner: false };
+        self.changes.push((at, release));
+    }
+
+    /// Records a change to the slot table of `node`.
+    fn record_owner_change(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        (first, last): (Slot, Slot),
+        old_owner: Option<NodeIx>,
+        new_owner: Option<NodeIx>,
+    ) {
+        let state = self.node(node);
+        let was_owner = old_owner == state.name;
+        let is_owner = new_owner == state.name;
+
+        // Filling a gap only matters if the node has unassigned slots before.
+        let is_unassigned = new_owner.is_none();
+        let is_assigned_again = old_owner.is_none() && state.has_unassigned;
+        if is_unassigned || is_assigned_again {
+            state.has_unassigned = true;
+            self.changes.push((at, ServiceChange::Unassigned { node, first, last, is_unassigned }));
+        }
+
+        if was_owner || is_owner {
+            self.has_claims = true;
+            if !is_owner && new_owner.is_some() {
+                self.set_handed_over(at, node, true);
+            }
+            self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
+        }
+    }
+
+    fn record_promotion(&mut self, at: Time, new: NodeNo, old_id: NodeIx) {
+        let Some(&old) = self.names.get(&old_id) else { return };
+        let synced_at = self.node(new).synced_at;
+        let synced_with = self.node(new).synced_with.and_then(|id| self.names.get(&id).copied());
+        self.changes.push((at, ServiceChange::Promoted { new, old, synced_at, synced_with }));
+    }
+
+    fn set_has_old_data(&mut self, at: Time, replica: NodeNo, has_old_data: bool) {
+        self.node(replica).has_old_data = has_old_data;
+        self.update_veto(at, self.nodes[replica.index()].master);
     }
 
     fn set_handed_over(&mut self, at: Time, node: NodeNo, has_handed_over: bool) {
@@ -282,38 +311,47 @@ impl ServiceLog {
         }
     }
 
-    fn admission(&mut self, at: Time, node: NodeNo, admission: &Admission) {
+    /// Logs the differences from a node's previous admission state.
+    fn record_admission(&mut self, at: Time, node: NodeNo, admission: &Admission) {
         let Admission { access, holds_writes, ref open_slots } = *admission;
         let previous = self.node(node).admission.replace(admission.clone());
         if previous.is_none() {
             // The replicas may have started before their master's ID was known.
             self.update_veto(at, self.nodes[node.index()].name);
         }
-        if previous.as_ref().is_none_or(|it| (it.access, it.holds_writes) != (access, holds_writes))
-        {
+
+        let has_changed = previous
+            .as_ref()
+            .is_none_or(|old| old.access != access || old.holds_writes != holds_writes);
+        if has_changed {
             self.push(at, node, NodeChange::Admission { access, holds_writes });
         }
-        self.routes(at, node, &previous.map(|it| it.open_slots).unwrap_or_default(), open_slots);
+
+        let previously_open = previous.map(|old| old.open_slots).unwrap_or_default();
+        self.record_routes(at, node, &previously_open, open_slots);
     }
 
     /// Records the differences between two sorted lists of open slots.
-    fn routes(
+    fn record_routes(
         &mut self,
         at: Time,
         node: NodeNo,
         old: &[(Slot, SlotRoute)],
         new: &[(Slot, SlotRoute)],
     ) {
+        // Walk both lists in step. A slot that is only in the old list has been closed.
         let mut old = old.iter().peekable();
         for &(slot, route) in new {
-            while let Some(&(closed, _)) = old.next_if(|entry| entry.0 < slot) {
+            while let Some(&(closed, _)) = old.next_if(|(old_slot, _)| *old_slot < slot) {
                 self.changes.push((at, ServiceChange::Route(node, closed, None)));
             }
-            let previous = old.next_if(|entry| entry.0 == slot);
+
+            let previous = old.next_if(|(old_slot, _)| *old_slot == slot);
             if previous != Some(&(slot, route)) {
                 self.changes.push((at, ServiceChange::Route(node, slot, Some(route))));
             }
         }
+
         for &(closed, _) in old {
             self.changes.push((at, ServiceChange::Route(node, closed, None)));
         }
@@ -329,12 +367,14 @@ impl ServiceLog {
     /// Ends a stall. A short one is only latency, and is struck from the log.
     fn end_stall(&mut self, at: Time, node: NodeNo) {
         let Some(index) = self.node(node).stall.take() else { return };
-        if at.since(self.changes[index].0) >= LONG_STALL {
+        let (began, _) = self.changes[index];
+        if at.since(began) >= LONG_STALL {
             self.push(at, node, NodeChange::Blocked(false));
         } else if index + 1 == self.changes.len() {
             self.changes.pop();
         } else {
-            self.changes[index].1 = ServiceChange::Node(node, NodeChange::Blocked(false));
+            // Removing the entry would invalidate the indices of other stalls.
+            self.changes[index] = (began, ServiceChange::Node(node, NodeChange::Blocked(false)));
         }
     }
 }

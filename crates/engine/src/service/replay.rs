@@ -35,14 +35,15 @@ struct ServiceReplay<'a> {
     clients: Viewpoint,
     sides: Vec<(Vec<NodeNo>, Viewpoint)>,
     past_sides: Vec<SideService>,
+    takeovers: Takeovers,
     /// The slot ranges that the changes of the current instant may have affected.
     affected: Vec<(Slot, Slot)>,
 }
 
+/// Builds the record of service for a run that ends at `end`.
 pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceRecord {
     let count = log.node_count();
     let members = log.members();
-    let mut takeovers = Takeovers::new(count);
     let mut replay = ServiceReplay {
         cluster: ServingNodes::new(count, &log.names),
         detail,
@@ -50,50 +51,65 @@ pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceReco
         clients: Viewpoint::new(Time::ZERO, vec![true; count]),
         sides: Vec::new(),
         past_sides: Vec::new(),
+        takeovers: Takeovers::new(count),
         affected: Vec::new(),
     };
 
     // The state between two changes of the same instant may be inconsistent.
-    for instant in log.changes.chunk_by(|one, other| one.0 == other.0) {
-        let at = instant[0].0;
+    for instant in log.changes.chunk_by(|(at, _), (next_at, _)| at == next_at) {
+        replay.step(instant, &members);
+    }
+    replay.finish(log, end)
+}
+
+impl ServiceReplay<'_> {
+    /// Applies all changes of one instant, and then evaluates the affected slots.
+    fn step(&mut self, instant: &[(Time, ServiceChange)], members: &[NodeNo]) {
+        let (at, _) = instant[0];
         let mut has_network_changed = false;
         for (_, change) in instant {
-            replay.apply(change);
+            self.apply(change);
             has_network_changed |= matches!(change, ServiceChange::Network(_));
         }
 
         if has_network_changed {
-            for (node, reaches) in (0..).map(NodeNo).zip(&mut replay.clients.reach) {
-                *reaches = is_connected(&replay.paths, Site::Clients, node.into());
+            for (node, is_reachable) in (0..).map(NodeNo).zip(&mut self.clients.reach) {
+                *is_reachable = is_connected(&self.paths, Site::Clients, node.into());
             }
         }
-        if detail == Detail::Everything {
+
+        if self.detail == Detail::Everything {
             if has_network_changed {
-                replay.set_sides(at, sides(&replay.paths, &members));
-                takeovers.set_paths(at, &replay.paths);
+                self.set_sides(at, sides(&self.paths, members));
+                self.takeovers.set_paths(at, &self.paths);
             }
-            takeovers.update(instant, &replay.cluster);
+            self.takeovers.update(instant, &self.cluster);
         }
-        replay.evaluate(at);
+
+        self.evaluate(at);
     }
 
-    replay.set_sides(end, Vec::new());
-    let mut clients = replay.clients.history;
-    clients.end = end;
-    clients.is_partial = log.is_partial;
-    clients.skip_startup(log.first_disturbance);
+    /// Ends all histories at `end`, and cuts the cluster's startup from them.
+    fn finish(mut self, log: &ServiceLog, end: Time) -> ServiceRecord {
+        self.set_sides(end, Vec::new());
 
-    let mut sides = replay.past_sides;
-    for side in &mut sides {
-        side.history.start = side.history.start.max(clients.start);
-        side.history.is_partial = log.is_partial;
+        let mut clients = self.clients.history;
+        clients.end = end;
+        clients.is_partial = log.is_partial;
+        clients.skip_startup(log.first_disturbance);
+
+        let mut sides = self.past_sides;
+        for side in &mut sides {
+            side.history.start = side.history.start.max(clients.start);
+            side.history.is_partial = log.is_partial;
+        }
+        sides.retain(|side| side.history.start < side.history.end);
+        sides.sort_by_key(|side| (side.history.start, side.nodes[0]));
+
+        ServiceRecord { clients, sides, doomed: self.takeovers.finish(end, &self.cluster) }
     }
-    sides.retain(|side| side.history.start < side.history.end);
-    sides.sort_by_key(|side| (side.history.start, side.nodes[0]));
-    ServiceRecord { clients, sides, doomed: takeovers.finish(end, &replay.cluster) }
-}
 
-impl ServiceReplay<'_> {
+    /// Applies a change to the cluster, and notes the slots whose service it may affect.
     fn apply(&mut self, change: &ServiceChange) {
         match *change {
             ServiceChange::Node(node, change) => {
@@ -110,7 +126,8 @@ impl ServiceReplay<'_> {
                 }
             }
             ServiceChange::Claim { node, first, last, is_owner } => {
-                if is_owner || !self.cluster.nodes[node.index()].claims.runs().is_empty() {
+                let has_claims = !self.cluster.nodes[node.index()].claims.runs().is_empty();
+                if is_owner || has_claims {
                     self.cluster.claim(node, first, last, is_owner);
                     self.affected.push((first, last));
                 }
@@ -179,6 +196,7 @@ impl Viewpoint {
     }
 
     fn evaluate(&mut self, at: Time, (from, to): (Slot, Slot), cluster: &ServingNodes<'_>) {
+        // Visit the range in pieces whose slots have the same client state and claimants.
         let mut next = Some(from);
         while let Some(first) = next {
             let before = self.clients.within(first, to).next().expect("the map covers all slots");
@@ -208,8 +226,8 @@ fn is_between_nodes(fault: &Fault) -> bool {
 }
 
 /// Returns true if TCP works between two sites, which needs both directions.
-fn is_connected(paths: &Paths, one: Site, other: Site) -> bool {
-    !paths.between(one, other).is_closed() && !paths.between(other, one).is_closed()
+fn is_connected(paths: &Paths, from: Site, to: Site) -> bool {
+    !paths.between(from, to).is_closed() && !paths.between(to, from).is_closed()
 }
 
 /// Returns the connected groups of `members`, or nothing if there is only one.
@@ -217,6 +235,7 @@ fn sides(paths: &Paths, members: &[NodeNo]) -> Vec<Vec<NodeNo>> {
     let mut sides = Vec::new();
     let mut remaining = members.to_vec();
     while let Some(start) = remaining.pop() {
+        // A breadth-first search, in which `side` is also the queue.
         let mut side = vec![start];
         let mut visited = 0;
         while let Some(&node) = side.get(visited) {
