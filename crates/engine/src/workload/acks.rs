@@ -55,36 +55,42 @@ impl AckLog {
         mut read: impl FnMut(&str) -> Option<u32>,
         explain: impl Fn(&str, Ack) -> Option<(Time, Cause)>,
     ) {
+        // A write is lost if it returned more than the key's final value.
         for (key, mut acks) in self.acknowledged {
             let Some(value) = read(&key) else {
                 summary.unknown += acks.len() as u64;
                 continue;
             };
             lose_from(&key, &mut acks, value.saturating_add(1), &mut self.lost);
-            summary.kept += acks.len() as u64;
-            summary.applied += u64::from(value).saturating_sub(acks.len() as u64);
+            let kept = acks.len() as u64;
+            summary.kept += kept;
+            summary.applied += u64::from(value).saturating_sub(kept);
         }
+
+        // Attribute each lost write to an event.
         self.lost.sort_by_key(|(_, ack)| ack.at);
         for (key, ack) in self.lost {
             let (at, cause) = explain(&key, ack).unwrap_or((ack.at, Cause::Unseen(ack.by)));
-            let is_same = |it: &Event| {
-                it.cause == cause && (it.at == at || matches!(cause, Cause::Unseen(_)))
-            };
-            let events = &mut summary.events;
-            let event = events.iter().position(is_same).unwrap_or_else(|| {
-                events.push(Event { at, cause, lost: 0 });
-                events.len() - 1
-            });
-            events[event].at = at;
-            events[event].lost += 1;
-            summary.losses.push(Loss {
-                key,
-                value: ack.value,
-                acknowledged: Some((ack.at, ack.by)),
-                event,
-            });
+            let event = count_loss(&mut summary.events, at, cause);
+            let acknowledged = Some((ack.at, ack.by));
+            summary.losses.push(Loss { key, value: ack.value, acknowledged, event });
         }
     }
+}
+
+/// Adds a lost write to its event, which is created if necessary. Returns the event's index.
+fn count_loss(events: &mut Vec<Event>, at: Time, cause: Cause) -> usize {
+    let is_unexplained = matches!(cause, Cause::Unseen(_));
+    for (index, event) in events.iter_mut().enumerate() {
+        if event.cause == cause && (event.at == at || is_unexplained) {
+            event.at = at;
+            event.lost += 1;
+            return index;
+        }
+    }
+
+    events.push(Event { at, cause, lost: 1 });
+    events.len() - 1
 }
 
 /// Marks all writes with a value of `first` or higher as lost.

@@ -20,11 +20,11 @@ pub(crate) struct Checks {
 impl Checks {
     /// Records the value returned by an acknowledged write.
     pub(crate) fn record_ack(&mut self, key: KeyNo, value: u32) {
-        let at = key.0 as usize;
-        if at >= self.last_acked.len() {
-            self.last_acked.resize(at + 1, None);
+        let index = key.0 as usize;
+        if index >= self.last_acked.len() {
+            self.last_acked.resize(index + 1, None);
         }
-        self.last_acked[at] = Some(value);
+        self.last_acked[index] = Some(value);
     }
 
     /// Compares a read with the last acknowledged value.

@@ -13,7 +13,7 @@ use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
 use crate::workload::settings::{Library, Pace, Settings};
 use crate::workload::shared::Shared;
-use crate::workload::slot_map::ClientSlotMap;
+use crate::workload::slot_map::{ClientSlotMap, Redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientNo, WorkloadClient};
 use sim_store::rng::SmallStream;
@@ -38,7 +38,8 @@ pub(crate) struct VirtualClient {
     disconnected_since: Option<Time>,
     /// The time at which the next command starts.
     due: Time,
-    sent: u64,
+    /// The sequence number of the last command or probe that was sent.
+    last_sequence: u64,
     /// The event that delivered this client's most recent input. It is recorded as the cause of the
     /// client's next action.
     reason: EventId,
@@ -47,10 +48,13 @@ pub(crate) struct VirtualClient {
 /// The state of the slot map refresh.
 #[derive(Debug, Clone, Copy)]
 enum Refresh {
-    No,
+    Idle,
     At(Time),
     /// A request was sent to this endpoint and times out at the given time.
-    InFlight(EndpointNo, Time),
+    InFlight {
+        to: EndpointNo,
+        until: Time,
+    },
 }
 
 #[derive(Debug)]
@@ -66,10 +70,19 @@ enum ExpectedReply {
     Asking,
     /// The reply to a command. The fields are the command's pipeline position and a sequence number
     /// that is used to detect stale replies.
-    Command(usize, u64),
-    Wait(usize, u64),
+    Command {
+        position: usize,
+        sequence: u64,
+    },
+    Wait {
+        position: usize,
+        sequence: u64,
+    },
     /// The reply to a `PING` probe, which looks for a live node to send the command to.
-    Pong(usize, u64),
+    Pong {
+        position: usize,
+        sequence: u64,
+    },
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -92,6 +105,36 @@ struct ClientCommand {
     stage: CommandStage,
 }
 
+impl ClientCommand {
+    fn attempt(&self, to: EndpointNo) -> WriteAttempt {
+        WriteAttempt { sent: self.sent, to, is_routed: self.is_routed }
+    }
+
+    fn retry_delay(&self, settings: &Settings) -> Span {
+        match settings.library {
+            Library::Usual => settings.retry_delay(self.retries),
+            Library::RedisRbCluster if self.attempts > Library::ATTEMPTS / 2 => Library::LATE_PAUSE,
+            Library::RedisRbCluster => Span::ZERO,
+        }
+    }
+
+    fn may_retry(&self, settings: &Settings) -> bool {
+        match settings.library {
+            Library::Usual => self.retries < settings.retries,
+            Library::RedisRbCluster => self.attempts < Library::ATTEMPTS,
+        }
+    }
+
+    fn may_follow(&self, redirection: Redirection, settings: &Settings) -> bool {
+        match settings.library {
+            Library::Usual => self.redirections < settings.redirections,
+            Library::RedisRbCluster => {
+                redirection != Redirection::TryAgain && self.attempts < Library::ATTEMPTS
+            }
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 enum CommandStage {
     /// The command has not been sent yet.
@@ -99,9 +142,9 @@ enum CommandStage {
     /// The command is waiting to be retried on a random node.
     BackingOff(Time),
     /// A `PING` is in flight to find a live node.
-    Probing { number: u64, to: EndpointNo, until: Time },
+    Probing { sequence: u64, to: EndpointNo, until: Time },
     Sent {
-        number: u64,
+        sequence: u64,
         to: EndpointNo,
         until: Time,
         /// The result of the write, which is kept here until the reply to `WAIT` arrives.
@@ -131,6 +174,7 @@ enum FailedCommand {
 
 impl VirtualClient {
     pub(crate) fn new(number: u32, mut rng: SmallStream, shared: &Shared) -> VirtualClient {
+        // Spread the clients' first commands over one interval.
         let due = match shared.settings.pace {
             Pace::Every(span) => Time(rng.bits() % span.0.max(1)),
             Pace::Unbounded => Time::ZERO,
@@ -146,7 +190,7 @@ impl VirtualClient {
             refresh_attempts: 0,
             disconnected_since: None,
             due,
-            sent: 0,
+            last_sequence: 0,
             reason: EventId::OUTSIDE,
         }
     }
@@ -164,87 +208,131 @@ impl VirtualClient {
     /// Returns the time of the client's next timeout, retry or new command.
     pub(crate) fn alarm(&self, shared: &Shared) -> Option<Time> {
         let refresh = match self.refresh {
-            Refresh::No => None,
-            Refresh::At(time) | Refresh::InFlight(_, time) => {
-                (shared.is_running || !self.is_idle()).then_some(time)
+            Refresh::At(time) | Refresh::InFlight { until: time, .. }
+                if self.needs_slot_map(shared) =>
+            {
+                Some(time)
             }
+            _ => None,
         };
-        let may_begin = shared.is_running && matches!(self.refresh, Refresh::No);
+
+        let may_begin = self.may_begin_command(shared);
         let deadlines = self.commands.iter().filter_map(|command| match command {
             Some(command) => Some(command.stage.until()),
-            None => may_begin.then_some(self.due),
+            None if may_begin => Some(self.due),
+            None => None,
         });
         deadlines.chain(refresh).min()
+    }
+
+    #[inline]
+    fn needs_slot_map(&self, shared: &Shared) -> bool {
+        shared.is_running || !self.is_idle()
+    }
+
+    /// Returns false while the workload is stopped or the slot map is out of date.
+    #[inline]
+    fn may_begin_command(&self, shared: &Shared) -> bool {
+        shared.is_running && matches!(self.refresh, Refresh::Idle)
     }
 
     /// Handles any timeouts, retries and new commands that are due.
     pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let now = net.now();
         net.react_to(self.reason);
+
         match self.refresh {
-            Refresh::At(at) if at <= now && (shared.is_running || !self.is_idle()) => {
+            Refresh::At(due) if due <= now && self.needs_slot_map(shared) => {
                 self.request_slots(net, shared);
             }
-            Refresh::InFlight(to, until) if until <= now => self.time_out(net, shared, to),
+            Refresh::InFlight { to, until } if until <= now => self.time_out(net, shared, to),
             _ => {}
         }
+
         for position in 0..self.commands.len() {
-            match self.commands[position].map(|command| command.stage) {
-                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, position),
-                Some(CommandStage::BackingOff(until)) if until <= now => {
-                    match shared.settings.library {
-                        Library::Usual => {
-                            let to = self.random_endpoint(net, shared);
-                            self.send(net, shared, position, to, false);
-                        }
-                        Library::RedisRbCluster => self.probe_next(net, shared, position),
+            let Some(command) = &self.commands[position] else {
+                if self.due <= now && self.may_begin_command(shared) {
+                    self.begin_command(net, shared, position);
+                }
+                continue;
+            };
+
+            match command.stage {
+                CommandStage::Fresh(_) => self.send_first(net, shared, position),
+                CommandStage::BackingOff(until) => {
+                    if until <= now {
+                        self.retry(net, shared, position);
                     }
                 }
-                Some(
-                    CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. },
-                ) if until <= now => {
-                    self.time_out(net, shared, to);
+                CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. } => {
+                    if until <= now {
+                        self.time_out(net, shared, to);
+                    }
                 }
-                None if shared.is_running
-                    && self.due <= now
-                    && matches!(self.refresh, Refresh::No) =>
-                {
-                    self.begin(net, shared, position);
-                }
-                _ => {}
             }
         }
     }
 
-    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+    fn retry(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+        match shared.settings.library {
+            Library::Usual => {
+                let to = self.random_endpoint(net, shared);
+                self.send(net, shared, position, to, false);
+            }
+            Library::RedisRbCluster => self.probe_next(net, shared, position),
+        }
+    }
+
+    /// Sends a new random command from a free pipeline position.
+    fn begin_command(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
         let now = net.now();
-        if let Pace::Every(span) = shared.settings.pace {
-            let next = self.due + span;
-            self.due = if next < now { now + span } else { next };
+        if let Pace::Every(interval) = shared.settings.pace {
+            // Missed intervals are skipped.
+            let next = self.due + interval;
+            self.due = if next < now { now + interval } else { next };
             // Rate-limited commands are triggered by a timer, so do not attribute them to the
             // previous reply.
             net.react_to(EventId::OUTSIDE);
         }
-        let keys = shared.settings.keys;
-        let mut key = KeyNo(self.number * keys + self.rng.below(keys));
-        // Allow only one command per key at a time, so that the value in a reply uniquely
-        // identifies a write.
-        while self.commands.iter().flatten().any(|command| command.key == key) {
-            key = KeyNo(self.number * keys + (key.0 + 1) % keys);
-        }
-        let reads = shared.settings.reads_per_mille;
-        let is_read = reads > 0 && self.rng.below(1_000) < u32::from(reads);
-        self.put(now, shared, position, key, is_read || shared.settings.checks);
+
+        let key = self.pick_key(shared.settings.keys);
+        let reads_per_mille = u32::from(shared.settings.reads_per_mille);
+        let is_random_read = reads_per_mille > 0 && self.rng.below(1_000) < reads_per_mille;
+        // With consistency checks, every write begins with a read.
+        let is_read = is_random_read || shared.settings.checks;
+
+        self.enqueue(now, shared, position, key, is_read);
         self.send_first(net, shared, position);
         net.react_to(self.reason);
     }
 
-    /// Queues a new command at the given pipeline position.
-    fn put(&mut self, now: Time, shared: &mut Shared, position: usize, key: KeyNo, is_read: bool) {
-        match is_read {
-            true => shared.tally.reads += 1,
-            false => shared.tally.writes += 1,
+    /// Picks one of this client's keys that has no command in flight, so that the value in a reply
+    /// uniquely identifies a write.
+    #[inline]
+    fn pick_key(&mut self, keys_per_client: u32) -> KeyNo {
+        let first_key = self.number * keys_per_client;
+        let mut key = KeyNo(first_key + self.rng.below(keys_per_client));
+        while self.commands.iter().flatten().any(|command| command.key == key) {
+            key = KeyNo(first_key + (key.0 + 1) % keys_per_client);
         }
+        key
+    }
+
+    /// Queues a new command at the given pipeline position.
+    fn enqueue(
+        &mut self,
+        now: Time,
+        shared: &mut Shared,
+        position: usize,
+        key: KeyNo,
+        is_read: bool,
+    ) {
+        if is_read {
+            shared.tally.reads += 1;
+        } else {
+            shared.tally.writes += 1;
+        }
+
         self.commands[position] = Some(ClientCommand {
             key,
             is_read,
@@ -264,14 +352,16 @@ impl VirtualClient {
     fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
         let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {
-            self.put(now, shared, position, command.key, false);
+            self.enqueue(now, shared, position, command.key, false);
         }
     }
 
     fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
         let Some(ClientCommand { key, .. }) = self.commands[position] else { return };
-        let to = self.map.get(shared.history.slot(key));
-        let to = to.unwrap_or_else(|| self.random_endpoint(net, shared));
+        let to = match self.map.get(shared.history.slot(key)) {
+            Some(owner) => owner,
+            None => self.random_endpoint(net, shared),
+        };
         self.send(net, shared, position, to, false);
     }
 
@@ -282,19 +372,20 @@ impl VirtualClient {
         shared: &Shared,
         to: EndpointNo,
     ) -> &mut ClientConnection {
-        let at = to.index();
-        if at >= self.connections.len() {
-            self.connections.resize_with(at + 1, || None);
+        let index = to.index();
+        if index >= self.connections.len() {
+            self.connections.resize_with(index + 1, || None);
         }
-        let (workload, client) = (shared.number, self.number);
-        let owner = WorkloadClient { workload, client, place: to.0 };
-        self.connections[at].get_or_insert_with(|| {
-            let (site, address) = (shared.settings.site, shared.endpoints.address(to));
-            let client = net.connect_for(owner, site, address);
+
+        let owner = WorkloadClient { workload: shared.number, client: self.number, place: to.0 };
+        self.connections[index].get_or_insert_with(|| {
+            let client = net.connect_for(owner, shared.settings.site, shared.endpoints.address(to));
             ClientConnection { client, awaited: VecDeque::new() }
         })
     }
 
+    /// Sends the command at a pipeline position, with `ASKING` before it and `WAIT` after it if
+    /// they are needed.
     fn send(
         &mut self,
         net: &mut impl Transport,
@@ -303,29 +394,34 @@ impl VirtualClient {
         to: EndpointNo,
         asking: bool,
     ) {
-        self.sent += 1;
-        let number = self.sent;
+        self.last_sequence += 1;
+        let sequence = self.last_sequence;
         let until = net.now() + shared.settings.timeout;
+
         let Some(command) = &mut self.commands[position] else { return };
-        if !matches!(command.stage, CommandStage::Sent { .. }) {
+        let is_redirected = matches!(command.stage, CommandStage::Sent { .. });
+        if !is_redirected {
             command.sent = net.now();
         }
-        command.stage = CommandStage::Sent { number, to, until, value: None };
+        command.stage = CommandStage::Sent { sequence, to, until, value: None };
         command.attempts += 1;
-        let ClientCommand { key, is_read, number: write, .. } = *command;
-        let words = match is_read {
-            true => shared.commands.read(key, &shared.history),
-            false => shared.commands.write(key, write, &shared.history),
+
+        let is_read = command.is_read;
+        let args = if is_read {
+            shared.commands.read(command.key, &shared.history)
+        } else {
+            shared.commands.write(command.key, command.number, &shared.history)
         };
+
         let connection = self.connection(net, shared, to);
         if asking {
             connection.awaited.push_back(ExpectedReply::Asking);
             net.send(connection.client, Arc::clone(&shared.commands.asking));
         }
-        connection.awaited.push_back(ExpectedReply::Command(position, number));
-        net.send(connection.client, words);
-        if let Some(wait) = shared.commands.wait.as_ref().filter(|_| !is_read) {
-            connection.awaited.push_back(ExpectedReply::Wait(position, number));
+        connection.awaited.push_back(ExpectedReply::Command { position, sequence });
+        net.send(connection.client, args);
+        if !is_read && let Some(wait) = &shared.commands.wait {
+            connection.awaited.push_back(ExpectedReply::Wait { position, sequence });
             net.send(connection.client, Arc::clone(wait));
         }
     }
@@ -344,88 +440,84 @@ impl VirtualClient {
         net: &impl Transport,
         shared: &mut Shared,
         from: EndpointNo,
-        why: FailedCommand,
+        failure: FailedCommand,
     ) {
         let connection = self.connections.get_mut(from.index()).and_then(Option::take);
         let Some(connection) = connection else { return };
         let now = net.now();
-        if connection.awaited.iter().any(|awaited| matches!(awaited, ExpectedReply::Slots)) {
+
+        // Every client repeats a failed slot map refresh. A typical client also starts one after
+        // any other disconnect, unless one is already scheduled.
+        let was_refreshing =
+            connection.awaited.iter().any(|reply| matches!(reply, ExpectedReply::Slots));
+        let library = shared.settings.library;
+        if was_refreshing {
             self.handle_failed_refresh(net, shared);
-        }
-        let refreshes_on_disconnect = shared.settings.library == Library::Usual;
-        if refreshes_on_disconnect && !matches!(self.refresh, Refresh::At(_)) {
+            self.refresh = match library {
+                Library::Usual => Refresh::At(now + shared.settings.back_off),
+                Library::RedisRbCluster => Refresh::At(now),
+            };
+        } else if library == Library::Usual && !matches!(self.refresh, Refresh::At(_)) {
             self.refresh = Refresh::At(now);
         }
+
         for awaited in connection.awaited {
             match awaited {
-                ExpectedReply::Slots if refreshes_on_disconnect => {
-                    self.refresh = Refresh::At(now + shared.settings.back_off);
+                ExpectedReply::Pong { position, sequence } => {
+                    self.probe_failed(net, position, sequence)
                 }
-                ExpectedReply::Slots => self.refresh = Refresh::At(now),
-                ExpectedReply::Pong(endpoint, number) => self.probe_failed(net, endpoint, number),
-                ExpectedReply::Command(endpoint, number)
-                | ExpectedReply::Wait(endpoint, number) => {
-                    self.unanswered(now, shared, endpoint, number, why);
+                ExpectedReply::Command { position, sequence }
+                | ExpectedReply::Wait { position, sequence } => {
+                    self.retry_or_fail(now, shared, position, sequence, failure);
                 }
-                ExpectedReply::Asking => {}
+                ExpectedReply::Slots | ExpectedReply::Asking => {}
             }
         }
     }
 
-    fn unanswered(
+    /// Handles a command that got no reply. It is retried later, unless it has no retries left.
+    fn retry_or_fail(
         &mut self,
         now: Time,
         shared: &mut Shared,
         position: usize,
-        number: u64,
-        why: FailedCommand,
+        sequence: u64,
+        failure: FailedCommand,
     ) {
-        let Some((command, to)) = self.current(position, number) else { return };
-        let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
-        let (pause, is_exhausted) = match shared.settings.library {
-            Library::Usual => (
-                shared.settings.retry_delay(command.retries),
-                command.retries >= shared.settings.retries,
-            ),
-            Library::RedisRbCluster if command.attempts > Library::ATTEMPTS / 2 => {
-                (Library::LATE_PAUSE, command.attempts >= Library::ATTEMPTS)
-            }
-            Library::RedisRbCluster => (Span::ZERO, false),
-        };
-        command.retries += 1;
-        command.stage = CommandStage::BackingOff(now + pause);
-        command.is_routed = false;
-        if shared.settings.library == Library::RedisRbCluster {
-            self.reset_probe_list(shared, position);
-        }
-        shared.record_failure(key, WriteAttempt { sent, to, is_routed: was_told }, is_read);
-        if !is_read {
-            match why {
+        let Some((command, to)) = self.in_flight(position, sequence) else { return };
+
+        shared.record_failure(command.key, command.attempt(to), command.is_read);
+        if !command.is_read {
+            match failure {
                 FailedCommand::Unreachable => shared.tally.unreachable += 1,
                 FailedCommand::Lost => shared.tally.unanswered += 1,
             }
         }
-        if is_exhausted {
+
+        let may_retry = command.may_retry(&shared.settings);
+        command.stage = CommandStage::BackingOff(now + command.retry_delay(&shared.settings));
+        command.retries += 1;
+        command.is_routed = false;
+        if shared.settings.library == Library::RedisRbCluster {
+            self.reset_probe_list(shared, position);
+        }
+
+        if !may_retry {
             self.fail(now, shared, position);
         }
     }
 
     /// Abandons a command and counts it as failed.
     fn fail(&mut self, now: Time, shared: &mut Shared, position: usize) {
-        match self.commands[position].is_some_and(|command| command.is_read) {
-            true => shared.tally.failed_reads += 1,
-            false => shared.tally.given_up += 1,
-        }
+        let is_read = self.commands[position].is_some_and(|command| command.is_read);
+        shared.tally.count_abandoned(is_read);
         self.finish(now, shared, position);
     }
 
     /// Recovers from a livelock by abandoning all commands and reconnecting after a delay.
     pub(crate) fn start_over(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         for command in self.commands.iter_mut().filter_map(Option::take) {
-            match command.is_read {
-                true => shared.tally.failed_reads += 1,
-                false => shared.tally.given_up += 1,
-            }
+            shared.tally.count_abandoned(command.is_read);
         }
         self.close(net);
         self.refresh = Refresh::At(net.now() + Settings::BACK_OFF_MAX);

@@ -59,12 +59,14 @@ impl Workload {
             outages: WriteOutages::new(),
             is_running: false,
         };
-        let client = |client: u32| {
+
+        let mut clients = Vec::with_capacity(count as usize);
+        for client in 0..count {
             // Random stream 0 is reserved for the runner's own random choices.
             let subject = u64::from(number + 1) << 32 | u64::from(client);
-            VirtualClient::new(client, seed.small_stream(Purpose::Workload, subject, 0), &shared)
-        };
-        let clients = (0..count).map(client).collect();
+            let rng = seed.small_stream(Purpose::Workload, subject, 0);
+            clients.push(VirtualClient::new(client, rng, &shared));
+        }
         Workload { clients, shared, alarms: Alarms::new(count) }
     }
 
@@ -151,12 +153,19 @@ impl Workload {
     /// Runs every client whose timer has expired.
     #[inline]
     pub fn advance(&mut self, net: &mut impl Transport) {
-        let mut woken = (u32::MAX, 0);
+        let mut last_woken = None;
+        let mut consecutive_wakes = 0;
         while let Some((time, number)) = self.alarms.first()
             && time <= net.now()
         {
-            woken = if woken.0 == number { (number, woken.1 + 1) } else { (number, 1) };
-            if woken.1 > MAX_WAKES_PER_INSTANT {
+            if last_woken == Some(number) {
+                consecutive_wakes += 1;
+            } else {
+                last_woken = Some(number);
+                consecutive_wakes = 1;
+            }
+
+            if consecutive_wakes > MAX_WAKES_PER_INSTANT {
                 // Reset a livelocked client, or virtual time would never advance.
                 self.clients[number as usize].start_over(net, &mut self.shared);
             }
@@ -175,9 +184,9 @@ impl Workload {
         world: &World,
         at: Time,
         node: NodeNo,
-        record_change: DataChange,
+        change: DataChange,
     ) {
-        self.shared.history.record_change(world, at, node, record_change);
+        self.shared.history.record_change(world, at, node, change);
     }
 
     /// Audits the writes so far and returns the workload's summary.

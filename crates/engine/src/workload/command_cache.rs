@@ -23,8 +23,9 @@ pub(crate) struct CommandCache {
 impl CommandCache {
     pub(crate) fn new(settings: &Settings) -> CommandCache {
         let wait = settings.quorum.map(|quorum| {
-            let (replicas, limit) = (quorum.replicas.to_string(), quorum.limit.as_millis());
-            args(["WAIT", &replicas, &limit.to_string()]).into()
+            let replicas = quorum.replicas.to_string();
+            let timeout = quorum.limit.as_millis().to_string();
+            args(["WAIT", &replicas, &timeout]).into()
         });
         CommandCache {
             write: settings.command,
@@ -62,12 +63,12 @@ impl CommandCache {
         key: KeyNo,
         history: &WriteHistory,
     ) -> Arc<Args> {
-        let at = key.0 as usize;
-        if at >= cache.len() {
-            cache.resize(at + 1, None);
+        let index = key.0 as usize;
+        if index >= cache.len() {
+            cache.resize(index + 1, None);
         }
-        Arc::clone(
-            cache[at].get_or_insert_with(|| args([verb.as_bytes(), history.name(key)]).into()),
-        )
+        let command =
+            cache[index].get_or_insert_with(|| args([verb.as_bytes(), history.name(key)]).into());
+        Arc::clone(command)
     }
 }

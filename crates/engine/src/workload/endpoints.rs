@@ -96,29 +96,40 @@ impl EndpointTable {
 
     /// Returns the real server that has an endpoint's address, or else the one that last had it.
     pub(crate) fn member_at(&mut self, net: &impl Transport, endpoint: EndpointNo) -> NodeNo {
-        let KnownEndpoint { address, node } = &mut self.known[endpoint.index()];
-        *node = self.members.iter().copied().find(|&it| net.address(it) == *address).or(*node);
-        node.unwrap_or(self.members[0])
+        let known = &mut self.known[endpoint.index()];
+        let current = self.members.iter().find(|&&member| net.address(member) == known.address);
+        if let Some(&member) = current {
+            known.node = Some(member);
+        }
+        known.node.unwrap_or(self.members[0])
     }
 
     /// Returns the node that is running at an endpoint. If there is none, returns the node that
     /// last ran there.
     #[inline]
     pub(crate) fn node_at(&mut self, world: &World, endpoint: EndpointNo) -> Option<NodeNo> {
-        let KnownEndpoint { address, node } = &mut self.known[endpoint.index()];
-        let has_address = |node: &NodeNo| world.address(*node) == *address;
-        let is_running_here = |node: &NodeNo| has_address(node) && world.node(*node).is_some();
-        if !node.as_ref().is_some_and(is_running_here) {
-            let members = || self.members.iter().copied();
-            let found = members().find(is_running_here).or(*node);
-            *node = found.or_else(|| members().find(has_address));
+        let known = &mut self.known[endpoint.index()];
+        if known.node.is_some_and(|node| is_running_at(world, node, known.address)) {
+            return known.node;
         }
-        *node
+
+        let mut members = self.members.iter().copied();
+        let running = members.clone().find(|&node| is_running_at(world, node, known.address));
+        if running.is_some() {
+            known.node = running;
+        } else if known.node.is_none() {
+            known.node = members.find(|&node| world.address(node) == known.address);
+        }
+        known.node
     }
+}
+
+#[inline]
+fn is_running_at(world: &World, node: NodeNo, address: SocketAddr) -> bool {
+    world.address(node) == address && world.node(node).is_some()
 }
 
 /// Returns true if a node can serve a non-empty `CLUSTER SLOTS` reply.
 pub(crate) fn knows_slots(node: &Node) -> bool {
-    let has_slots = || node.cluster().is_some_and(|bus| bus.slots.runs().next().is_some());
-    !node.is_loading() && has_slots()
+    !node.is_loading() && node.cluster().is_some_and(|bus| bus.slots.runs().next().is_some())
 }

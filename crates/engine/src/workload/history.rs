@@ -82,6 +82,16 @@ struct FullResyncRecord {
     epoch: u64,
 }
 
+/// A node whose data has just changed.
+#[derive(Clone, Copy)]
+struct ChangedNode<'a> {
+    world: &'a World,
+    at: Time,
+    node: NodeNo,
+    server: &'a Node,
+    bus: &'a Bus,
+}
+
 /// The history of a workload's acknowledged writes.
 #[derive(Debug)]
 pub(crate) struct WriteHistory {
@@ -148,6 +158,7 @@ impl WriteHistory {
         self.keys[key.0 as usize].value = value;
     }
 
+    /// Records a write that the node `by` has acknowledged.
     pub(crate) fn record_ack(
         &mut self,
         world: &World,
@@ -156,28 +167,29 @@ impl WriteHistory {
         by: NodeNo,
     ) {
         let AckedValue { value, number, .. } = written;
-        let key_history = &self.keys[key.0 as usize];
-        let continues_branch = |tip: &Tip| {
-            (tip.by, tip.changes) == (by, self.changes)
-                && value > key_history.branches[tip.branch as usize].last
-        };
-        let tip = match key_history.tip.filter(continues_branch) {
+
+        // Most writes continue the branch of the key's previous write.
+        let cached_tip = self.keys[key.0 as usize].continued_tip(by, self.changes, value);
+        let tip = match cached_tip {
             Some(tip) => tip,
             None => self.find_branch(world, key, written, by),
         };
-        let (key_history, lineages) = (&mut self.keys[key.0 as usize], &self.lineages);
+        let branch = tip.branch;
+
         // A reply can arrive after the node's data has been replaced. Don't cache the `Tip` in that
         // case, because the next write will be applied to the new data.
-        let is_present =
-            lineages.current(by) == Some(key_history.branches[tip.branch as usize].lineage);
-        key_history.tip = Some(tip).filter(|_| is_present);
+        let key_history = &mut self.keys[key.0 as usize];
+        let lineages = &self.lineages;
+        let is_current =
+            lineages.current(by) == Some(key_history.branches[branch as usize].lineage);
+        key_history.tip = if is_current { Some(tip) } else { None };
+
         if tip.is_owner {
             key_history.value = value.max(key_history.value);
         }
-        let branch = tip.branch;
-        let entry = AckedWrite { at: world.now(), value, by, branch };
+        let write = AckedWrite { at: world.now(), value, by, branch };
         key_history
-            .record(entry, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
+            .record(write, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
         if let Some(elements) = &mut key_history.elements {
             elements.push(Element { length: value, branch, number });
         }
@@ -185,45 +197,72 @@ impl WriteHistory {
 
     /// Determines the branch that an acknowledged write belongs to.
     fn find_branch(&mut self, world: &World, key: KeyNo, written: AckedValue, by: NodeNo) -> Tip {
-        let (now, value) = (world.now(), written.value);
+        let now = world.now();
+        let value = written.value;
         let (lineage, is_certain) = self.lineage_of(world, key, written, by);
+
         let slot = self.slot(key);
-        let mut holder = self.last_owners.owner(slot);
-        if holder != Some(by) {
-            holder = owner(world, slot).or(holder);
-            self.last_owners.assign(slot, slot, holder);
-        }
-        let is_owner = holder == Some(by) || imports(world, by, slot);
-        if !is_owner && self.migrated_before_reply(world, key, value, lineage) {
-            self.keys[key.0 as usize].move_to(lineage, value - 1, now, None);
-        }
+        let slot_owner = self.refresh_owner(world, slot, by);
+        let is_owner = slot_owner == Some(by) || imports(world, by, slot);
+        self.update_home(world, key, value, lineage, is_owner);
+
+        // Find the highest value that the key is known to have had in this lineage.
         let key_history = &mut self.keys[key.0 as usize];
-        if is_owner {
-            let home = key_history
-                .home
-                .filter(|&home| self.lineages[home].root != self.lineages[lineage].root);
-            match home {
-                Some(_) => key_history.move_to(lineage, value.saturating_sub(1), now, None),
-                None => key_history.home = Some(lineage),
-            }
+        let mut branch = key_history.get_or_add_branch(lineage);
+        let mut highest = key_history.branches[branch].last;
+        if key_history.branches[branch].from.is_none() {
+            highest = highest.max(self.lineages[lineage].inherited(key.0 as usize));
         }
-        let branch = key_history.branch_in(lineage, key_history.branches.len());
-        let mut branch = branch.unwrap_or_else(|| key_history.add(lineage, None));
-        let inherited = match key_history.branches[branch].from {
-            Some(_) => 0,
-            None => self.lineages[lineage].inherited(key.0 as usize),
-        };
-        let floor = inherited.max(key_history.branches[branch].last);
-        if value == 0 || is_certain && value <= floor {
-            // The value did not increase, so another client must have modified the key.
+
+        // If the value did not increase, another client must have modified the key. That starts a
+        // new branch.
+        if value == 0 || (is_certain && value <= highest) {
+            let incident = Some(self.incidents.len());
             self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
-            let incident = Some(self.incidents.len() - 1);
-            let inherited = value.saturating_sub(1);
-            branch =
-                key_history.add(lineage, Some(Origin { branch, inherited, at: now, incident }));
+            let origin = Origin { branch, inherited: value.saturating_sub(1), at: now, incident };
+            branch = key_history.add(lineage, Some(origin));
             key_history.value = 0;
         }
+
         Tip { by, changes: self.changes, branch: branch as u32, is_owner }
+    }
+
+    /// Returns the owner of a slot. It is only looked up if `writer` is not the last known owner.
+    fn refresh_owner(&mut self, world: &World, slot: Slot, writer: NodeNo) -> Option<NodeNo> {
+        let last_owner = self.last_owners.owner(slot);
+        if last_owner == Some(writer) {
+            return last_owner;
+        }
+
+        let current = owner(world, slot).or(last_owner);
+        self.last_owners.assign(slot, slot, current);
+        current
+    }
+
+    /// Makes `lineage` the home of a key after a write that returned `value`, unless a stale master
+    /// executed the write.
+    fn update_home(
+        &mut self,
+        world: &World,
+        key: KeyNo,
+        value: u32,
+        lineage: LineageNo,
+        is_owner: bool,
+    ) {
+        let has_migrated = if is_owner {
+            let home = self.keys[key.0 as usize].home;
+            home.is_some_and(|home| !self.lineages.are_related(home, lineage))
+        } else {
+            self.migrated_before_reply(world, key, value, lineage)
+        };
+
+        let key_history = &mut self.keys[key.0 as usize];
+        if has_migrated {
+            let value_before_write = value.saturating_sub(1);
+            key_history.move_to(lineage, value_before_write, world.now(), None);
+        } else if is_owner {
+            key_history.home = Some(lineage);
+        }
     }
 
     /// Returns true if a shard's first write to a key was migrated to another shard while the reply
@@ -235,17 +274,20 @@ impl WriteHistory {
         value: u32,
         source: LineageNo,
     ) -> bool {
+        let lineages = &self.lineages;
         let key_history = &self.keys[key.0 as usize];
         let Some(owner) = self.last_owners.owner(key_history.slot) else { return false };
-        let is_source =
-            |lineage: LineageNo| self.lineages[lineage].root == self.lineages[source].root;
-        if key_history.home.is_some_and(is_source)
-            || self.lineages.current(owner).is_some_and(is_source)
-        {
+
+        let was_key_in_shard =
+            key_history.home.is_some_and(|home| lineages.are_related(home, source));
+        let is_owner_in_shard =
+            lineages.current(owner).is_some_and(|current| lineages.are_related(current, source));
+        if was_key_in_shard || is_owner_in_shard {
             return false;
         }
-        value > key_history.value
-            && world.node(owner).is_some_and(|server| key_history.count(server) >= value)
+
+        let Some(server) = world.node(owner) else { return false };
+        value > key_history.value && key_history.count(server) >= value
     }
 
     /// Returns the lineage in which a node executed a write, and whether it is known for certain.
@@ -258,14 +300,26 @@ impl WriteHistory {
         by: NodeNo,
     ) -> (LineageNo, bool) {
         let key_history = &self.keys[key.0 as usize];
-        let count = || world.node(by).map_or(0, |server| key_history.count(server));
-        let mut candidates = self.lineages.candidates(by, written.sent);
-        let found = candidates.find(|&(lineage, is_certain)| {
-            let begins_at = self.lineages[lineage].inherited(key.0 as usize);
-            is_certain || written.value > begins_at && written.value <= count()
-        });
-        drop(candidates);
-        found.unwrap_or_else(|| (self.lineages.current_or_new(by), false))
+        for period in self.lineages.periods_since(by, written.sent).iter().rev() {
+            if period.is_replica {
+                continue;
+            }
+            if period.since <= written.sent {
+                return (period.lineage, true);
+            }
+
+            // This lineage began while the command was in flight. It is a match if the key has
+            // reached the returned value since then.
+            let initial_value = self.lineages[period.lineage].inherited(key.0 as usize);
+            if written.value > initial_value
+                && let Some(server) = world.node(by)
+                && written.value <= key_history.count(server)
+            {
+                return (period.lineage, false);
+            }
+        }
+
+        (self.lineages.current_or_new(by), false)
     }
 
     /// Records a change to a node's data. This must be called as soon as the change happens,
@@ -275,24 +329,29 @@ impl WriteHistory {
         world: &World,
         at: Time,
         node: NodeNo,
-        record_change: DataChange,
+        change: DataChange,
     ) {
         let keeps_lineages = matches!(
-            record_change,
+            change,
             DataChange::Unlinked { .. }
                 | DataChange::ClaimChanged
                 | DataChange::SlotsDiscarded { .. }
         );
-        self.changes += u32::from(!keeps_lineages);
+        if !keeps_lineages {
+            // This invalidates each key's cached `Tip`.
+            self.changes += 1;
+        }
+
         // Only checked runs report `Unlinked`, and checking must not change the date of a loss.
-        if self.has_started && !matches!(record_change, DataChange::Unlinked { .. }) {
+        if self.has_started && !matches!(change, DataChange::Unlinked { .. }) {
             self.handovers.update(at, &owners(world));
         }
 
         let Some(server) = world.node(node) else { return };
         let Some(bus) = bus_of(server) else { return };
-        match record_change {
-            DataChange::Promoted => self.promoted(world, at, node, server, bus),
+        let changed = ChangedNode { world, at, node, server, bus };
+        match change {
+            DataChange::Promoted => self.record_promotion(changed),
             DataChange::ClaimChanged => {}
             DataChange::SlotsDiscarded { first, last } => {
                 let slots = OwnedRun { first, last, owner: node };
@@ -300,102 +359,127 @@ impl WriteHistory {
             }
             DataChange::Loaded => {
                 self.discard_copy(node, at, server, bus);
-                self.loaded(world, at, node, server, bus);
+                self.record_full_resync(changed);
             }
             // A master that restarts holds only its own writes.
             DataChange::Unlinked { is_start: true } if bus.is_master() => {}
             DataChange::Unlinked { .. } => self.record_copy(node, server),
-            DataChange::Imported(import) => self.imported(world, (node, server), import),
+            DataChange::Imported(import) => self.record_import(changed, import),
             DataChange::Flushed => {
                 self.drop_copy(node);
-                let before = self.lineages.current(node);
-                self.data_changed(world, at, (node, server, bus), before, Cause::Flush(node));
+                let parent = self.lineages.current(node);
+                self.record_replaced_data(changed, parent, Cause::Flush(node));
             }
             DataChange::Serving => {
                 self.drop_copy(node);
-                let before = self.lineages.on_disk(server).or(self.lineages.current(node));
-                self.data_changed(world, at, (node, server, bus), before, Cause::Restart(node));
+                let parent = self.lineages.on_disk(server).or(self.lineages.current(node));
+                self.record_replaced_data(changed, parent, Cause::Restart(node));
             }
         }
     }
 
-    fn promoted(&mut self, world: &World, at: Time, successor: NodeNo, server: &Node, bus: &Bus) {
-        self.failovers += u64::from(self.has_started);
+    /// Starts a new lineage for a promoted replica.
+    fn record_promotion(&mut self, changed: ChangedNode<'_>) {
+        let ChangedNode { world, node, server, bus, .. } = changed;
         let slots = own_slots(bus).without(&claimed_by_newer_masters(world, bus));
-        let is_taken = |run: &&OwnedRun<NodeNo>| slots.touches(run.first, run.last);
-        let before = self.last_owners.runs().iter().filter(is_taken).map(|run| run.owner);
-        let master = before.filter(|&holder| holder != successor).min();
-        let epoch = bus.table.peer(bus.myself).config_epoch.0;
-        let lineage = self.lineages.former(server).or(self.lineages.current(successor));
-        let cause = self.has_started.then_some(Cause::Failover { heir: successor, master, epoch });
-        self.branch_off(world, at, (successor, server), lineage, cause, &slots);
+
+        // A failover before the start of the workload cannot lose any of its writes.
+        let mut cause = None;
+        if self.has_started {
+            self.failovers += 1;
+            let runs = self.last_owners.runs().iter();
+            let taken = runs.filter(|run| run.owner != node && slots.touches(run.first, run.last));
+            let old_master = taken.map(|run| run.owner).min();
+            let epoch = bus.table.peer(bus.myself).config_epoch.0;
+            cause = Some(Cause::Failover { heir: node, master: old_master, epoch });
+        }
+
+        let parent = self.lineages.former(server).or(self.lineages.current(node));
+        self.branch_off(changed, parent, cause, &slots);
     }
 
     /// Handles a restart or flush that replaced a node's data. Slots that have already migrated or
     /// failed over are not affected.
-    fn data_changed(
+    fn record_replaced_data(
         &mut self,
-        world: &World,
-        at: Time,
-        (node, server, bus): (NodeNo, &Node, &Bus),
-        before: Option<LineageNo>,
+        changed: ChangedNode<'_>,
+        parent: Option<LineageNo>,
         cause: Cause,
     ) {
+        let ChangedNode { world, at, node, server, bus } = changed;
         if let Some(lineage) = self.lineages.lookup(server) {
             // The lineage is already known, so this must be a replica that is resuming replication
             // or applying a flush from its master.
-            return self.lineages.enter(node, at, lineage, !bus.is_master());
+            self.lineages.enter(node, at, lineage, !bus.is_master());
+            return;
         }
+
         let mut slots = SlotSet::default();
         if bus.is_master() && self.has_started {
-            let owners = owners(world);
-            let held = owners.runs().iter().filter(|run| run.owner == node);
-            held.for_each(|run| slots.insert_run(run.first, run.last));
+            for run in owners(world).runs().iter().filter(|run| run.owner == node) {
+                slots.insert_run(run.first, run.last);
+            }
         }
-        let cause = Some(cause).filter(|_| bus.is_master());
-        self.branch_off(world, at, (node, server), before, cause, &slots);
+
+        // Only a change on a master can be blamed for lost writes.
+        let cause = if bus.is_master() { Some(cause) } else { None };
+        self.branch_off(changed, parent, cause, &slots);
     }
 
     /// Starts a new lineage from a node's current data, and makes the node the owner of `slots`.
     fn branch_off(
         &mut self,
-        world: &World,
-        at: Time,
-        (node, server): (NodeNo, &Node),
-        before: Option<LineageNo>,
+        changed: ChangedNode<'_>,
+        parent: Option<LineageNo>,
         cause: Option<Cause>,
         slots: &SlotSet,
     ) {
-        let incident = cause.map(|cause| {
+        let ChangedNode { world, at, node, server, .. } = changed;
+        let mut incident = None;
+        if let Some(cause) = cause {
+            incident = Some(self.incidents.len());
             self.incidents.push(LossCause { at, cause });
-            self.incidents.len() - 1
-        });
-        let inherited: Box<[u32]> = match server.keys.is_empty() || !self.has_started {
-            true => Box::default(),
-            false => self.keys.iter().map(|key_history| key_history.count(server)).collect(),
+        }
+
+        // The keys' current values determine which writes the new lineage inherits.
+        let inherited: Box<[u32]> = if server.keys.is_empty() || !self.has_started {
+            Box::default()
+        } else {
+            self.keys.iter().map(|key_history| key_history.count(server)).collect()
         };
-        let root = before.map(|before| self.lineages[before].root);
-        let lineage = self.lineages.begin(before, at, incident, inherited);
+        let lineage = self.lineages.begin(parent, at, incident, inherited);
         self.lineages.register(server, lineage);
         self.lineages.enter(node, at, lineage, false);
+
         for (first, last) in slots.runs() {
             self.last_owners.assign(first, last, Some(node));
         }
-        if !self.has_started {
-            return;
+        if self.has_started {
+            self.adopt_keys(world, at, lineage, slots);
         }
+    }
+
+    /// Makes a new lineage the home of the keys in `slots`.
+    fn adopt_keys(&mut self, world: &World, at: Time, lineage: LineageNo, slots: &SlotSet) {
         let importers = importers(world);
+        let fork = &self.lineages[lineage];
         for (key, key_history) in self.keys.iter_mut().enumerate() {
-            let inherited = self.lineages[lineage].inherited(key);
-            let has_left = inherited == 0 && importers.contains_key(&key_history.slot);
-            if !slots.contains(key_history.slot) || has_left {
+            if !slots.contains(key_history.slot) {
                 continue;
             }
-            if let (Some(before), Some(home)) = (before, key_history.home)
-                && Some(self.lineages[home].root) != root
+            // A key that is missing from a migrating slot may already be on the target.
+            let inherited = fork.inherited(key);
+            if inherited == 0 && importers.contains_key(&key_history.slot) {
+                continue;
+            }
+
+            if let Some(parent) = fork.parent
+                && let Some(home) = key_history.home
+                && !self.lineages.are_related(home, parent)
             {
-                // The key arrived through a slot migration and has not been written since.
-                key_history.move_to(before, u32::MAX, at, None);
+                // The key arrived through a slot migration and has not been written since. It
+                // brought all its writes along.
+                key_history.move_to(parent, u32::MAX, at, None);
             }
             key_history.home = Some(lineage);
             key_history.value = inherited;
@@ -409,48 +493,64 @@ impl WriteHistory {
         if held.is_empty() {
             return;
         }
+
         for key_history in &mut self.keys {
             if self.last_owners.owner(key_history.slot) == Some(from) {
                 key_history.value = key_history.count(server);
             }
         }
-        held.iter().for_each(|run| self.last_owners.assign(run.first, run.last, Some(to)));
+        for run in held {
+            self.last_owners.assign(run.first, run.last, Some(to));
+        }
     }
 
     /// Handles an atomic slot migration. If the source was a stale master, the imported keys lack
     /// any writes that its replacement accepted.
-    fn imported(&mut self, world: &World, (node, server): (NodeNo, &Node), import: SlotImport) {
-        let Some((source, _)) = find_by_id(world, import.from) else { return };
+    fn record_import(&mut self, target: ChangedNode<'_>, import: SlotImport) {
+        let Some((source, _)) = find_by_id(target.world, import.from) else { return };
         let lineage = self.lineages.current_or_new(source);
+
         for key_history in &mut self.keys {
-            let is_imported = (import.first..=import.last).contains(&key_history.slot);
-            if is_imported
-                && self.last_owners.owner(key_history.slot).is_some_and(|holder| holder != source)
-            {
-                (key_history.home, key_history.tip, key_history.value) =
-                    (Some(lineage), None, key_history.count(server));
+            if !(import.first..=import.last).contains(&key_history.slot) {
+                continue;
+            }
+            let last_owner = self.last_owners.owner(key_history.slot);
+            let is_source_stale = last_owner.is_some_and(|owner| owner != source);
+            if is_source_stale {
+                key_history.home = Some(lineage);
+                key_history.tip = None;
+                key_history.value = key_history.count(target.server);
             }
         }
-        self.last_owners.assign(import.first, import.last, Some(node));
+
+        self.last_owners.assign(import.first, import.last, Some(target.node));
     }
 
-    /// Called when a replica completes a full resync.
-    fn loaded(&mut self, world: &World, at: Time, node: NodeNo, server: &Node, bus: &Bus) {
-        let name = bus.my_master().map(|master| bus.table.node(master));
-        let master = name.and_then(|name| find_by_id(world, name));
-        if let Some((master, master_server)) = master {
+    /// Moves a replica that has completed a full resync to the lineage of its new data.
+    fn record_full_resync(&mut self, replica: ChangedNode<'_>) {
+        let ChangedNode { world, at, node, server, bus } = replica;
+
+        let mut master_lineage = None;
+        if let Some(peer) = bus.my_master()
+            && let Some((master, master_server)) = find_by_id(world, bus.table.node(peer))
+        {
             let lineage = self.lineages.current_or_new(master);
             if self.lineages.lookup(master_server).is_none() {
                 // A master changes its replication ID when its first replica syncs.
                 self.lineages.register(master_server, lineage);
             }
-            let epoch = bus.my_master().map_or(0, |ix| bus.table.peer(ix).config_epoch.0);
+            master_lineage = Some(lineage);
+
+            let epoch = bus.table.peer(peer).config_epoch.0;
             self.resyncs.push(FullResyncRecord { at, node, master, epoch });
             self.transfer_slots(node, master, master_server);
         }
-        let lineage =
-            self.lineages.lookup(server).or(master.and_then(|(no, _)| self.lineages.current(no)));
-        let lineage = lineage.unwrap_or_else(|| self.lineages.current_or_new(node));
+
+        // Go by the replication ID if it is known, or else by the master if it is still running.
+        let lineage = match self.lineages.lookup(server).or(master_lineage) {
+            Some(lineage) => lineage,
+            None => self.lineages.current_or_new(node),
+        };
         self.lineages.enter(node, at, lineage, true);
     }
 }

@@ -87,28 +87,29 @@ impl WriteOutages {
         if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
             return;
         }
-        let old = std::mem::take(&mut self.ranges);
-        let mut remaining = old.iter().peekable();
+
+        // Both lists are sorted. Cut the old ranges at the new boundaries, and merge the adjacent
+        // pieces of each new range that are in the same state.
+        let mut old_ranges = std::mem::take(&mut self.ranges).into_iter().peekable();
         for &(first, last) in &slot_map {
-            let begin = self.ranges.len();
-            while let Some(range) = remaining.peek().filter(|range| range.first <= last) {
-                let piece = SlotGroup {
-                    first: range.first.max(first),
-                    last: range.last.min(last),
-                    ..**range
-                };
-                match self.ranges[begin..].last_mut() {
-                    Some(before) if before.failing_since == piece.failing_since => {
-                        let (first, last) = (before.first, piece.last);
-                        let later = if piece.served > before.served { piece } else { *before };
-                        *before = SlotGroup { first, last, ..later };
+            let first_piece = self.ranges.len();
+            while let Some(&old) = old_ranges.peek()
+                && old.first <= last
+            {
+                let piece =
+                    SlotGroup { first: old.first.max(first), last: old.last.min(last), ..old };
+                match self.ranges[first_piece..].last_mut() {
+                    Some(previous) if previous.failing_since == piece.failing_since => {
+                        previous.merge(piece)
                     }
                     _ => self.ranges.push(piece),
                 }
-                if range.last > last {
+
+                if old.last > last {
+                    // The rest of this old range belongs to the next new one.
                     break;
                 }
-                remaining.next();
+                old_ranges.next();
             }
         }
         self.slot_map = slot_map;
@@ -116,20 +117,21 @@ impl WriteOutages {
 
     #[inline]
     fn range(&mut self, slot: Slot) -> &mut SlotGroup {
-        let at = self.ranges.partition_point(|range| range.last < slot.number());
-        &mut self.ranges[at]
+        let index = self.ranges.partition_point(|range| range.last < slot.number());
+        &mut self.ranges[index]
     }
 
-    pub(crate) fn failed(
-        &mut self,
-        slot: Slot,
-        WriteAttempt { sent, to, is_routed: got_reply }: WriteAttempt,
-    ) {
+    /// Records a failed write, unless it went to a random node or predates the last success.
+    pub(crate) fn failed(&mut self, slot: Slot, attempt: WriteAttempt) {
         let range = self.range(slot);
-        if sent >= range.served && got_reply {
-            range.has_failed |= range.by.is_none_or(|by| by == to);
-            range.failing_since = Some(range.failing_since.map_or(sent, |first| first.min(sent)));
+        if attempt.sent < range.served || !attempt.is_routed {
+            return;
         }
+
+        if range.by.is_none_or(|by| by == attempt.to) {
+            range.has_failed = true;
+        }
+        range.mark_failing(attempt.sent);
     }
 
     #[inline]
@@ -140,8 +142,12 @@ impl WriteOutages {
             range.by = Some(by);
             return;
         };
-        let has_failed = std::mem::take(&mut range.has_failed);
-        if range.by.replace(by) != Some(by) || has_failed {
+
+        // If the same node has served all along, the failures were due to a stale slot map.
+        let was_outage = range.by != Some(by) || range.has_failed;
+        range.by = Some(by);
+        range.has_failed = false;
+        if was_outage {
             let outage = range.outage(from, now, true);
             self.completed.push(outage);
         }
@@ -151,9 +157,8 @@ impl WriteOutages {
     /// given time.
     pub(crate) fn mark_all_unreachable(&mut self, since: Time) {
         for range in &mut self.ranges {
-            let since = since.max(range.served);
             range.has_failed = true;
-            range.failing_since = Some(range.failing_since.map_or(since, |first| first.min(since)));
+            range.mark_failing(since.max(range.served));
         }
     }
 
@@ -161,7 +166,9 @@ impl WriteOutages {
     pub(crate) fn end(&mut self, now: Time) {
         self.completed = self.until(now);
         for range in &mut self.ranges {
-            (range.served, range.failing_since, range.has_failed) = (now, None, false);
+            range.served = now;
+            range.failing_since = None;
+            range.has_failed = false;
         }
     }
 
@@ -178,6 +185,21 @@ impl WriteOutages {
 }
 
 impl SlotGroup {
+    /// Appends the adjacent range `next`. The state of the more recently served range is kept.
+    fn merge(&mut self, next: SlotGroup) {
+        if next.served > self.served {
+            *self = SlotGroup { first: self.first, ..next };
+        } else {
+            self.last = next.last;
+        }
+    }
+
+    fn mark_failing(&mut self, since: Time) {
+        if self.failing_since.is_none_or(|earliest| since < earliest) {
+            self.failing_since = Some(since);
+        }
+    }
+
     fn outage(&self, from: Time, to: Time, recovered: bool) -> Outage {
         Outage { first: self.first, last: self.last, from, to, recovered }
     }

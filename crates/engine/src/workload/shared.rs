@@ -1,6 +1,6 @@
 //! State shared by the clients of a workload.
 
-use crate::network::{NodeNo, Site};
+use crate::network::Site;
 use crate::workload::acks::{Ack, AckLog};
 use crate::workload::checks::Checks;
 use crate::workload::command_cache::CommandCache;
@@ -36,24 +36,25 @@ impl Shared {
         net: &impl Transport,
         key: KeyNo,
         written: AckedValue,
-        at: EndpointNo,
+        endpoint: EndpointNo,
     ) {
+        let value = written.value;
         self.tally.acknowledged += 1;
-        self.outages.succeeded(self.history.slot(key), at, net.now());
-        match net.world() {
-            Some(world) => {
-                if let Some(by) = self.endpoints.node_at(world, at) {
-                    self.history.record_ack(world, key, written, by);
-                }
+        self.outages.succeeded(self.history.slot(key), endpoint, net.now());
+
+        if let Some(world) = net.world() {
+            if let Some(by) = self.endpoints.node_at(world, endpoint) {
+                self.history.record_ack(world, key, written, by);
             }
-            None => {
-                let (value, by) = (written.value, self.endpoints.member_at(net, at));
-                self.history.set_value(key, value);
-                self.acks.acknowledge(self.history.name(key), Ack { value, at: net.now(), by });
-            }
+        } else {
+            // The data of real servers cannot be inspected, so only the reply is logged.
+            let by = self.endpoints.member_at(net, endpoint);
+            self.history.set_value(key, value);
+            self.acks.acknowledge(self.history.name(key), Ack { value, at: net.now(), by });
         }
+
         if self.settings.checks {
-            self.checks.record_ack(key, written.value);
+            self.checks.record_ack(key, value);
         }
     }
 
@@ -62,15 +63,12 @@ impl Shared {
     pub(crate) fn can_reach_a_node(&self, net: &impl Transport) -> bool {
         let Some(world) = net.world() else { return true };
         let clients = self.settings.site.routing_site();
-        let is_open = |node: NodeNo| {
-            let (node, graph) = (Site::Node(node), world.graph());
-            ![(clients, node), (node, clients)]
-                .iter()
-                .any(|&(from, to)| graph.between(from, to).is_closed())
-        };
+        let paths = world.graph();
+
         self.endpoints.members().iter().any(|&node| {
             world.status(node) == ProcessStatus::Running
-                && is_open(node)
+                && !paths.between(clients, Site::Node(node)).is_closed()
+                && !paths.between(Site::Node(node), clients).is_closed()
                 && world.node(node).is_some_and(knows_slots)
         })
     }
@@ -96,6 +94,8 @@ impl Shared {
             self.tally.failed_reads += 1;
             return;
         }
+
+        // The entry API would allocate a string for every error.
         let code = error.split(' ').next().unwrap_or_default();
         match self.tally.refused.get_mut(code) {
             Some(count) => *count += 1,

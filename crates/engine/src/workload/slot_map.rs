@@ -58,26 +58,33 @@ impl ClientSlotMap {
     /// are merged, and overrides are ignored.
     pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
         let mut runs: Vec<(u16, u16)> = Vec::new();
-        let (mut next, mut before) = (0, None);
-        for &EndpointRange { first, last, master } in &self.ranges {
-            let (first, last) = (first.number(), last.number());
-            if next < first {
-                runs.push((next, first - 1));
-                before = None;
+        let mut next_slot = 0;
+        let mut previous_master = None;
+        for range in &self.ranges {
+            let first = range.first.number();
+            let last = range.last.number();
+            if next_slot < first {
+                // The slots before this range are unassigned.
+                runs.push((next_slot, first - 1));
+                previous_master = None;
             }
+
             match runs.last_mut() {
-                Some(run) if before == Some(master) => run.1 = last,
+                Some((_, end)) if previous_master == Some(range.master) => *end = last,
                 _ => runs.push((first, last)),
             }
-            (next, before) = (last + 1, Some(master));
+            next_slot = last + 1;
+            previous_master = Some(range.master);
         }
-        if next < SLOTS {
-            runs.push((next, SLOTS - 1));
+
+        if next_slot < SLOTS {
+            runs.push((next_slot, SLOTS - 1));
         }
         runs
     }
 }
 
+/// Parses one entry of a `CLUSTER SLOTS` reply: `[first, last, [host, port, ...], ...]`.
 fn read_range(
     range: &Reply,
     endpoints: &mut EndpointTable,
@@ -88,10 +95,14 @@ fn read_range(
         return None;
     };
     let [host, port, ..] = master.as_slice() else { return None };
-    let slot = |number: i64| u16::try_from(number).ok().and_then(Slot::new);
-    let (first, last) = (slot(*first)?, slot(*last)?);
-    let master =
-        if first <= last { endpoints.resolve_reply(host, port, from)? } else { return None };
+
+    let first = u16::try_from(*first).ok().and_then(Slot::new)?;
+    let last = u16::try_from(*last).ok().and_then(Slot::new)?;
+    if first > last {
+        return None;
+    }
+
+    let master = endpoints.resolve_reply(host, port, from)?;
     Some(EndpointRange { first, last, master })
 }
 
@@ -120,6 +131,8 @@ pub(crate) fn redirection(
     if code != "MOVED" && code != "ASK" {
         return None;
     }
+
+    // Both errors continue with `<slot> <host>:<port>`.
     let slot = words.next()?.parse().ok().and_then(Slot::new)?;
     let (host, port) = words.next()?.rsplit_once(':')?;
     let to = endpoints.resolve(host, port.parse().ok()?, from)?;

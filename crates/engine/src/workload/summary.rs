@@ -26,6 +26,16 @@ pub(crate) struct ClientTally {
     pub(crate) refreshes: u64,
 }
 
+impl ClientTally {
+    pub(super) fn count_abandoned(&mut self, is_read: bool) {
+        if is_read {
+            self.failed_reads += 1;
+        } else {
+            self.given_up += 1;
+        }
+    }
+}
+
 /// The results of a workload's reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
@@ -155,7 +165,7 @@ impl Figure {
 
 impl Summary {
     pub(crate) fn new(shared: &Shared, audit: WriteAudit, now: Time) -> Summary {
-        let (tally, history) = (&shared.tally, &shared.history);
+        let tally = &shared.tally;
         Summary {
             name: shared.settings.name.clone(),
             writes: tally.writes,
@@ -175,7 +185,7 @@ impl Summary {
             noticed_applied: shared.checks.applied,
             redirections: tally.redirections,
             refreshes: tally.refreshes,
-            failovers: history.failovers,
+            failovers: shared.history.failovers,
             events: audit.events,
             losses: audit.losses,
             outages: shared.outages.until(now),

@@ -38,11 +38,18 @@ impl Alarms {
 
     /// Replaces the alarm of a client.
     pub(crate) fn set(&mut self, client: usize, alarm: Option<Time>) {
-        let mut at = self.tree.len() / 2 + client;
-        let mut winner = alarm.map_or(UNSET, |time| (time, client as u32));
-        while std::mem::replace(&mut self.tree[at], winner) != winner && at > 1 {
-            winner = winner.min(self.tree[at ^ 1]);
-            at /= 2;
+        let mut index = self.tree.len() / 2 + client;
+        let mut earliest = alarm.map_or(UNSET, |time| (time, client as u32));
+
+        // Walk from the leaf towards the root, until an entry is already up to date.
+        while self.tree[index] != earliest {
+            self.tree[index] = earliest;
+            if index <= 1 {
+                break;
+            }
+            let sibling = index ^ 1;
+            earliest = earliest.min(self.tree[sibling]);
+            index /= 2;
         }
     }
 

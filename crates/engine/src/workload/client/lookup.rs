@@ -24,17 +24,21 @@ impl VirtualClient {
 
     /// Sends `CLUSTER SLOTS` to refresh the slot map.
     pub(super) fn request_slots(&mut self, net: &mut impl Transport, shared: &mut Shared) {
-        let to = match (shared.settings.library, shared.settings.site) {
-            (Library::Usual, _) => self.random_endpoint(net, shared),
-            (Library::RedisRbCluster, site) => {
-                let (own, members) = (site.routing_site().node(), shared.endpoints.members());
-                let first = members.iter().position(|&node| Some(node) == own).unwrap_or(0);
+        let to = match shared.settings.library {
+            Library::Usual => self.random_endpoint(net, shared),
+            Library::RedisRbCluster => {
+                // Try the members in turn, starting with the client's local node.
+                let local_node = shared.settings.site.routing_site().node();
+                let members = shared.endpoints.members();
+                let first = members.iter().position(|&node| Some(node) == local_node).unwrap_or(0);
                 let next = members[(first + self.refresh_attempts as usize) % members.len()];
                 shared.endpoints.of_node(net, next)
             }
         };
+
         self.refresh_attempts = self.refresh_attempts.wrapping_add(1);
-        self.refresh = Refresh::InFlight(to, net.now() + shared.settings.timeout);
+        self.refresh = Refresh::InFlight { to, until: net.now() + shared.settings.timeout };
+
         let connection = self.connection(net, shared, to);
         connection.awaited.push_back(ExpectedReply::Slots);
         net.send(connection.client, Arc::clone(&shared.commands.slots));
@@ -48,31 +52,36 @@ impl VirtualClient {
         from: EndpointNo,
         reply: &Reply,
     ) {
-        if self.map.update(reply, &mut shared.endpoints, from) {
-            self.refresh = Refresh::No;
-            (self.refresh_attempts, self.disconnected_since) = (0, None);
-            shared.outages.regroup(self.map.runs());
-            shared.tally.refreshes += 1;
-        } else {
+        let has_slots = self.map.update(reply, &mut shared.endpoints, from);
+        if !has_slots {
             self.handle_failed_refresh(net, shared);
             self.refresh = Refresh::At(net.now() + shared.settings.back_off);
+            return;
         }
+
+        self.refresh = Refresh::Idle;
+        self.refresh_attempts = 0;
+        self.disconnected_since = None;
+        shared.outages.regroup(self.map.runs());
+        shared.tally.refreshes += 1;
     }
 
     /// Handles a failed slot map refresh. If no node is reachable, this counts as an outage of all
     /// slots.
     pub(super) fn handle_failed_refresh(&mut self, net: &impl Transport, shared: &mut Shared) {
-        let Refresh::InFlight(_, until) = self.refresh else { return };
-        let writes = shared.settings.checks || shared.settings.reads_per_mille < 1_000;
-        if !shared.is_running || !writes || shared.can_reach_a_node(net) {
+        let Refresh::InFlight { until, .. } = self.refresh else { return };
+        let is_read_only = !shared.settings.checks && shared.settings.reads_per_mille >= 1_000;
+        if !shared.is_running || is_read_only || shared.can_reach_a_node(net) {
             self.disconnected_since = None;
             return;
         }
+
+        // The outage begins once the client has lost contact and its next command is due.
         let requested_at = Time(until.0.saturating_sub(shared.settings.timeout.0));
-        let lost_since = *self.disconnected_since.get_or_insert(requested_at);
-        let wants_to_write = lost_since.max(self.due);
-        if wants_to_write <= net.now() {
-            shared.outages.mark_all_unreachable(wants_to_write);
+        let disconnected_since = *self.disconnected_since.get_or_insert(requested_at);
+        let outage_start = disconnected_since.max(self.due);
+        if outage_start <= net.now() {
+            shared.outages.mark_all_unreachable(outage_start);
         }
     }
 }

@@ -23,23 +23,29 @@ impl VirtualClient {
         position: usize,
     ) {
         let untried = self.untried.get_mut(position).filter(|untried| !untried.is_empty());
-        let Some(untried) = untried else { return self.fail(net.now(), shared, position) };
-        let at = self.rng.below(untried.len() as u32);
-        let to = shared.endpoints.of_node(net, untried.swap_remove(at as usize));
-        self.sent += 1;
-        let number = self.sent;
+        let Some(untried) = untried else {
+            self.fail(net.now(), shared, position);
+            return;
+        };
+        let index = self.rng.below(untried.len() as u32);
+        let node = untried.swap_remove(index as usize);
+        let to = shared.endpoints.of_node(net, node);
+
+        self.last_sequence += 1;
+        let sequence = self.last_sequence;
         let until = net.now() + shared.settings.timeout;
         let Some(command) = &mut self.commands[position] else { return };
-        command.stage = CommandStage::Probing { number, to, until };
+        command.stage = CommandStage::Probing { sequence, to, until };
+
         let connection = self.connection(net, shared, to);
-        connection.awaited.push_back(ExpectedReply::Pong(position, number));
+        connection.awaited.push_back(ExpectedReply::Pong { position, sequence });
         net.send(connection.client, Arc::clone(&shared.commands.ping));
     }
 
     /// Returns the endpoint that a command is probing, or `None` if the sequence number is stale.
-    fn probed_endpoint(&self, position: usize, number: u64) -> Option<EndpointNo> {
+    fn probed_endpoint(&self, position: usize, sequence: u64) -> Option<EndpointNo> {
         match self.commands[position]?.stage {
-            CommandStage::Probing { number: sent, to, .. } if sent == number => Some(to),
+            CommandStage::Probing { sequence: sent, to, .. } if sent == sequence => Some(to),
             _ => None,
         }
     }
@@ -50,16 +56,16 @@ impl VirtualClient {
         net: &mut impl Transport,
         shared: &mut Shared,
         position: usize,
-        number: u64,
+        sequence: u64,
     ) {
-        if let Some(to) = self.probed_endpoint(position, number) {
+        if let Some(to) = self.probed_endpoint(position, sequence) {
             self.send(net, shared, position, to, false);
         }
     }
 
     /// Schedules the next probe immediately after a failed one.
-    pub(super) fn probe_failed(&mut self, net: &impl Transport, position: usize, number: u64) {
-        if self.probed_endpoint(position, number).is_some()
+    pub(super) fn probe_failed(&mut self, net: &impl Transport, position: usize, sequence: u64) {
+        if self.probed_endpoint(position, sequence).is_some()
             && let Some(command) = &mut self.commands[position]
         {
             command.stage = CommandStage::BackingOff(net.now());

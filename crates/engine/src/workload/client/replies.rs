@@ -5,8 +5,6 @@ use crate::workload::client::{
 };
 use crate::workload::endpoints::EndpointNo;
 use crate::workload::history::{AckedValue, parse_counter};
-use crate::workload::outage::WriteAttempt;
-use crate::workload::settings::Library;
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::{Redirection, redirection};
 use crate::workload::transport::Transport;
@@ -19,6 +17,23 @@ use sim_store::time::Time;
 /// client, and are clamped to 0.
 fn clamp_value(value: i64) -> u32 {
     u32::try_from(value.max(0)).unwrap_or(u32::MAX)
+}
+
+/// Compares the result of a read with the writes that were acknowledged before it.
+#[inline]
+fn check_read(shared: &mut Shared, command: &ClientCommand, reply: &Reply) {
+    let value = match reply {
+        Reply::Bulk(text) => parse_counter(text),
+        Reply::Int(length) => clamp_value(*length),
+        _ => 0,
+    };
+
+    // A write that has been lost since the read began does not make the read stale.
+    let expected = command.floor.min(shared.history.value(command.key));
+    if value < expected {
+        shared.tally.stale_reads += 1;
+    }
+    shared.checks.read(command.key, value);
 }
 
 impl VirtualClient {
@@ -34,6 +49,7 @@ impl VirtualClient {
         self.reason = net.reason();
         let connection = self.connections.get_mut(from.index()).and_then(Option::as_mut);
         let Some(connection) = connection.filter(|open| open.client == client) else { return };
+
         match event {
             ClientEvent::Connected | ClientEvent::Frame(_) => {}
             ClientEvent::Refused => {
@@ -42,14 +58,17 @@ impl VirtualClient {
             ClientEvent::Closed => self.disconnected(net, shared, from, FailedCommand::Lost),
             ClientEvent::Reply(reply) => {
                 if let Some(awaited) = connection.awaited.pop_front() {
-                    self.read(net, shared, from, awaited, &reply);
+                    self.dispatch_reply(net, shared, from, awaited, &reply);
                 }
             }
         }
+
+        // The event may have freed a pipeline position, or made a retry due.
         self.advance(net, shared);
     }
 
-    fn read(
+    /// Passes a reply to the handler for the request that it answers.
+    fn dispatch_reply(
         &mut self,
         net: &mut impl Transport,
         shared: &mut Shared,
@@ -60,67 +79,76 @@ impl VirtualClient {
         match awaited {
             ExpectedReply::Asking => {}
             ExpectedReply::Slots => self.handle_slots_reply(net, shared, from, reply),
-            ExpectedReply::Command(endpoint, number) => {
-                self.handle_reply(net, shared, endpoint, number, reply)
+            ExpectedReply::Command { position, sequence } => {
+                self.handle_reply(net, shared, position, sequence, reply);
             }
-            ExpectedReply::Wait(place, number) => {
-                self.handle_wait_reply(net, shared, place, number, reply)
+            ExpectedReply::Wait { position, sequence } => {
+                self.handle_wait_reply(net, shared, position, sequence, reply);
             }
-            ExpectedReply::Pong(place, number) if reply.error().is_some() => {
-                self.probe_failed(net, place, number);
+            ExpectedReply::Pong { position, sequence } => {
+                if reply.error().is_some() {
+                    self.probe_failed(net, position, sequence);
+                } else {
+                    self.probe_succeeded(net, shared, position, sequence);
+                }
             }
-            ExpectedReply::Pong(place, number) => self.probe_succeeded(net, shared, place, number),
         }
     }
 
-    /// Returns the command at a pipeline position and its destination. Returns `None` if `number`
+    /// Returns the command at a pipeline position and its destination. Returns `None` if `sequence`
     /// is stale because the command was resent.
-    pub(super) fn current(
+    pub(super) fn in_flight(
         &mut self,
         position: usize,
-        number: u64,
+        sequence: u64,
     ) -> Option<(&mut ClientCommand, EndpointNo)> {
         let command = self.commands[position].as_mut()?;
         match command.stage {
-            CommandStage::Sent { number: sent, to, .. } if sent == number => Some((command, to)),
+            CommandStage::Sent { sequence: sent, to, .. } if sent == sequence => {
+                Some((command, to))
+            }
             _ => None,
         }
     }
 
+    /// Handles the reply to a read or a write.
     fn handle_reply(
         &mut self,
         net: &mut impl Transport,
         shared: &mut Shared,
         position: usize,
-        number: u64,
+        sequence: u64,
         reply: &Reply,
     ) {
         let now = net.now();
-        let Some((command, from)) = self.current(position, number) else { return };
+        let Some((command, from)) = self.in_flight(position, sequence) else { return };
         if let Some(error) = reply.error() {
-            return self.handle_error(net, shared, position, from, error);
+            self.handle_error(net, shared, position, from, error);
+            return;
         }
-        let ClientCommand { key, is_read, number: write, floor, sent, .. } = *command;
-        if is_read {
-            let value = match reply {
-                Reply::Bulk(text) => parse_counter(text),
-                Reply::Int(length) => clamp_value(*length),
-                _ => 0,
-            };
-            shared.tally.stale_reads += u64::from(value < floor.min(shared.history.value(key)));
-            shared.checks.read(key, value);
-            return self.finish(now, shared, position);
+        if command.is_read {
+            check_read(shared, command, reply);
+            self.finish(now, shared, position);
+            return;
         }
-        let Reply::Int(value) = reply else { return self.fail(now, shared, position) };
+
+        let Reply::Int(value) = reply else {
+            self.fail(now, shared, position);
+            return;
+        };
         let value = clamp_value(*value);
+
+        // With a quorum, the write is not acknowledged until WAIT has replied.
         if shared.settings.quorum.is_some() {
             if let CommandStage::Sent { value: pending, .. } = &mut command.stage {
                 *pending = Some(value);
             }
             return;
         }
+
+        let written = AckedValue { value, number: command.number, sent: command.sent };
+        shared.record_ack(net, command.key, written, from);
         self.commands[position] = None;
-        shared.record_ack(net, key, AckedValue { value, number: write, sent }, from);
     }
 
     /// Handles the reply to `WAIT`.
@@ -129,22 +157,22 @@ impl VirtualClient {
         net: &impl Transport,
         shared: &mut Shared,
         position: usize,
-        number: u64,
+        sequence: u64,
         reply: &Reply,
     ) {
         let Some(quorum) = shared.settings.quorum else { return };
-        let Some((command, from)) = self.current(position, number) else { return };
-        let ClientCommand { key, number: write, stage, sent, .. } = *command;
-        let CommandStage::Sent { value: Some(value), .. } = stage else { return };
-        self.commands[position] = None;
+        let Some((command, from)) = self.in_flight(position, sequence) else { return };
+        let CommandStage::Sent { value: Some(value), .. } = command.stage else { return };
+
         // WAIT returns an error if the master has been demoted since the write.
-        let count = if let Reply::Int(count) = reply { *count } else { 0 };
-        if count >= i64::from(quorum.replicas) {
-            let written = AckedValue { value, number: write, sent };
-            shared.record_ack(net, key, written, from);
+        let replicas = if let Reply::Int(count) = reply { *count } else { 0 };
+        if replicas >= i64::from(quorum.replicas) {
+            let written = AckedValue { value, number: command.number, sent: command.sent };
+            shared.record_ack(net, command.key, written, from);
         } else {
             shared.tally.too_few_replicas += 1;
         }
+        self.commands[position] = None;
     }
 
     /// Handles an error reply, following redirections where the client's policy allows.
@@ -158,37 +186,27 @@ impl VirtualClient {
     ) {
         let now = net.now();
         let Some(command) = &mut self.commands[position] else { return };
-        let redirect = redirection(error, &mut shared.endpoints, from);
-        let should_follow = match shared.settings.library {
-            Library::Usual => {
-                redirect.is_some() && command.redirections < shared.settings.redirections
-            }
-            Library::RedisRbCluster => {
-                matches!(redirect, Some(Redirection::Moved(..) | Redirection::Ask(_)))
-                    && command.attempts < Library::ATTEMPTS
+
+        let redirect = match redirection(error, &mut shared.endpoints, from) {
+            Some(redirect) if command.may_follow(redirect, &shared.settings) => redirect,
+            _ => {
+                shared.record_error(command.key, command.attempt(from), command.is_read, error);
+                self.finish(now, shared, position);
+                return;
             }
         };
-        if should_follow {
-            command.redirections += 1;
-            command.is_routed = true;
-            shared.tally.redirections += 1;
-        } else {
-            let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
-            shared.record_error(
-                key,
-                WriteAttempt { sent, to: from, is_routed: was_told },
-                is_read,
-                error,
-            );
-            return self.finish(now, shared, position);
-        }
+
+        command.redirections += 1;
+        command.is_routed = true;
+        shared.tally.redirections += 1;
+
         match redirect {
-            Some(Redirection::Moved(slot, to)) => {
+            Redirection::Moved(slot, to) => {
                 self.moved(now, slot, to);
                 self.send(net, shared, position, to, false);
             }
-            Some(Redirection::Ask(to)) => self.send(net, shared, position, to, true),
-            _ => {
+            Redirection::Ask(to) => self.send(net, shared, position, to, true),
+            Redirection::TryAgain => {
                 self.map.set(shared.history.slot(command.key), from);
                 command.stage = CommandStage::BackingOff(now + shared.settings.back_off);
             }
@@ -197,7 +215,7 @@ impl VirtualClient {
 
     fn moved(&mut self, now: Time, slot: Slot, to: EndpointNo) {
         self.map.set(slot, to);
-        if matches!(self.refresh, Refresh::No) {
+        if matches!(self.refresh, Refresh::Idle) {
             self.refresh = Refresh::At(now);
         }
     }

@@ -1,6 +1,6 @@
 //! The ancestry of a key, traced back from the dataset that currently holds it.
 
-use crate::workload::history::key_history::KeyHistory;
+use crate::workload::history::key_history::{KeyHistory, Origin};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use sim_store::time::Time;
 
@@ -17,10 +17,23 @@ pub(super) struct BranchPoint {
 #[derive(Debug, Default)]
 pub(super) struct KeyAncestry {
     points: Vec<BranchPoint>,
-    lineages: Vec<(LineageNo, usize)>,
-    /// For each of the key's branches: the number of later branch points, and the highest value
-    /// that survived all of them.
-    branches: Vec<Option<(usize, u32)>>,
+    lineages: Vec<AncestorLineage>,
+    /// One entry for each of the key's branches, which is `None` if the branch is not an ancestor.
+    branches: Vec<Option<AncestorBranch>>,
+}
+
+#[derive(Debug)]
+struct AncestorLineage {
+    lineage: LineageNo,
+    /// The number of branch points between this lineage and the current data.
+    later_points: usize,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct AncestorBranch {
+    later_points: usize,
+    /// The highest value that survived all later branch points.
+    limit: u32,
 }
 
 impl KeyAncestry {
@@ -30,52 +43,54 @@ impl KeyAncestry {
         lineages: &DatasetLineages,
         key_history: &KeyHistory,
         key: usize,
-        from: LineageNo,
+        mut lineage: LineageNo,
     ) {
         self.points.clear();
         self.lineages.clear();
         self.branches.clear();
         self.branches.resize(key_history.branches.len(), None);
-        let (mut lineage, mut limit) = (from, u32::MAX);
-        let mut branch = key_history.branch_in(lineage, key_history.branches.len());
+
         // A branch's parent always has a lower index than the branch itself.
-        let mut among = key_history.branches.len();
+        let mut search_end = key_history.branches.len();
+        let mut branch = key_history.branch_in(lineage, search_end);
+        // The highest value that survives all branch points visited so far.
+        let mut limit = u32::MAX;
         loop {
-            self.lineages.push((lineage, self.points.len()));
+            let later_points = self.points.len();
+            self.lineages.push(AncestorLineage { lineage, later_points });
             if let Some(index) = branch {
-                self.branches[index] = Some((self.points.len(), limit));
-                among = index;
+                self.branches[index] = Some(AncestorBranch { later_points, limit });
+                search_end = index;
             }
-            let (point, next) = match branch
-                .and_then(|index| key_history.branches[index].from.as_deref())
-            {
-                Some(origin) => {
-                    let (at, incident) = (origin.at, origin.incident);
-                    (BranchPoint { inherited: origin.inherited, at, incident }, Ok(origin.branch))
-                }
-                None => {
-                    let current = &lineages[lineage];
-                    let Some(parent) = current.parent else { return };
-                    let inherited = current.inherited(key);
-                    (
-                        BranchPoint { inherited, at: current.began, incident: current.incident },
-                        Err(parent),
-                    )
-                }
-            };
-            limit = limit.min(point.inherited);
-            self.points.push(point);
-            (lineage, branch) = match next {
-                Ok(before) => (key_history.branches[before].lineage, Some(before)),
-                Err(parent) => (parent, key_history.branch_in(parent, among)),
-            };
+
+            let origin = branch.and_then(|index| key_history.branches[index].from.as_deref());
+            if let Some(&Origin { branch: parent, inherited, at, incident }) = origin {
+                // The key diverged on its own, so step back to its parent branch.
+                self.points.push(BranchPoint { inherited, at, incident });
+                limit = limit.min(inherited);
+                lineage = key_history.branches[parent].lineage;
+                branch = Some(parent);
+            } else {
+                // The key followed its dataset, so step back to the parent lineage.
+                let fork = &lineages[lineage];
+                let Some(parent) = fork.parent else { return };
+                let inherited = fork.inherited(key);
+                self.points.push(BranchPoint {
+                    inherited,
+                    at: fork.began,
+                    incident: fork.incident,
+                });
+                limit = limit.min(inherited);
+                lineage = parent;
+                branch = key_history.branch_in(parent, search_end);
+            }
         }
     }
 
     /// Returns a branch's highest surviving value, or 0 if the current data does not descend from
     /// that branch.
     pub(super) fn limit(&self, branch: usize) -> u32 {
-        self.branches[branch].map_or(0, |(_, limit)| limit)
+        self.branches[branch].map_or(0, |ancestor| ancestor.limit)
     }
 
     /// Returns true if the current data descends from the branch.
@@ -90,8 +105,8 @@ impl KeyAncestry {
         branch: usize,
         value: u32,
     ) -> impl Iterator<Item = BranchPoint> + '_ {
-        let behind = self.branches[branch].map_or(0, |(behind, _)| behind);
-        self.points[..behind]
+        let later_points = self.branches[branch].map_or(0, |ancestor| ancestor.later_points);
+        self.points[..later_points]
             .iter()
             .rev()
             .skip_while(move |point| point.inherited >= value)
@@ -107,7 +122,8 @@ impl KeyAncestry {
         let mut ancestors =
             std::iter::successors(Some(lineage), |&lineage| lineages[lineage].parent);
         let common = ancestors
-            .find_map(|lineage| self.lineages.iter().find(|&&(ancestor, _)| ancestor == lineage));
-        self.points[..common.map_or(0, |&(_, behind)| behind)].iter().rev().copied()
+            .find_map(|lineage| self.lineages.iter().find(|ancestor| ancestor.lineage == lineage));
+        let later_points = common.map_or(0, |ancestor| ancestor.later_points);
+        self.points[..later_points].iter().rev().copied()
     }
 }

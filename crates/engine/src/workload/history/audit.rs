@@ -10,6 +10,7 @@ use crate::workload::event::{Cause, Event};
 use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
 use crate::workload::history::copies::WritePosition;
 use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
+use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::owners::{bus_of, find_by_id, importers, owners};
 use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::world::World;
@@ -41,9 +42,16 @@ enum Blame {
     /// An index into [`incidents`](WriteHistory::incidents).
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
-    Merge(NodeNo, NodeNo, u64),
+    Merge { master: NodeNo, successor: NodeNo, epoch: u64 },
     /// The cause is unknown. The write is missing from this node.
     Unseen(NodeNo),
+}
+
+impl Blame {
+    /// Blames the full resync in which a stale master discarded its data.
+    fn resync(resync: &FullResyncRecord) -> Blame {
+        Blame::Merge { master: resync.node, successor: resync.master, epoch: resync.epoch }
+    }
 }
 
 /// The working state of an audit.
@@ -90,45 +98,61 @@ impl WriteHistory {
 }
 
 impl<'a> WriteAuditor<'a> {
+    /// Classifies each acknowledged write to one key as kept, lost or unknown.
     fn audit_key(&mut self, key: usize, key_history: &KeyHistory) {
+        // Trace the key's data back from the node that holds it, or last held it.
         let holder = self.holder(key_history);
-        let lineages = &self.history.lineages;
-        let last_holder = || {
-            self.history
-                .last_owners
-                .owner(key_history.slot)
-                .filter(|&node| !self.has_migrated_away(node, key_history.slot))
+        let node = match holder {
+            Some((node, _)) => Some(node),
+            None => self.last_owner(key_history.slot),
         };
-        let node = holder.map(|(node, _)| node).or_else(last_holder);
-        let lineage = node.and_then(|node| lineages.current(node));
-        // A migrated key may not have been written since it moved, so fall back to the last lineage
-        // that held the key.
-        let is_home = |lineage| {
-            key_history.home.is_none_or(|home| lineages[home].root == lineages[lineage].root)
-        };
-        let Some(lineage) =
-            lineage.filter(|&lineage| is_home(lineage)).or(key_history.home).or(lineage)
-        else {
-            return;
-        };
-        self.ancestry.trace(lineages, key_history, key, lineage);
-        let count = holder.map(|(_, server)| {
+        let Some(lineage) = self.current_lineage(key_history, node) else { return };
+        self.ancestry.trace(&self.history.lineages, key_history, key, lineage);
+        let stored_value = holder.map(|(_, server)| {
             key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch))
         });
-        let mut present = 0;
-        for entry in key_history.recent.iter().rev() {
-            let run = WriteRun { first: entry.value, last: *entry };
-            present += self.audit_run(key, run, count, node, Some((entry.at, entry.by)));
+
+        // Audit the writes from newest to oldest.
+        let mut surviving = 0;
+        for write in key_history.recent.iter().rev() {
+            let run = WriteRun { first: write.value, last: *write };
+            surviving += self.audit_run(key, run, stored_value, node, Some((write.at, write.by)));
         }
         for run in key_history.older.iter().rev() {
-            present += self.audit_run(key, *run, count, node, None);
+            surviving += self.audit_run(key, *run, stored_value, node, None);
         }
-        match count {
-            None => self.result.unknown += present,
-            Some(count) => {
-                self.result.kept += present;
-                self.result.applied += u64::from(count).saturating_sub(present);
+
+        // Only a running holder can confirm that the remaining writes are present.
+        match stored_value {
+            Some(value) => {
+                self.result.kept += surviving;
+                self.result.applied += u64::from(value).saturating_sub(surviving);
             }
+            None => self.result.unknown += surviving,
+        }
+    }
+
+    /// Returns the last known owner of a slot, unless the slot has left its shard.
+    fn last_owner(&self, slot: Slot) -> Option<NodeNo> {
+        self.history.last_owners.owner(slot).filter(|&node| !self.has_migrated_away(node, slot))
+    }
+
+    /// Returns the lineage from which a key's ancestry is traced.
+    fn current_lineage(
+        &self,
+        key_history: &KeyHistory,
+        holder: Option<NodeNo>,
+    ) -> Option<LineageNo> {
+        let lineages = &self.history.lineages;
+        let Some(current) = holder.and_then(|node| lineages.current(node)) else {
+            return key_history.home;
+        };
+
+        // A migrated key may not have been written since it moved, so fall back to the last lineage
+        // that held the key.
+        match key_history.home {
+            Some(home) if !lineages.are_related(home, current) => Some(home),
+            _ => Some(current),
         }
     }
 
@@ -149,6 +173,8 @@ impl<'a> WriteAuditor<'a> {
         let Some(importers) = self.importers.get(&key_history.slot) else {
             return Some((owner, world.node(owner)?));
         };
+
+        // The owner comes last, so that it wins a tie.
         let candidates = importers.iter().rev().chain([&owner]);
         let running = candidates.filter_map(|&node| Some((node, world.node(node)?)));
         running.max_by_key(|(_, server)| key_history.count(server))
@@ -158,34 +184,66 @@ impl<'a> WriteAuditor<'a> {
     fn audit_run(
         &mut self,
         key: usize,
-        WriteRun { first, last }: WriteRun,
-        count: Option<u32>,
+        run: WriteRun,
+        stored_value: Option<u32>,
         holder: Option<NodeNo>,
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
-        let key_history = &self.history.keys[key];
-        let limit = self.ancestry.limit(last.branch as usize).min(count.unwrap_or(u32::MAX));
+        let WriteRun { first: first_value, last } = run;
+        let holder = holder.unwrap_or(last.by);
+
         // A write only returns 0 if another client overwrote the key. Never count such a write as
         // kept.
-        let kept = if last.value == 0 { None } else { Some(limit.min(last.value)) };
-        let lost = kept.map_or(0, |kept| first.max(kept.saturating_add(1)));
-        let is_kept = kept.is_some_and(|kept| kept == last.value);
-        for value in (lost..=last.value).rev().filter(|_| !is_kept) {
-            let blame = self.blame(key_history, value, &last, holder.unwrap_or(last.by));
-            let first = BlamedWrites { since: last.at, slot: Some(key_history.slot), lost: 0 };
-            let writes = self.blames.entry(blame).or_insert(first);
-            if first.since < writes.since {
-                *writes = BlamedWrites { lost: writes.lost, ..first };
-            }
-            writes.lost += 1;
-            self.result.positions.push(WritePosition { key, branch: last.branch as usize, value });
-            let key = String::from_utf8_lossy(&key_history.name).into_owned();
-            self.result.losses.push(Loss { key, value, acknowledged, event: 0 });
-            self.blamed.push(blame);
+        if last.value == 0 {
+            self.record_loss(key, 0, &last, holder, acknowledged);
+            return 0;
         }
-        kept.map_or(0, |kept| (u64::from(kept) + 1).saturating_sub(first.into()))
+
+        // A write survives if every later fork has inherited it, and the stored value covers it.
+        let mut highest_kept = last.value.min(self.ancestry.limit(last.branch as usize));
+        if let Some(stored_value) = stored_value {
+            highest_kept = highest_kept.min(stored_value);
+        }
+
+        if highest_kept < last.value {
+            let first_lost = first_value.max(highest_kept + 1);
+            for value in (first_lost..=last.value).rev() {
+                self.record_loss(key, value, &last, holder, acknowledged);
+            }
+        }
+        (u64::from(highest_kept) + 1).saturating_sub(first_value.into())
     }
 
+    /// Records the loss of the write that returned `value`. `write` is the last write of its run.
+    fn record_loss(
+        &mut self,
+        key: usize,
+        value: u32,
+        write: &AckedWrite,
+        holder: NodeNo,
+        acknowledged: Option<(Time, NodeNo)>,
+    ) {
+        let key_history = &self.history.keys[key];
+        let blame = self.blame(key_history, value, write, holder);
+
+        // Each cause keeps the time and slot of its earliest write.
+        let slot = Some(key_history.slot);
+        let writes =
+            self.blames.entry(blame).or_insert(BlamedWrites { since: write.at, slot, lost: 0 });
+        if write.at < writes.since {
+            writes.since = write.at;
+            writes.slot = slot;
+        }
+        writes.lost += 1;
+
+        // `finish` fills in the index of the event.
+        let name = String::from_utf8_lossy(&key_history.name).into_owned();
+        self.result.losses.push(Loss { key: name, value, acknowledged, event: 0 });
+        self.result.positions.push(WritePosition { key, branch: write.branch as usize, value });
+        self.blamed.push(blame);
+    }
+
+    /// Determines why the write that returned `value` is missing from `holder`.
     fn blame(
         &self,
         key_history: &KeyHistory,
@@ -195,56 +253,84 @@ impl<'a> WriteAuditor<'a> {
     ) -> Blame {
         let branch = write.branch as usize;
         if value == 0 {
-            let incident =
-                key_history.branches[branch].from.as_ref().and_then(|origin| origin.incident);
+            // Another client overwrote the key, which started this branch.
+            let origin = key_history.branches[branch].from.as_ref();
+            let incident = origin.and_then(|origin| origin.incident);
             return incident.map_or(Blame::Unseen(write.by), Blame::Incident);
         }
+
         // The node that acknowledged the write may have held divergent data until its next full
         // resync.
-        let loads = &self.history.resyncs;
-        let load = loads.iter().find(|load| load.node == write.by && load.at >= write.at);
-        let merged = || match load {
-            Some(load) => Blame::Merge(write.by, load.master, load.epoch),
-            None if holder == write.by => {
-                self.migrated(key_history, write).unwrap_or(Blame::Unseen(holder))
-            }
-            None => Blame::Merge(write.by, holder, self.epoch(holder)),
-        };
-        if self.ancestry.includes(branch) {
-            let points = self.ancestry.points_from(branch, value);
-            let mut points =
-                points.filter(|&point| !self.predates_write(key_history, point, write));
-            return points
+        let resync = self.next_resync(write.by, write.at);
+
+        // Look for a failover, restart or flush that left the write behind.
+        let fork_blame = if self.ancestry.includes(branch) {
+            self.ancestry
+                .points_from(branch, value)
+                .filter(|&point| !self.predates_write(key_history, point, write))
                 .find_map(|point| self.blame_branch_point(point, write))
-                .unwrap_or_else(merged);
-        }
-        let mut points = self
-            .ancestry
-            .points_since(&self.history.lineages, key_history.branches[branch].lineage);
-        let affects_writer = |cause| match cause {
-            Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node == write.by,
-            Cause::Failover { .. } | Cause::Merge { .. } => true,
+        } else {
+            self.blame_abandoned_branch(key_history, write, resync)
         };
-        let taken = points.find_map(|point| {
-            let is_to_blame = affects_writer(self.history.incidents[point.incident?].cause);
-            let is_in_time = load.is_none_or(|load| point.at <= load.at);
-            let is_to_blame =
-                is_to_blame && is_in_time && !self.predates_write(key_history, point, write);
-            if is_to_blame { self.blame_branch_point(point, write) } else { None }
-        });
-        taken.unwrap_or_else(merged)
+        if let Some(blame) = fork_blame {
+            return blame;
+        }
+
+        // Otherwise the writer was a stale master, unless it still holds the key.
+        if let Some(resync) = resync {
+            Blame::resync(resync)
+        } else if holder != write.by {
+            Blame::Merge { master: write.by, successor: holder, epoch: self.epoch(holder) }
+        } else {
+            self.blame_migration(key_history, write).unwrap_or(Blame::Unseen(holder))
+        }
+    }
+
+    /// Finds the cause of a loss in a branch that the current data does not descend from. `resync`
+    /// is the writer's first full resync after the write.
+    fn blame_abandoned_branch(
+        &self,
+        key_history: &KeyHistory,
+        write: &AckedWrite,
+        resync: Option<&FullResyncRecord>,
+    ) -> Option<Blame> {
+        let lineage = key_history.branches[write.branch as usize].lineage;
+        for point in self.ancestry.points_since(&self.history.lineages, lineage) {
+            let Some(incident) = point.incident else { continue };
+            let affects_writer = match self.history.incidents[incident].cause {
+                Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node == write.by,
+                Cause::Failover { .. } | Cause::Merge { .. } => true,
+            };
+            let was_already_lost = resync.is_some_and(|resync| resync.at < point.at);
+            if !affects_writer || was_already_lost {
+                continue;
+            }
+
+            if !self.predates_write(key_history, point, write) {
+                return self.blame_branch_point(point, write);
+            }
+        }
+        None
+    }
+
+    /// Returns a node's first full resync at or after `since`.
+    fn next_resync(&self, node: NodeNo, since: Time) -> Option<&'a FullResyncRecord> {
+        self.history.resyncs.iter().find(|resync| resync.node == node && resync.at >= since)
     }
 
     /// Finds the cause of a write lost during slot migration. This happens when the target fails
     /// over before it has replicated the key. By now, the source may be migrating the slot to the
     /// target's replacement.
-    fn migrated(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
-        let bus = self.world.node(write.by).and_then(bus_of)?;
-        let target = bus.table.node(*bus.slots.migrating.get(&key_history.slot)?);
-        let (target, _) = find_by_id(self.world, target)?;
-        let mut loads = self.history.resyncs.iter().rev().take_while(|load| load.at >= write.at);
-        let load = loads.find(|load| [load.node, load.master].contains(&target))?;
-        Some(Blame::Merge(load.node, load.master, load.epoch))
+    fn blame_migration(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
+        let source = self.world.node(write.by).and_then(bus_of)?;
+        let target_peer = *source.slots.migrating.get(&key_history.slot)?;
+        let (target, _) = find_by_id(self.world, source.table.node(target_peer))?;
+
+        let newest_first = self.history.resyncs.iter().rev();
+        newest_first
+            .take_while(|resync| resync.at >= write.at)
+            .find(|resync| resync.node == target || resync.master == target)
+            .map(Blame::resync)
     }
 
     /// Returns true if a branch point can be ruled out as the cause of a loss because it predates
@@ -259,35 +345,39 @@ impl<'a> WriteAuditor<'a> {
         point: BranchPoint,
         write: &AckedWrite,
     ) -> bool {
-        let cause = point.incident.map(|incident| self.history.incidents[incident].cause);
-        let began =
-            self.history.lineages[key_history.branches[write.branch as usize].lineage].began;
-        let is_resync_between = |load: &FullResyncRecord| {
-            load.node == write.by && (point.at..=write.at).contains(&load.at)
-        };
-        point.at < write.at
-            && match cause {
-                Some(Cause::Failover { heir, .. }) if heir != write.by => {
-                    self.history.resyncs.iter().any(is_resync_between)
-                }
-                Some(Cause::Restart(node) | Cause::Flush(node)) if node == write.by => {
-                    began > point.at
-                }
-                _ => true,
+        if point.at >= write.at {
+            return false;
+        }
+        let Some(incident) = point.incident else { return true };
+
+        match self.history.incidents[incident].cause {
+            // The writer was no longer stale if it had resynced since the failover.
+            Cause::Failover { heir: winner, .. } if winner != write.by => {
+                let between = point.at..=write.at;
+                let mut resyncs = self.history.resyncs.iter();
+                resyncs.any(|resync| resync.node == write.by && between.contains(&resync.at))
             }
+            // The reply was not in flight if the write went to a later lineage.
+            Cause::Restart(node) | Cause::Flush(node) if node == write.by => {
+                let lineage = key_history.branches[write.branch as usize].lineage;
+                self.history.lineages[lineage].began > point.at
+            }
+            _ => true,
+        }
     }
 
     /// Determines why a write was lost at a branch point.
     fn blame_branch_point(&self, point: BranchPoint, write: &AckedWrite) -> Option<Blame> {
         let incident = point.incident?;
-        Some(match self.history.incidents[incident].cause {
-            Cause::Failover { heir: successor, epoch, .. }
-                if write.at >= point.at && write.by != successor =>
-            {
-                Blame::Merge(write.by, successor, epoch)
-            }
-            _ => Blame::Incident(incident),
-        })
+        let cause = self.history.incidents[incident].cause;
+        if let Cause::Failover { heir: successor, epoch, .. } = cause
+            && write.at >= point.at
+            && write.by != successor
+        {
+            // A stale master acknowledged the write after the failover.
+            return Some(Blame::Merge { master: write.by, successor, epoch });
+        }
+        Some(Blame::Incident(incident))
     }
 
     fn epoch(&self, node: NodeNo) -> u64 {
@@ -297,29 +387,36 @@ impl<'a> WriteAuditor<'a> {
 
     /// Sorts the events and links each loss to its event.
     fn finish(mut self) -> WriteAudit {
-        for (number, incident) in self.history.incidents.iter().enumerate() {
+        // Every failover is an event, even if it lost nothing.
+        for (index, incident) in self.history.incidents.iter().enumerate() {
             if matches!(incident.cause, Cause::Failover { .. }) {
-                let none = BlamedWrites { since: incident.at, slot: None, lost: 0 };
-                self.blames.entry(Blame::Incident(number)).or_insert(none);
+                let no_writes = BlamedWrites { since: incident.at, slot: None, lost: 0 };
+                self.blames.entry(Blame::Incident(index)).or_insert(no_writes);
             }
         }
-        let events = self.blames.iter().map(|(&blame, &writes)| {
-            let (noticed, event) = self.event(blame, writes);
-            (noticed, blame, event)
-        });
-        let mut events: Vec<(Time, Blame, Event)> = events.collect();
-        events.sort_by_key(|&(noticed, blame, _)| (noticed, blame));
-        let indices: BTreeMap<Blame, usize> =
-            events.iter().enumerate().map(|(index, &(_, blame, _))| (blame, index)).collect();
-        for (loss, blame) in self.result.losses.iter_mut().zip(&self.blamed) {
-            loss.event = indices[blame];
+
+        let mut events = Vec::with_capacity(self.blames.len());
+        for (&blame, &writes) in &self.blames {
+            let (sort_time, event) = self.event(blame, writes);
+            events.push((sort_time, blame, event));
         }
-        let WriteAudit { losses, positions, .. } = &mut self.result;
-        let mut sorted: Vec<_> = losses.drain(..).zip(positions.drain(..)).collect();
-        sorted.sort_by_key(|(loss, _)| loss.event);
-        (*losses, *positions) = sorted.into_iter().unzip();
-        self.result.events = events.into_iter().map(|(_, _, event)| event).collect();
-        self.result
+        events.sort_by_key(|&(sort_time, blame, _)| (sort_time, blame));
+
+        let mut audit = self.result;
+        let mut event_indices = BTreeMap::new();
+        for (_, blame, event) in events {
+            event_indices.insert(blame, audit.events.len());
+            audit.events.push(event);
+        }
+        for (loss, blame) in audit.losses.iter_mut().zip(&self.blamed) {
+            loss.event = event_indices[blame];
+        }
+
+        // Group the losses by event, and keep their positions in the same order.
+        let mut pairs: Vec<_> = audit.losses.into_iter().zip(audit.positions).collect();
+        pairs.sort_by_key(|(loss, _)| loss.event);
+        (audit.losses, audit.positions) = pairs.into_iter().unzip();
+        audit
     }
 
     /// Builds the `Event` for a cause, and returns it along with the timestamp to sort it by.
@@ -330,16 +427,16 @@ impl<'a> WriteAuditor<'a> {
                 let incident = &self.history.incidents[number];
                 (incident.at, Event { at: incident.at, cause: incident.cause, lost })
             }
-            Blame::Merge(master, successor, epoch) => {
-                let mut loads = self.history.resyncs.iter();
-                let load = loads.find(|load| load.node == master && load.at >= since);
+            Blame::Merge { master, successor, epoch } => {
+                // A stale master discards its writes when it resyncs or loses the slot.
                 let handovers = &self.history.handovers;
-                let discarded = match load {
-                    Some(load) => Some(load.at),
+                let discarded = match self.next_resync(master, since) {
+                    Some(resync) => Some(resync.at),
                     None => slot.and_then(|slot| handovers.discarded_at(master, slot, since)),
                 };
 
-                // The writes may be much older than the claim that superseded them.
+                // Until then, the loss is dated by the successor's claim, which may be much later
+                // than the writes.
                 let superseded = slot.and_then(|slot| handovers.owned_at(successor, slot, since));
                 let at = discarded.or(superseded).unwrap_or(self.world.now());
                 let over = discarded.is_some();

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::network::NodeNo;
-use crate::workload::event::Cause;
+use crate::workload::event::{Cause, Event};
 use crate::workload::history::ancestry::KeyAncestry;
 use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::{Loss, WriteAudit, WriteHistory};
@@ -41,20 +41,31 @@ pub(super) struct WritePosition {
     pub(super) value: u32,
 }
 
+/// The criteria for a replica to count as a holder of a lost write.
+struct HolderQuery {
+    write: WritePosition,
+    /// A replica that left the shard before this time does not count.
+    lost_at: Time,
+    /// The replication offset at which a stale master discarded the keys of the slot.
+    discard_offset: Option<u64>,
+}
+
 impl WriteHistory {
+    /// Takes a snapshot of the workload's keys on a replica.
     fn copy_of(&self, node: NodeNo, server: &Node, is_linked: bool) -> Option<ReplicaCopy> {
+        if !self.has_started {
+            return None;
+        }
+
         // A partial resync changes a replica's lineage without any notice, so go by replication ID.
-        let lineage = self.lineages.lookup(server).or(self.lineages.current(node));
-        let lineage = lineage.filter(|_| self.has_started)?;
-        let values = self.keys.iter().map(|key| key.count(server)).collect();
-        let has_unapplied_writes = !is_linked && server.replication.has_dropped_writes;
+        let lineage = self.lineages.lookup(server).or(self.lineages.current(node))?;
         Some(ReplicaCopy {
             node,
             lineage,
-            values,
+            values: self.keys.iter().map(|key| key.count(server)).collect(),
             offset: server.replication.history.offset,
             is_linked,
-            has_unapplied_writes,
+            has_unapplied_writes: !is_linked && server.replication.has_dropped_writes,
             discarded_at: None,
             wiped: BTreeSet::new(),
         })
@@ -73,15 +84,18 @@ impl WriteHistory {
 
     /// Records that a full resync has replaced a node's data.
     pub(super) fn discard_copy(&mut self, node: NodeNo, at: Time, server: &Node, bus: &Bus) {
-        for copy in self.copies.iter_mut().filter(|it| it.node == node && it.discarded_at.is_none())
-        {
-            let is_wiped = |&index: &usize| {
-                let key = &self.keys[index];
-                bus.slots.owner(key.slot) == bus.my_master()
-                    && key.count(server) < copy.values[index]
-            };
-            copy.wiped = (0..self.keys.len()).filter(is_wiped).collect();
+        for copy in &mut self.copies {
+            if copy.node != node || copy.discarded_at.is_some() {
+                continue;
+            }
+
             copy.discarded_at = Some(at);
+            for (index, key) in self.keys.iter().enumerate() {
+                let is_in_shard = bus.slots.owner(key.slot) == bus.my_master();
+                if is_in_shard && key.count(server) < copy.values[index] {
+                    copy.wiped.insert(index);
+                }
+            }
         }
     }
 
@@ -90,47 +104,74 @@ impl WriteHistory {
         if audit.losses.is_empty() {
             return Vec::new();
         }
-        let nodes = (0..world.node_count() as u32).map(NodeNo);
-        let running = nodes.filter_map(|node| Some((node, world.node(node)?)));
-        let linked = running.filter(|(_, server)| server.replication.upstream.is_connected());
-        let linked: Vec<_> = linked.filter_map(|(node, it)| self.copy_of(node, it, true)).collect();
-        let mut ancestry = KeyAncestry::default();
-        let holder = |(write, loss): (&WritePosition, &Loss)| {
-            // A replica that left the shard before the loss does not count. A stale master's writes
-            // are lost from the start, and the event only marks its resync.
-            let event = audit.events[loss.event];
-            let lost_at =
-                if matches!(event.cause, Cause::Merge { .. }) { Time::ZERO } else { event.at };
-            let key = &self.keys[write.key];
-            let acked_at = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
-            let discard_offset = match event.cause {
-                Cause::Merge { master, .. } => {
-                    self.handovers.discard_offset(master, key.slot, acked_at)
-                }
-                _ => None,
-            };
-            let holds = |copy: &&ReplicaCopy| {
-                let has_survived = match copy.discarded_at {
-                    Some(at) => at >= lost_at || copy.wiped.contains(&write.key),
-                    None => world.node(copy.node).is_some(),
-                };
-                // A migration deletes the key from the source's replicas after the write.
-                let root = self.lineages[copy.lineage].root;
-                let has_migrated = key.home.is_some_and(|it| self.lineages[it].root != root);
-                // A link stays up until `repl-timeout`, even if nothing gets through.
-                let has_kept_up =
-                    copy.is_linked && discard_offset.is_none_or(|offset| copy.offset >= offset);
-                has_survived
-                    && (copy.values[write.key] >= write.value
-                        || copy.has_unapplied_writes
-                        || has_kept_up && has_migrated)
-                    && {
-                        ancestry.trace(&self.lineages, key, write.key, copy.lineage);
-                        ancestry.limit(write.branch) >= write.value
-                    }
-            };
-            self.copies.iter().chain(&linked).find(holds).map(|copy| copy.node)
+
+        // Copies are only recorded when a link goes down, so add those of the linked replicas.
+        let mut linked = Vec::new();
+        for node in (0..world.node_count() as u32).map(NodeNo) {
+            if let Some(server) = world.node(node)
+                && server.replication.upstream.is_connected()
+            {
+                linked.extend(self.copy_of(node, server, true));
+            }
+        }
+
+        let mut scratch = KeyAncestry::default();
+        let mut holders = Vec::with_capacity(audit.losses.len());
+        for (&write, loss) in audit.positions.iter().zip(&audit.losses) {
+            let query = self.holder_query(write, loss, audit.events[loss.event]);
+            let mut copies = self.copies.iter().chain(&linked);
+            let holder = copies.find(|copy| self.is_holder(world, copy, &query, &mut scratch));
+            holders.push(holder.map(|copy| copy.node));
+        }
+        holders
+    }
+
+    fn holder_query(&self, write: WritePosition, loss: &Loss, event: Event) -> HolderQuery {
+        let Cause::Merge { master, .. } = event.cause else {
+            return HolderQuery { write, lost_at: event.at, discard_offset: None };
         };
-        audit.positions.iter().zip(&audit.losses).map(holder).collect()
+
+        // A stale master's writes are lost from the start, and the event only marks its resync.
+        let slot = self.keys[write.key].slot;
+        let acked_at = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
+        let discard_offset = self.handovers.discard_offset(master, slot, acked_at);
+        HolderQuery { write, lost_at: Time::ZERO, discard_offset }
+    }
+
+    /// Returns true if a replica had received a write, and its copy survived until the loss.
+    /// `ancestry` is only a reusable buffer.
+    fn is_holder(
+        &self,
+        world: &World,
+        copy: &ReplicaCopy,
+        query: &HolderQuery,
+        ancestry: &mut KeyAncestry,
+    ) -> bool {
+        let write = query.write;
+        let has_survived = match copy.discarded_at {
+            Some(at) => at >= query.lost_at || copy.wiped.contains(&write.key),
+            None => world.node(copy.node).is_some(),
+        };
+        if !has_survived {
+            return false;
+        }
+
+        // A migration deletes the key from the source's replicas after the write.
+        let key = &self.keys[write.key];
+        let has_migrated =
+            key.home.is_some_and(|home| !self.lineages.are_related(home, copy.lineage));
+        // A link stays up until `repl-timeout`, even if nothing gets through.
+        let has_kept_up =
+            copy.is_linked && query.discard_offset.is_none_or(|offset| copy.offset >= offset);
+        let has_received = copy.values[write.key] >= write.value
+            || copy.has_unapplied_writes
+            || (has_kept_up && has_migrated);
+        if !has_received {
+            return false;
+        }
+
+        // The same value on another branch of the history would be a different write.
+        ancestry.trace(&self.lineages, key, write.key, copy.lineage);
+        ancestry.limit(write.branch) >= write.value
     }
 }

@@ -109,32 +109,57 @@ impl KeyHistory {
     /// fork in the given time range.
     pub(super) fn record(
         &mut self,
-        entry: AckedWrite,
+        write: AckedWrite,
         has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool,
     ) {
         debug_assert!(
-            self.recent.back().is_none_or(|last| last.at <= entry.at),
+            self.recent.back().is_none_or(|last| last.at <= write.at),
             "writes must be recorded in order"
         );
+
         // Evict before pushing so that the deque never grows.
-        if self.recent.len() == RECENT_WRITES
-            && let Some(oldest) = self.recent.pop_front()
-        {
-            let lineage = self.branches[oldest.branch as usize].lineage;
-            match self.older.last_mut() {
-                Some(run)
-                    if (run.last.branch, run.last.by) == (oldest.branch, oldest.by)
-                        && run.last.value + 1 == oldest.value
-                        && has_no_fork_between(lineage, run.last.at, oldest.at) =>
-                {
-                    run.last = oldest;
-                }
-                _ => self.older.push(WriteRun { first: oldest.value, last: oldest }),
-            }
+        if self.recent.len() == RECENT_WRITES {
+            self.compact_oldest(has_no_fork_between);
         }
-        self.recent.push_back(entry);
-        let last = &mut self.branches[entry.branch as usize].last;
-        *last = entry.value.max(*last);
+        self.recent.push_back(write);
+
+        let branch = &mut self.branches[write.branch as usize];
+        branch.last = branch.last.max(write.value);
+    }
+
+    /// Moves the oldest recent write to `older`, where it extends the last run if it can.
+    fn compact_oldest(&mut self, has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool) {
+        let Some(oldest) = self.recent.pop_front() else { return };
+        let lineage = self.branches[oldest.branch as usize].lineage;
+
+        if let Some(run) = self.older.last_mut()
+            && run.last.branch == oldest.branch
+            && run.last.by == oldest.by
+            && run.last.value + 1 == oldest.value
+            && has_no_fork_between(lineage, run.last.at, oldest.at)
+        {
+            run.last = oldest;
+        } else {
+            self.older.push(WriteRun { first: oldest.value, last: oldest });
+        }
+    }
+
+    /// Returns the cached tip if it is still valid, and a write of `value` continues its branch.
+    #[inline]
+    pub(super) fn continued_tip(&self, by: NodeNo, changes: u32, value: u32) -> Option<Tip> {
+        self.tip.filter(|tip| {
+            tip.by == by
+                && tip.changes == changes
+                && value > self.branches[tip.branch as usize].last
+        })
+    }
+
+    /// Returns the last branch in a lineage, adding one if there is none.
+    pub(super) fn get_or_add_branch(&mut self, lineage: LineageNo) -> usize {
+        match self.branch_in(lineage, self.branches.len()) {
+            Some(branch) => branch,
+            None => self.add(lineage, None),
+        }
     }
 
     /// Returns the last branch in a lineage, searching only the first `among` branches.
@@ -155,9 +180,10 @@ impl KeyHistory {
         at: Time,
         incident: Option<usize>,
     ) {
-        if let Some(home) = self.home.filter(|_| !self.branches.is_empty()) {
-            let branch = self.branch_in(home, self.branches.len());
-            let branch = branch.unwrap_or_else(|| self.add(home, None));
+        if let Some(home) = self.home
+            && !self.branches.is_empty()
+        {
+            let branch = self.get_or_add_branch(home);
             self.add(lineage, Some(Origin { branch, inherited, at, incident }));
         }
         self.home = Some(lineage);
@@ -180,18 +206,25 @@ impl KeyHistory {
     /// element that does not match the acknowledged write. `limit` gives the number of surviving
     /// elements for each branch.
     pub(super) fn valid_prefix_len(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
-        let entry = node.keys.get(self.key()).map(|entry| &entry.value);
-        let (Some(Value::List(list)), Some(elements)) = (entry, &self.elements) else {
-            return self.count(node);
-        };
-        let is_wrong = |element: &&Element| {
-            let stored = element.length.checked_sub(1).and_then(|stored| list.get(stored as usize));
-            let parsed = stored.map(|text| number::parse(text).and_then(|n| u64::try_from(n).ok()));
-            element.length <= limit(element.branch as usize)
-                && parsed.is_some_and(|number| number != Some(element.number))
-        };
-        let wrong = elements.iter().filter(is_wrong).map(|element| element.length - 1).min();
-        wrong.unwrap_or_else(|| self.count(node))
+        let Some(elements) = &self.elements else { return self.count(node) };
+        let value = node.keys.get(self.key()).map(|entry| &entry.value);
+        let Some(Value::List(list)) = value else { return 0 };
+
+        let mut prefix_len = u32::try_from(list.len()).unwrap_or(u32::MAX);
+        for element in elements {
+            // An element that was lost in a fork is not expected to be in the list.
+            if element.length > limit(element.branch as usize) {
+                continue;
+            }
+            let Some(index) = element.length.checked_sub(1) else { continue };
+            let Some(text) = list.get(index as usize) else { continue };
+
+            let stored = number::parse(text).and_then(|number| u64::try_from(number).ok());
+            if stored != Some(element.number) {
+                prefix_len = prefix_len.min(index);
+            }
+        }
+        prefix_len
     }
 }
 

@@ -36,8 +36,11 @@ pub(super) struct DatasetLineage {
 impl DatasetLineage {
     /// Returns true if this lineage did not fork between `from` and `to`.
     pub(super) fn has_no_fork_between(&self, from: Time, to: Time) -> bool {
-        let forks = |until| self.forks.partition_point(|&fork| fork <= until);
-        forks(from) == forks(to)
+        self.forks_until(from) == self.forks_until(to)
+    }
+
+    fn forks_until(&self, until: Time) -> usize {
+        self.forks.partition_point(|&fork| fork <= until)
     }
 
     pub(super) fn inherited(&self, key: usize) -> u32 {
@@ -47,11 +50,11 @@ impl DatasetLineage {
 
 /// A period during which a node's data belonged to one lineage.
 #[derive(Debug, Clone, Copy)]
-struct LineagePeriod {
-    since: Time,
-    lineage: LineageNo,
+pub(super) struct LineagePeriod {
+    pub(super) since: Time,
+    pub(super) lineage: LineageNo,
     /// Whether the node was a replica. Replicas cannot acknowledge writes.
-    is_replica: bool,
+    pub(super) is_replica: bool,
 }
 
 /// Identifies a lineage by its replication ID and flush count. The flush count is needed because a
@@ -83,32 +86,32 @@ impl std::ops::Index<LineageNo> for DatasetLineages {
 impl DatasetLineages {
     /// Returns the lineage of a node's data. If the node is down, this refers to the data on disk.
     pub(super) fn current(&self, node: NodeNo) -> Option<LineageNo> {
-        self.periods.get(node.index())?.last().map(|stay| stay.lineage)
+        self.periods.get(node.index())?.last().map(|period| period.lineage)
     }
 
     /// Returns a node's current lineage, creating one if the node has not been seen before.
     pub(super) fn current_or_new(&mut self, node: NodeNo) -> LineageNo {
-        self.current(node).unwrap_or_else(|| {
-            let lineage = self.begin(None, Time::ZERO, None, Box::default());
-            self.enter(node, Time::ZERO, lineage, false);
-            lineage
-        })
+        if let Some(lineage) = self.current(node) {
+            return lineage;
+        }
+        let lineage = self.begin(None, Time::ZERO, None, Box::default());
+        self.enter(node, Time::ZERO, lineage, false);
+        lineage
     }
 
-    /// Returns the lineages in which a node could have executed a command, newest first. The flag
-    /// is true for the lineage that was current at time `sent`.
-    pub(super) fn candidates(
-        &self,
-        node: NodeNo,
-        sent: Time,
-    ) -> impl Iterator<Item = (LineageNo, bool)> + '_ {
-        let stays = self.periods.get(node.index()).into_iter().flatten().rev();
-        let mut before = false;
-        let possible =
-            stays.take_while(move |stay| !std::mem::replace(&mut before, stay.since <= sent));
-        possible.filter(|stay| !stay.is_replica).map(move |stay| (stay.lineage, stay.since <= sent))
+    /// Returns a node's periods, starting with the one that was current at `time`.
+    pub(super) fn periods_since(&self, node: NodeNo, time: Time) -> &[LineagePeriod] {
+        let Some(periods) = self.periods.get(node.index()) else { return &[] };
+        let first = periods.iter().rposition(|period| period.since <= time).unwrap_or(0);
+        &periods[first..]
     }
 
+    /// Returns true if two lineages descend from the same dataset.
+    pub(super) fn are_related(&self, lineage: LineageNo, other: LineageNo) -> bool {
+        self[lineage].root == self[other].root
+    }
+
+    /// Adds a lineage that forks from `parent`, or a new root if there is no parent.
     pub(super) fn begin(
         &mut self,
         parent: Option<LineageNo>,
@@ -121,6 +124,7 @@ impl DatasetLineages {
         if let Some(parent) = parent {
             self.all[parent.0 as usize].forks.push(began);
         }
+
         self.all.push(DatasetLineage {
             parent,
             root,
@@ -165,5 +169,36 @@ impl DatasetLineages {
     pub(super) fn former(&self, node: &Node) -> Option<LineageNo> {
         let (id, _) = node.replication.history.former?;
         self.by_id.get(&(id, node.keys.flushes)).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn periods_start_with_the_one_that_was_current() {
+        let node = NodeNo(0);
+        let mut lineages = DatasetLineages::default();
+        assert!(lineages.periods_since(node, Time(5)).is_empty());
+
+        for since in [Time(10), Time(20)] {
+            let lineage = lineages.begin(lineages.current(node), since, None, Box::default());
+            lineages.enter(node, since, lineage, false);
+        }
+        for (time, first) in [(5, 10), (19, 10), (20, 20), (30, 20)] {
+            assert_eq!(lineages.periods_since(node, Time(time))[0].since, Time(first));
+        }
+    }
+
+    #[test]
+    fn lineages_are_related_through_their_root() {
+        let mut lineages = DatasetLineages::default();
+        let root = lineages.current_or_new(NodeNo(0));
+        let other_root = lineages.current_or_new(NodeNo(1));
+        let child = lineages.begin(Some(root), Time(10), None, Box::default());
+
+        assert!(lineages.are_related(child, root));
+        assert!(!lineages.are_related(child, other_root));
     }
 }

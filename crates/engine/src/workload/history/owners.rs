@@ -23,9 +23,9 @@ pub(super) fn own_slots(bus: &Bus) -> SlotSet {
 /// Returns the slots claimed by masters that have a higher config epoch than this node. Their
 /// claims take precedence over this node's claims (§5.8.3).
 pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
-    let own = bus.table.peer(bus.myself).config_epoch.0;
+    let epoch = bus.table.peer(bus.myself).config_epoch.0;
     let mut slots = SlotSet::default();
-    for (_, newer, _) in masters(world).filter(|&(_, _, claim)| claim.config_epoch() > own) {
+    for (_, newer, _) in masters(world).filter(|&(_, _, claim)| claim.config_epoch() > epoch) {
         slots.union_with(&own_slots(newer));
     }
     slots
@@ -51,6 +51,7 @@ fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, ClaimPriority)>
 pub(super) fn owners(world: &World) -> Owners<NodeNo> {
     let mut owners = Owners::new();
     let mut masters: Vec<_> = masters(world).collect();
+    // Claims with a higher priority come last, and overwrite the others.
     masters.sort_by_key(|&(_, _, claim)| claim);
     for (node, bus, _) in masters {
         for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
