@@ -53,6 +53,34 @@ enum StepClientStage {
     Backoff(Time),
 }
 
+/// An error reply after which a cluster client sends its command again.
+#[derive(Debug, PartialEq, Eq)]
+enum RetryInstruction {
+    Moved { slot: Slot, owner: SocketAddr },
+    Ask { target: SocketAddr },
+    TryAgain,
+}
+
+impl RetryInstruction {
+    /// Parses an error such as `MOVED 3999 127.0.0.1:7001`.
+    fn parse(error: &str) -> Option<RetryInstruction> {
+        let mut words = error.split(' ');
+        let code = words.next()?;
+        if code == "TRYAGAIN" {
+            return Some(RetryInstruction::TryAgain);
+        }
+
+        let slot = Slot::new(words.next()?.parse().ok()?)?;
+        let (ip, port) = words.next()?.rsplit_once(':')?;
+        let address = SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?);
+        match code {
+            "MOVED" => Some(RetryInstruction::Moved { slot, owner: address }),
+            "ASK" => Some(RetryInstruction::Ask { target: address }),
+            _ => None,
+        }
+    }
+}
+
 /// The reason why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoReply {
@@ -77,9 +105,14 @@ impl StepClient {
     /// Starts a command. The first argument is assumed to be the key; a wrong guess only costs a
     /// redirection.
     pub(crate) fn begin(&mut self, net: &mut dyn Transport, command: Args) {
-        let slot = command.get(1).map(|key| Slot::of_key(key));
-        let known = slot.filter(|_| self.follows_redirects).and_then(|slot| self.owners.get(&slot));
-        let to = known.copied().unwrap_or(self.seed_address);
+        let mut to = self.seed_address;
+        if self.follows_redirects
+            && let Some(key) = command.get(1)
+            && let Some(&owner) = self.owners.get(&Slot::of_key(key))
+        {
+            to = owner;
+        }
+
         let stage = StepClientStage::Backoff(net.now());
         let reason = net.reason();
         self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
@@ -96,51 +129,60 @@ impl StepClient {
 
     /// Processes pending events and returns the result once the command has completed.
     pub(crate) fn advance(&mut self, net: &mut dyn Transport) -> Option<Result<Reply, NoReply>> {
+        // `net.take(client)?` returns from this function once the connection has no more events.
         loop {
-            let stage = self.call.as_ref()?.stage;
-            match stage {
-                StepClientStage::Backoff(until) if net.now() < until => return None,
-                StepClientStage::Backoff(_) => {
-                    net.react_to(self.call.as_ref()?.reason);
+            let call = self.call.as_mut()?;
+            match call.stage {
+                StepClientStage::Backoff(until) => {
+                    if net.now() < until {
+                        return None;
+                    }
+                    net.react_to(call.reason);
                     self.send_or_connect(net);
                 }
-                StepClientStage::Connecting(client) => match net.take(client)? {
-                    ClientEvent::Connected => {
-                        let call = self.call.as_mut()?;
-                        self.connections.insert(call.to, client);
-                        if let Some(password) = &self.password {
-                            net.send(client, args(["AUTH", password.as_str()]).into());
-                            call.stage = StepClientStage::Authenticating(client);
-                        } else {
-                            self.send_or_connect(net);
-                        }
+                StepClientStage::Connecting(client) => {
+                    if let ClientEvent::Connected = net.take(client)? {
+                        self.on_connected(net, client);
+                    } else if let Some(error) = self.on_refused(net) {
+                        return self.end(Err(error));
                     }
-                    _ => {
-                        if let Some(end) = self.refused(net) {
-                            return self.end(Err(end));
-                        }
+                }
+                StepClientStage::Authenticating(client) => {
+                    // Like redis-cli, continue after an error: this node may need no password.
+                    let ClientEvent::Reply(_) = net.take(client)? else {
+                        return self.on_connection_lost();
+                    };
+                    self.send_or_connect(net);
+                }
+                StepClientStage::Asking(client) => {
+                    let ClientEvent::Reply(_) = net.take(client)? else {
+                        return self.on_connection_lost();
+                    };
+                    call.stage = StepClientStage::Waiting(client);
+                }
+                StepClientStage::Waiting(client) => {
+                    let ClientEvent::Reply(reply) = net.take(client)? else {
+                        return self.on_connection_lost();
+                    };
+                    let is_retrying = self.follow_redirection(net, &reply);
+                    if !is_retrying {
+                        return self.end(Ok(reply));
                     }
-                },
-                // Like redis-cli, continue after an error: this node may need no password.
-                StepClientStage::Authenticating(client) => match net.take(client)? {
-                    ClientEvent::Reply(_) => self.send_or_connect(net),
-                    _ => return self.lost(),
-                },
-                StepClientStage::Asking(client) => match net.take(client)? {
-                    ClientEvent::Reply(_) => {
-                        self.call.as_mut()?.stage = StepClientStage::Waiting(client)
-                    }
-                    _ => return self.lost(),
-                },
-                StepClientStage::Waiting(client) => match net.take(client)? {
-                    ClientEvent::Reply(reply) => {
-                        if !self.redirected(net, &reply) {
-                            return self.end(Ok(reply));
-                        }
-                    }
-                    _ => return self.lost(),
-                },
+                }
             }
+        }
+    }
+
+    /// Sends AUTH on a new connection, or the command itself if there is no password.
+    fn on_connected(&mut self, net: &mut dyn Transport, client: ClientNo) {
+        let Some(call) = &mut self.call else { return };
+        self.connections.insert(call.to, client);
+
+        if let Some(password) = &self.password {
+            net.send(client, args(["AUTH", password.as_str()]).into());
+            call.stage = StepClientStage::Authenticating(client);
+        } else {
+            self.send_or_connect(net);
         }
     }
 
@@ -163,26 +205,24 @@ impl StepClient {
     /// Sends the command, connecting first if necessary.
     fn send_or_connect(&mut self, net: &mut dyn Transport) {
         let Some(call) = &mut self.call else { return };
-        call.stage = match self.connections.get(&call.to) {
-            None => StepClientStage::Connecting(net.connect(call.to)),
-            Some(&client) => {
-                let asking = std::mem::take(&mut call.asking);
-                if asking {
-                    net.send(client, args(["ASKING"]).into());
-                }
-                net.send(client, call.command.clone().into());
-                if asking {
-                    StepClientStage::Asking(client)
-                } else {
-                    StepClientStage::Waiting(client)
-                }
-            }
+        let Some(&client) = self.connections.get(&call.to) else {
+            call.stage = StepClientStage::Connecting(net.connect(call.to));
+            return;
         };
+
+        if call.asking {
+            net.send(client, args(["ASKING"]).into());
+            call.asking = false;
+            call.stage = StepClientStage::Asking(client);
+        } else {
+            call.stage = StepClientStage::Waiting(client);
+        }
+        net.send(client, call.command.clone().into());
     }
 
     /// Handles a refused connection by retrying the command on the seed node, which may know the
     /// slot's new owner. Returns an error if the command cannot be retried.
-    fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
+    fn on_refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
         let closed = call.to;
         self.owners.retain(|_, owner| *owner != closed);
@@ -197,7 +237,7 @@ impl StepClient {
         None
     }
 
-    fn lost(&mut self) -> Option<Result<Reply, NoReply>> {
+    fn on_connection_lost(&mut self) -> Option<Result<Reply, NoReply>> {
         let closed = self.call.as_ref()?.to;
         self.connections.remove(&closed);
         self.owners.retain(|_, owner| *owner != closed);
@@ -205,37 +245,65 @@ impl StepClient {
     }
 
     /// Handles MOVED, ASK and TRYAGAIN. Returns true if the command is being retried.
-    fn redirected(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
-        let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
+    fn follow_redirection(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
+        let Some(call) = &mut self.call else { return false };
         if !self.follows_redirects || call.tries >= MAX_ATTEMPTS {
             return false;
         }
-        let mut words = text.split(' ');
-        let (code, slot, address) = (words.next(), words.next(), words.next());
-        let redirect_target = || {
-            let slot = slot.and_then(|slot| slot.parse().ok()).and_then(Slot::new)?;
-            let (ip, port) = address?.rsplit_once(':')?;
-            Some((slot, SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?)))
+        let Some(redirection) = reply.error().and_then(RetryInstruction::parse) else {
+            return false;
         };
-        match (code, redirect_target()) {
-            (Some("MOVED"), Some((slot, owner))) => {
+
+        call.tries += 1;
+        match redirection {
+            RetryInstruction::Moved { slot, owner } => {
                 self.owners.insert(slot, owner);
                 call.to = owner;
+                self.send_or_connect(net);
             }
-            (Some("ASK"), Some((_, target))) => {
+            RetryInstruction::Ask { target } => {
+                // ASK applies to this command only, so the cached owner stays.
                 call.to = target;
                 call.asking = true;
+                self.send_or_connect(net);
             }
-            (Some("TRYAGAIN"), _) => {
-                call.tries += 1;
+            RetryInstruction::TryAgain => {
                 call.reason = net.reason();
                 call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
-                return true;
             }
-            _ => return false,
         }
-        call.tries += 1;
-        self.send_or_connect(net);
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_redirections() {
+        let slot = Slot::new(3999).unwrap();
+        let owner = "127.0.0.1:7001".parse().unwrap();
+        assert_eq!(
+            RetryInstruction::parse("MOVED 3999 127.0.0.1:7001"),
+            Some(RetryInstruction::Moved { slot, owner })
+        );
+
+        let target = "[::1]:7001".parse().unwrap();
+        assert_eq!(
+            RetryInstruction::parse("ASK 1 ::1:7001"),
+            Some(RetryInstruction::Ask { target })
+        );
+        assert_eq!(
+            RetryInstruction::parse("TRYAGAIN Multiple keys"),
+            Some(RetryInstruction::TryAgain)
+        );
+    }
+
+    #[test]
+    fn other_errors_are_not_retried() {
+        for error in ["", "MOVED 1", "MOVED 16384 127.0.0.1:7001", "ERR 1 127.0.0.1:7001"] {
+            assert_eq!(RetryInstruction::parse(error), None, "{error}");
+        }
     }
 }

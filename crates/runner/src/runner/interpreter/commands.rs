@@ -12,26 +12,18 @@ use sim_scenario::shell::{Filter, FilterOutput};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, RedisCli, ShownFile};
 
 impl dyn Backend<'_> + '_ {
+    /// Echoes a command at the prompt and runs it. `text` is the step as written.
     pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
-        if let Command::RedisCli(cli) = command
-            && let Some(connected) = self.connect_direct(cli)
-        {
-            return self.command(&Command::RedisCli(connected), text);
-        }
         if let Command::RedisCli(cli) = command {
+            if let Some(connected) = self.connect_direct(cli) {
+                return self.command(&Command::RedisCli(connected), text);
+            }
             self.notify(ScriptEvent::RedisCli(cli))?;
         }
+
         self.script_mut().output.clear();
-        let line = match command {
-            Command::RedisCli(cli) => match cli.manner {
-                CliRunMode::Beside(node) => {
-                    format!("{} # beside {}", cli.shown(), self.plan().name(node))
-                }
-                _ => cli.shown(),
-            },
-            _ => text.to_owned(),
-        };
-        self.emit(RecordEvent::Command(line))?;
+        self.emit(RecordEvent::Command(self.prompt_line(command, text)))?;
+
         match command {
             Command::RedisCli(cli) => self.run_redis_cli(&self.with_password(cli)),
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
@@ -42,20 +34,37 @@ impl dyn Backend<'_> + '_ {
             Command::Show(document) => self.show_file(document),
             Command::PipedLogs(nodes, filters) => self.filter_logs(nodes, filters),
             Command::Password(password) => {
-                self.script_mut().password = Some(password.clone()).filter(|it| !it.is_empty());
+                self.script_mut().password =
+                    if password.is_empty() { None } else { Some(password.clone()) };
                 Ok(())
             }
             Command::Nothing => Ok(()),
         }
     }
 
+    /// Returns the line that the transcript shows for a command.
+    fn prompt_line(&self, command: &Command, text: &str) -> String {
+        let Command::RedisCli(cli) = command else { return text.to_owned() };
+        match cli.manner {
+            CliRunMode::Beside(node) => {
+                format!("{} # beside {}", cli.shown(), self.plan().name(node))
+            }
+            _ => cli.shown(),
+        }
+    }
+
     /// Fills in the target address for a bare Redis command (one without `redis-cli`).
     pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
-        let CliRunMode::Direct(node) = cli.manner else { return None };
-        let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
+        let CliRunMode::Direct(named) = cli.manner else { return None };
+        let node = named.or_else(|| self.first_running_node()).unwrap_or(NodeNo(0));
+        Some(cli.connected_to(self.view().address(node)))
+    }
+
+    /// Returns the first running node, preferring members of the cluster.
+    fn first_running_node(&self) -> Option<NodeNo> {
         let roster = &self.plan().roster;
-        let node = node.or_else(|| roster.members().chain(roster.all()).find(runs));
-        Some(cli.connected_to(self.view().address(node.unwrap_or(NodeNo(0)))))
+        let mut candidates = roster.members().chain(roster.all());
+        candidates.find(|&node| self.status(node) == ProcessStatus::Running)
     }
 
     /// Passes the exported password as options, which every backend supports. As in redis-cli, the

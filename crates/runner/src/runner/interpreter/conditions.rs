@@ -12,6 +12,7 @@ use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
 use sim_scenario::condition::{Condition, Field, Operand, PeerStatus, State};
 use sim_scenario::plan::Plan;
+use sim_store::slot::Slot;
 
 /// A condition that is evaluated repeatedly.
 pub(crate) struct WatchedCondition<'a> {
@@ -40,63 +41,98 @@ impl<'a> WatchedCondition<'a> {
 
     fn evaluate<V: ClusterView + ?Sized>(&mut self, view: &V, condition: &Condition) -> bool {
         match condition {
+            // Compound conditions.
             Condition::Not(inner) => !self.evaluate(view, inner),
-            Condition::Every(each) => {
-                let plan = self.plan;
-                let mut running =
-                    each.iter().filter(|(node, _)| is_active(plan, view, *node)).peekable();
-                running.peek().is_some() && running.all(|(_, inner)| self.evaluate(view, inner))
-            }
-            Condition::Each(each) => each.iter().all(|(_, inner)| self.evaluate(view, inner)),
+            Condition::Every(per_node) => self.holds_for_active_nodes(view, per_node),
+            Condition::Each(per_node) => per_node.iter().all(|(_, part)| self.evaluate(view, part)),
             Condition::All(parts) => parts.iter().all(|part| self.evaluate(view, part)),
-            Condition::RangeOwner(first, last, owner) => {
-                let mut owns = |slot| self.evaluate(view, &Condition::SlotOwner(slot, *owner));
-                // A reshard moves slots in ascending order, so checking the last slot first usually
-                // avoids a full scan.
-                owns(*last) && first.up_to(*last).all(owns)
+
+            // Conditions on the whole cluster.
+            Condition::Cluster(state) => {
+                let expects_ok = *state == State::Ok;
+                self.holds_on_all(view, |_, is_ok| is_ok == expects_ok)
             }
             Condition::EpochsDiffer => self.holds_on_all(view, |node, _| epochs_differ(view, node)),
-            Condition::Cluster(state) => {
-                self.holds_on_all(view, |_, is_ok| is_ok == (*state == State::Ok))
+            Condition::NodesAgree => self.slot_maps_agree(view),
+            Condition::SlotOwner(slot, owner) => self.all_see_owner(view, *slot, *owner),
+            Condition::RangeOwner(first, last, owner) => {
+                // A reshard moves slots in ascending order, so checking the last slot first usually
+                // avoids a full scan.
+                self.all_see_owner(view, *last, *owner)
+                    && first.up_to(*last).all(|slot| self.all_see_owner(view, slot, *owner))
             }
-            Condition::NodesAgree => {
-                let first =
-                    self.plan.roster.members().find(|&node| is_active(self.plan, view, node));
-                first.filter(|&first| view.state_ok(first).is_some()).is_some_and(|first| {
-                    let ranges = view.slot_ranges(first);
-                    self.holds_on_all(view, |node, _| view.slot_ranges(node) == ranges)
-                })
-            }
-            Condition::SlotOwner(slot, owner) => {
-                let id = owner.map(|owner| view.id(owner));
-                self.holds_on_all(view, |node, _| match id {
-                    None => view.owner(node, *slot).is_none(),
-                    Some(id) => id.is_some() && view.owner(node, *slot) == id,
-                })
-            }
+
+            // Conditions on one node.
             Condition::Running(node, running) => view.is_up(*node) == *running,
             Condition::State(node, state) => view.state_ok(*node) == Some(*state == State::Ok),
-            Condition::SlotCount(node, comparison, count) => view
-                .myself(*node)
-                .is_some_and(|myself| comparison.holds(myself.slot_count.into(), *count)),
+            Condition::SlotCount(node, comparison, count) => {
+                let Some(myself) = view.myself(*node) else { return false };
+                comparison.holds(myself.slot_count.into(), *count)
+            }
             Condition::Knows(node, count) => {
                 view.known_nodes(*node).is_some_and(|known| known as u64 == *count)
             }
             Condition::Sees(node, subject, status) => sees(view, *node, *subject, *status),
-            Condition::Field(node, field, comparison, value) => {
-                view.info(*node).is_some_and(|info| {
-                    let right = match value {
-                        Operand::Number(value) => *value,
-                        Operand::Field(other) => number(&info, other),
-                    };
-                    comparison.holds(number(&info, field), right)
-                })
+            Condition::Field(node, field, comparison, operand) => {
+                let Some(info) = view.info(*node) else { return false };
+                let right = match operand {
+                    Operand::Number(value) => *value,
+                    Operand::Field(other) => number(&info, other),
+                };
+                comparison.holds(number(&info, field), right)
             }
-            Condition::Key(node, key, value) => {
-                matches!(view.key(*node, key), Some(KeyValue::String(it)) if it == value.as_bytes())
+            Condition::Key(node, key, expected) => {
+                let Some(KeyValue::String(actual)) = view.key(*node, key) else { return false };
+                actual == expected.as_bytes()
             }
+
             Condition::Output(text) => self.output.contains(text.as_str()),
         }
+    }
+
+    /// Returns true if the condition of every active node holds, and there is at least one.
+    fn holds_for_active_nodes<V: ClusterView + ?Sized>(
+        &mut self,
+        view: &V,
+        per_node: &[(NodeNo, Condition)],
+    ) -> bool {
+        let mut has_active_node = false;
+        for (node, condition) in per_node {
+            if !is_active(self.plan, view, *node) {
+                continue;
+            }
+            if !self.evaluate(view, condition) {
+                return false;
+            }
+            has_active_node = true;
+        }
+        has_active_node
+    }
+
+    /// Returns true if all running members have the same slot map as the first one.
+    fn slot_maps_agree<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+        let first = self.plan.roster.members().find(|&node| is_active(self.plan, view, node));
+        let Some(first) = first else { return false };
+        if view.state_ok(first).is_none() {
+            return false;
+        }
+
+        let expected = view.slot_ranges(first);
+        self.holds_on_all(view, |node, _| view.slot_ranges(node) == expected)
+    }
+
+    /// Returns true if all running members assign `slot` to `owner`, where `None` means unassigned.
+    fn all_see_owner<V: ClusterView + ?Sized>(
+        &mut self,
+        view: &V,
+        slot: Slot,
+        owner: Option<NodeNo>,
+    ) -> bool {
+        let Some(owner) = owner else {
+            return self.holds_on_all(view, |node, _| view.owner(node, slot).is_none());
+        };
+        let id = view.id(owner);
+        self.holds_on_all(view, |node, _| id.is_some() && view.owner(node, slot) == id)
     }
 
     /// Returns true if `holds` is true for every running cluster member, and there is at least one.
@@ -106,23 +142,27 @@ impl<'a> WatchedCondition<'a> {
         view: &V,
         holds: impl Fn(NodeNo, bool) -> bool,
     ) -> bool {
-        let fails = |node: NodeNo| {
-            view.is_up(node)
-                && view
-                    .state_ok(node)
-                    .map_or_else(|| view.is_unresponsive(node), |ok| !holds(node, ok))
-                && !was_removed(self.plan, view, node)
+        let is_counterexample = |node: NodeNo| {
+            if !view.is_up(node) {
+                return false;
+            }
+            let fails = match view.state_ok(node) {
+                Some(is_ok) => !holds(node, is_ok),
+                None => view.is_unresponsive(node),
+            };
+            fails && !was_removed(self.plan, view, node)
         };
-        if fails(self.last_failed) {
+
+        // The node that failed last time usually still does, which saves the scan.
+        if is_counterexample(self.last_failed) {
             return false;
         }
-        match self.plan.roster.members().find(|&node| fails(node)) {
-            Some(node) => {
-                self.last_failed = node;
-                false
-            }
-            None => self.plan.roster.members().any(|node| view.is_up(node)),
+        if let Some(node) = self.plan.roster.members().find(|&node| is_counterexample(node)) {
+            self.last_failed = node;
+            return false;
         }
+
+        self.plan.roster.members().any(|node| view.is_up(node))
     }
 
     /// Describes the actual state for an error message, and adds a hint if one applies.
@@ -141,8 +181,11 @@ impl<'a> WatchedCondition<'a> {
             }
             _ => false,
         };
-        let undetected = is_about_health.then(|| reasons::undetected(self.plan, view)).flatten();
-        undetected.map_or("already true".to_owned(), |why| format!("already true: {why}"))
+
+        if is_about_health && let Some(warning) = reasons::undetected(self.plan, view) {
+            return format!("already true: {warning}");
+        }
+        "already true".to_owned()
     }
 
     /// Returns a running node that keeps a condition on the slot map false, because it has not
@@ -174,21 +217,19 @@ impl<'a> WatchedCondition<'a> {
             ));
         }
 
-        let reason = |node| DownReason::of(self.plan, view, node);
-        let reports_fail = |node: &NodeNo| {
-            is_active(self.plan, view, *node) && view.state_ok(*node) == Some(false)
-        };
-        let is_alone = |node| view.known_nodes(node) == Some(1);
         match condition {
             Condition::Cluster(State::Ok) => {
-                let node = self.plan.roster.members().find(reports_fail)?;
-                reason(node)?.hint(self.plan, view)
+                let node =
+                    self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
+                DownReason::of(self.plan, view, node)?.hint(self.plan, view)
             }
-            Condition::Knows(node, _) | Condition::Sees(node, ..) if is_alone(*node) => {
+            Condition::State(node, State::Ok) if self.reports_fail(view, *node) => {
+                DownReason::of(self.plan, view, *node)?.hint(self.plan, view)
+            }
+            Condition::Knows(node, _) | Condition::Sees(node, ..)
+                if view.known_nodes(*node) == Some(1) =>
+            {
                 DownReason::Alone.hint(self.plan, view)
-            }
-            Condition::State(node, State::Ok) if reports_fail(node) => {
-                reason(*node)?.hint(self.plan, view)
             }
             Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
                 if node == subject =>
@@ -200,6 +241,7 @@ impl<'a> WatchedCondition<'a> {
             }
             Condition::State(node, State::Fail)
             | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
+                // Waiting longer only helps if there is a failure left to detect.
                 reasons::undetected(self.plan, view)?;
                 reasons::detection_hint(view, *node)
             }
@@ -215,7 +257,9 @@ impl<'a> WatchedCondition<'a> {
         if let Some(part) = self.unmet(view, condition) {
             return self.obstacle(view, part);
         }
+
         match condition {
+            // A node that is down fails every condition on its state.
             Condition::Sees(node, ..)
             | Condition::State(node, _)
             | Condition::Knows(node, _)
@@ -227,18 +271,37 @@ impl<'a> WatchedCondition<'a> {
                 Condition::Running(*node, true)
             }
             Condition::RangeOwner(first, last, owner) => {
-                let mut slots = first.up_to(*last).map(|slot| Condition::SlotOwner(slot, *owner));
-                let wrong = slots.find(|it| !WatchedCondition::new(self.plan, it, "").holds(view));
-                wrong.unwrap_or_else(|| condition.clone())
+                match self.first_slot_not_owned_by(view, *first, *last, *owner) {
+                    Some(slot) => Condition::SlotOwner(slot, *owner),
+                    None => condition.clone(),
+                }
             }
-            // All alternatives of `a or b` are false, so explain the first.
             Condition::Not(inner) => match parts(self.plan, view, inner).next() {
+                // `not (not a and not b)` stands for `a or b`. Both are false, so explain `a`.
                 Some(Condition::Not(alternative)) => self.obstacle(view, alternative),
                 Some(part) => Condition::Not(Box::new(part.clone())),
                 None => condition.clone(),
             },
             _ => condition.clone(),
         }
+    }
+
+    /// Returns the first slot of a range that some running member does not assign to `owner`.
+    fn first_slot_not_owned_by(
+        &self,
+        view: &dyn ClusterView,
+        first: Slot,
+        last: Slot,
+        owner: Option<NodeNo>,
+    ) -> Option<Slot> {
+        first.up_to(last).find(|&slot| {
+            let is_owned = Condition::SlotOwner(slot, owner);
+            !WatchedCondition::new(self.plan, &is_owned, self.output).holds(view)
+        })
+    }
+
+    fn reports_fail(&self, view: &dyn ClusterView, node: NodeNo) -> bool {
+        is_active(self.plan, view, node) && view.state_ok(node) == Some(false)
     }
 
     /// Returns the first subcondition that is false.
@@ -256,65 +319,74 @@ fn is_active<V: ClusterView + ?Sized>(plan: &Plan, view: &V, node: NodeNo) -> bo
 /// Returns true if a node was reset and the cluster has forgotten it, as after `del-node`. Such a
 /// node keeps running, but never learns the slot map again.
 fn was_removed<V: ClusterView + ?Sized>(plan: &Plan, view: &V, node: NodeNo) -> bool {
-    if view.known_nodes(node) != Some(1) || view.myself(node).is_none_or(|it| it.slot_count > 0) {
+    let is_blank = view.known_nodes(node) == Some(1)
+        && view.myself(node).is_some_and(|myself| myself.slot_count == 0);
+    if !is_blank {
         return false;
     }
 
-    let mut has_cluster = false;
+    let mut others_form_cluster = false;
     for other in plan.roster.members().filter(|&other| other != node && view.is_up(other)) {
-        if entries_for(view, other, node).next().is_some() {
+        let still_knows_node = entries_for(view, other, node).next().is_some();
+        if still_knows_node {
             return false;
         }
-        has_cluster |= view.known_nodes(other) > Some(1);
+        others_form_cluster |= view.known_nodes(other) > Some(1);
+    }
+    if !others_form_cluster {
+        return false;
     }
 
     // A soft reset keeps the current epoch, which is 0 on a node that has yet to join.
-    has_cluster
-        && view
-            .info(node)
-            .is_some_and(|info| info_field(&info, "cluster_current_epoch") != Some("0"))
+    view.info(node).is_some_and(|info| info_field(&info, "cluster_current_epoch") != Some("0"))
 }
 
 /// Returns the subconditions of a compound condition. For `Every`, nodes that are not running are
 /// skipped.
-fn parts<'c>(
-    plan: &Plan,
-    view: &dyn ClusterView,
+fn parts<'v, 'c: 'v>(
+    plan: &'v Plan,
+    view: &'v dyn ClusterView,
     condition: &'c Condition,
-) -> impl Iterator<Item = &'c Condition> {
-    let (of_nodes, only_running, others) = match condition {
-        Condition::Every(parts) => (parts.as_slice(), true, &[][..]),
-        Condition::Each(parts) => (parts.as_slice(), false, &[][..]),
-        Condition::All(parts) => (&[][..], false, parts.as_slice()),
-        _ => (&[][..], false, &[][..]),
-    };
-    let of_nodes =
-        of_nodes.iter().filter(move |(node, _)| !only_running || is_active(plan, view, *node));
-    of_nodes.map(|(_, part)| part).chain(others)
+) -> Box<dyn Iterator<Item = &'c Condition> + 'v> {
+    // The iterator is lazy, because `is_active` may have to query a real server.
+    match condition {
+        Condition::Every(per_node) => {
+            let active = per_node.iter().filter(|(node, _)| is_active(plan, view, *node));
+            Box::new(active.map(|(_, part)| part))
+        }
+        Condition::Each(per_node) => Box::new(per_node.iter().map(|(_, part)| part)),
+        Condition::All(parts) => Box::new(parts.iter()),
+        _ => Box::new(std::iter::empty()),
+    }
 }
 
+/// Returns true if `subject` has the given status in the node table of `node`.
 fn sees<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
     subject: NodeNo,
     status: PeerStatus,
 ) -> bool {
-    if view.state_ok(node).is_none() {
+    let has_node_table = view.state_ok(node).is_some();
+    if !has_node_table {
         return false;
     }
-    let matches = |peer: PeerEntry| match status {
+
+    let is_match = |peer: PeerEntry| match status {
+        // Any entry disproves `Unknown`, so the result is inverted below.
         PeerStatus::Unknown => true,
         PeerStatus::ReplicaOf(master) => {
             peer.flags.is_replica() && peer.master.is_some() && peer.master == view.id(master)
         }
-        _ => matches_sight(&peer, status),
+        _ => has_status(&peer, status),
     };
+
     // Fast path: this code runs after every event, so try a lookup by ID before iterating.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
-        Some(peer) => matches(peer),
-        None => entries_for(view, node, subject).any(matches),
+        Some(peer) => is_match(peer),
+        None => entries_for(view, node, subject).any(is_match),
     };
-    is_found != (status == PeerStatus::Unknown)
+    if status == PeerStatus::Unknown { !is_found } else { is_found }
 }
 
 /// Returns the entries for `subject` in a node's table. Falls back to matching by address, because
@@ -343,7 +415,7 @@ pub(super) fn number(info: &str, field: &Field) -> u64 {
     info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
-fn matches_sight(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerStatus) -> bool {
+fn has_status(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerStatus) -> bool {
     match status {
         PeerStatus::Fail => flags.any(Flags::FAIL),
         PeerStatus::Pfail => flags.any(Flags::PFAIL),

@@ -9,7 +9,6 @@ use crate::runner::interpreter::active_faults::{FaultId, Setting, Target};
 use crate::runner::interpreter::{Already, Backend, ScriptEvent};
 use crate::runner::record::Ending;
 use crate::runner::{Halt, RunResult};
-use sim_engine::network::Site;
 use sim_engine::stage::NEVER;
 use sim_engine::world::schedule::NetworkBaseline;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -50,6 +49,7 @@ impl dyn Backend<'_> + '_ {
             self.script_mut().faults.add(id, setting, NEVER);
         }
 
+        // The most recent action on a process overrides the restart that ends an earlier fault.
         if let Fault::Start(node)
         | Fault::Kill(node)
         | Fault::Crash(node)
@@ -73,8 +73,12 @@ impl dyn Backend<'_> + '_ {
         let until = step.lasts.map_or(NEVER, |lasts| self.now() + lasts);
         self.forget_ended_pauses(&faults);
 
-        let covered_until = settings.iter().map(|&it| self.covered_until(it)).min().flatten();
-        if covered_until < Some(until) {
+        // The step is redundant if active faults keep all of its settings in place for as long.
+        // `None` is the minimum as soon as one setting is not in place at all.
+        let covered_until =
+            settings.iter().map(|&setting| self.covered_until(setting)).min().flatten();
+        let has_effect = covered_until.is_none_or(|covered| covered < until);
+        if has_effect {
             self.check_repair_has_effect(&faults)?;
             self.inject_changes(&faults, until, check)?;
         } else {
@@ -99,6 +103,8 @@ impl dyn Backend<'_> + '_ {
     /// Removes the faults of one step, and applies the state that the remaining faults imply.
     pub(super) fn end_faults(&mut self, step: &PlannedStep, id: FaultId) -> RunResult {
         let faults = step.step.faults();
+
+        // Each target falls back to the setting of an earlier fault, or to its healthy state.
         let mut repairs = Vec::new();
         let mut reopened = Vec::new();
         let mut released = Vec::new();
@@ -119,6 +125,8 @@ impl dyn Backend<'_> + '_ {
         if !reopened.is_empty() {
             repairs.push(Fault::Mend(reopened));
         }
+
+        // Clock jumps add up, so each one is undone by the opposite jump.
         for fault in faults {
             if let Fault::ClockJump(node, by) = fault {
                 repairs.push(Fault::ClockJump(node, by.saturating_neg()));
@@ -182,16 +190,22 @@ impl dyn Backend<'_> + '_ {
 
     fn check_repair_has_effect(&self, faults: &[Fault]) -> RunResult {
         let active = &self.script().faults;
-        let is_cut = |&(from, to): &(Site, Site)| active.affects(Target::Cut(from, to));
         match faults {
-            [Fault::Heal] if !active.targets().any(|it| matches!(it, Target::Cut(..))) => {
-                self.script().impossible(NO_EFFECT, "nothing is cut")
+            [Fault::Heal] => {
+                let has_cut = active.targets().any(|target| matches!(target, Target::Cut(..)));
+                if !has_cut {
+                    return self.script().impossible(NO_EFFECT, "nothing is cut");
+                }
             }
-            [Fault::Mend(paths)] if !paths.iter().any(is_cut) => {
-                self.script().impossible(NO_EFFECT, "none of these paths is cut")
+            [Fault::Mend(paths)] => {
+                let has_cut = paths.iter().any(|&(from, to)| active.affects(Target::Cut(from, to)));
+                if !has_cut {
+                    return self.script().impossible(NO_EFFECT, "none of these paths is cut");
+                }
             }
-            _ => Ok(()),
+            _ => {}
         }
+        Ok(())
     }
 
     /// Injects the faults that change the backend's state. The others only prolong a fault.
@@ -225,22 +239,27 @@ impl dyn Backend<'_> + '_ {
     /// Removes the faults that an explicit repair ends, so that their timers have no effect.
     fn forget_repaired(&mut self, repair: &Fault) {
         let active = &self.script().faults;
-        let ended: Vec<Target> = match *repair {
+        let mut ended = Vec::new();
+        match *repair {
             Fault::Heal => {
-                active.targets().filter(|target| matches!(target, Target::Cut(..))).collect()
+                ended.extend(active.targets().filter(|target| matches!(target, Target::Cut(..))));
             }
-            Fault::Mend(ref paths) => paths.iter().map(|&(a, b)| Target::Cut(a, b)).collect(),
-            Fault::Release(from, to) => active
-                .targets()
-                .filter(|target| match *target {
-                    Target::Hold(filter @ (sender, receiver, _)) => {
-                        (sender, receiver) == (from, to) && !self.is_waiting_to_hold(filter)
+            Fault::Mend(ref paths) => {
+                ended.extend(paths.iter().map(|&(from, to)| Target::Cut(from, to)));
+            }
+            Fault::Release(from, to) => {
+                for target in active.targets() {
+                    let Target::Hold(filter) = target else { continue };
+                    let (sender, receiver, _) = filter;
+                    // A hold that has not caught its message yet stays active.
+                    if sender == from && receiver == to && !self.is_waiting_to_hold(filter) {
+                        ended.push(target);
                     }
-                    _ => false,
-                })
-                .collect(),
+                }
+            }
             _ => return,
-        };
+        }
+
         for target in ended {
             self.script_mut().faults.clear(target);
         }

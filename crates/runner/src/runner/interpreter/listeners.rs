@@ -26,6 +26,7 @@ impl dyn Backend<'_> + '_ {
         for listener in std::mem::take(&mut self.script_mut().listeners) {
             self.transport().close(listener.client);
         }
+
         let password = self.script().password.clone();
         for node in self.target_nodes(&inquiry.asked) {
             let net = self.transport();
@@ -34,6 +35,7 @@ impl dyn Backend<'_> + '_ {
                 net.send(client, args(["AUTH", password.as_str()]).into());
             }
             net.send(client, args(inquiry.command_at(0)).into());
+
             self.script_mut().listeners.push(Subscriber {
                 node,
                 client,
@@ -52,6 +54,7 @@ impl dyn Backend<'_> + '_ {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
         let outcome = self.advance_until(deadline, &mut |run| {
+            run.poll_listeners();
             missing = run.first_listener_without(text);
             missing.is_none()
         });
@@ -61,6 +64,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Executes `expect listeners heard TEXT`.
     pub(super) fn expect_message(&mut self, message: &str, text: &str) -> RunResult {
+        self.poll_listeners();
         match self.first_listener_without(message) {
             None => self.emit(RecordEvent::Met(text.to_owned())),
             Some(found) => self.script().unexpected("this expectation is not met", found),
@@ -68,7 +72,18 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Returns the name and last message of the first listener that has not received `text`.
-    fn first_listener_without(&mut self, text: &str) -> Option<String> {
+    fn first_listener_without(&self, text: &str) -> Option<String> {
+        for listener in &self.script().listeners {
+            if !listener.received.iter().any(|message| message.contains(text)) {
+                let last = listener.received.last().map_or("nothing", String::as_str);
+                return Some(format!("{}: {last}", self.plan().name(listener.node)));
+            }
+        }
+        None
+    }
+
+    /// Collects the messages that have arrived for each listener.
+    fn poll_listeners(&mut self) {
         let mut listeners = std::mem::take(&mut self.script_mut().listeners);
         for listener in &mut listeners {
             while let Some(event) = self.transport().take(listener.client) {
@@ -80,12 +95,6 @@ impl dyn Backend<'_> + '_ {
                 }
             }
         }
-        let lacks = |it: &&Subscriber| !it.received.iter().any(|message| message.contains(text));
-        let found = listeners.iter().find(lacks).map(|listener| {
-            let last = listener.received.last().map_or("nothing", String::as_str);
-            format!("{}: {last}", self.plan().name(listener.node))
-        });
         self.script_mut().listeners = listeners;
-        found
     }
 }

@@ -52,7 +52,7 @@ use sim_engine::world::FaultError;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{ProcessAction, Step};
+use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
 use sim_scenario::units::{human, is_supported_date};
 use sim_store::rng::{Purpose, Seed, SmallStream};
@@ -178,28 +178,38 @@ impl ScriptState {
 
     pub(crate) fn limit_reached(&self, plan: &Plan) -> Diagnostic {
         let message = format!("the run reached its time limit of {}", human(plan.header.limit));
-        let (span, label) = match (self.span.is_empty(), plan.steps.first()) {
-            (true, Some(first)) => {
-                (first.span.clone(), "before this step: the cluster is still starting")
-            }
-            _ => (self.span.clone(), "during this step"),
+        let diagnostic = if self.span.is_empty()
+            && let Some(first) = plan.steps.first()
+        {
+            let label = "before this step: the cluster is still starting";
+            Diagnostic::new(message, first.span.clone(), label)
+        } else {
+            Diagnostic::new(message, self.span.clone(), "during this step")
         };
-        Diagnostic::new(message, span, label).maybe_hint(self.limit_hint(plan))
+        diagnostic.maybe_hint(self.limit_hint(plan))
     }
 
     /// Suggests a higher limit, unless the current step may never end.
     fn limit_hint(&self, plan: &Plan) -> Option<String> {
-        let hint = Some("raise `limit` at the top of the file".to_owned());
-        let Some((index, began)) = self.current_step else { return hint };
+        if self.step_may_never_end(plan) {
+            return None;
+        }
+        Some("raise `limit` at the top of the file".to_owned())
+    }
+
+    fn step_may_never_end(&self, plan: &Plan) -> bool {
+        let Some((index, began)) = self.current_step else { return false };
         let Some(step) = plan.steps.get(index).filter(|step| step.span == self.span) else {
-            return hint;
+            return false;
         };
+
         match step.step {
-            Step::Wait(_) | Step::Pattern(_) => hint,
-            Step::Expect(_) | Step::ExpectReply(_) if step.lasts.is_some() => hint,
+            // These steps state their duration.
+            Step::Wait(_) | Step::Pattern(_) => false,
+            Step::Expect(_) | Step::ExpectReply(_) if step.lasts.is_some() => false,
             // Only a longer run can show whether a condition will hold; see `FailedAssertion`.
-            _ if step.step.is_assertion() => None,
-            _ => hint.filter(|_| self.horizon.since(began) < STUCK_AFTER),
+            _ if step.step.is_assertion() => true,
+            _ => self.horizon.since(began) >= STUCK_AFTER,
         }
     }
 }
@@ -216,7 +226,9 @@ impl dyn Backend<'_> + '_ {
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
             self.run_step(index, number, step)?;
-            number += u64::from(!step.step.is_assertion());
+            if !step.step.is_assertion() {
+                number += 1;
+            }
         }
         Ok(())
     }
@@ -269,52 +281,47 @@ impl dyn Backend<'_> + '_ {
 
     /// Executes one step whose variables have been resolved.
     pub(crate) fn step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
-        let text = step.text.as_str();
         self.notify(ScriptEvent::Starting)?;
         if let Some(after) = step.after {
             self.schedule_step(after, number, step);
             return Ok(());
         }
         self.check_targets_are_running(step)?;
+
+        let text = step.text.as_str();
         let begin = self.now();
         let mut already = None;
         match &step.step {
-            Step::Command(command) => {
-                self.script_mut().terminal_is_taken = true;
-                let outcome = self.command(command, text);
-                self.script_mut().terminal_is_taken = false;
-                return outcome;
-            }
-            Step::Note(text) => return self.emit(RecordEvent::Note(text.clone())),
-            Step::Ask => {
-                let Some(lesson) = &self.plan().lesson else { return Ok(()) };
-                return lesson
-                    .predict
-                    .lines()
-                    .try_for_each(|line| self.emit(RecordEvent::Note(line)));
-            }
+            // These steps emit their own records, so they return without the report below.
+            Step::Command(command) => return self.run_in_foreground(command, text),
+            Step::Note(note) => return self.emit(RecordEvent::Note(note.clone())),
+            Step::Ask => return self.show_lesson_question(),
+            Step::Let(name, value) => return self.bind(name, value, text),
+            Step::StopWorkload(name) => return self.stop_and_report_workload(name, text),
             Step::Expect(condition) => {
                 return match step.lasts {
                     Some(period) => self.expect_throughout(condition, period, text),
                     None => self.expect(condition, text),
                 };
             }
-            Step::ExpectReply(inquiry) => {
+            Step::ExpectReply(query) => {
                 return match step.lasts {
-                    Some(period) => self.expect_reply_throughout(inquiry, period, text),
-                    None => self.expect_reply(inquiry, text),
+                    Some(period) => self.expect_reply_throughout(query, period, text),
+                    None => self.expect_reply(query, text),
                 };
             }
             Step::ExpectHeard(message) => return self.expect_message(message, text),
-            Step::ExpectWorkload(name, question) => {
-                return self.expect_workload(name, *question, text);
+            Step::ExpectWorkload(name, assertion) => {
+                return self.expect_workload(name, *assertion, text);
             }
-            Step::ExpectInvariants(which) => return self.expect_invariants(which, text),
-            Step::Let(name, what) => return self.bind(name, what, text),
+            Step::ExpectInvariants(invariants) => return self.expect_invariants(invariants, text),
+
+            // Clients.
             Step::StartWorkload(name) => self.start_workload(name),
-            Step::StopWorkload(name) => return self.stop_and_report_workload(name, text),
-            Step::Listen(inquiry) => self.listen(inquiry),
-            Step::Send(inquiry) => self.send(inquiry)?,
+            Step::Listen(query) => self.listen(query),
+            Step::Send(query) => self.send(query)?,
+
+            // Faults and processes.
             Step::Pattern(pattern) => {
                 let end = self.start_pattern(number, pattern)?;
                 self.advance(end)?;
@@ -330,24 +337,47 @@ impl dyn Backend<'_> + '_ {
                 self.begin_pods(step, pods)?;
                 self.wait_for_pods(Some(step))?;
             }
-            Step::WaitForPods => self.wait_for_pods(None)?,
+
+            // Waits. `already` explains why one has returned immediately.
             Step::Wait(range) => {
                 let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
             Step::WaitUntil(condition, within) => already = self.wait_until(condition, *within)?,
-            Step::WaitReply(inquiry, within) => already = self.wait_reply(inquiry, *within)?,
-            Step::WaitHeard(heard, within) => already = self.wait_for_message(heard, *within)?,
+            Step::WaitReply(query, within) => already = self.wait_reply(query, *within)?,
+            Step::WaitHeard(message, within) => {
+                already = self.wait_for_message(message, *within)?
+            }
             Step::WaitForTool(within) => already = self.wait_for_background(*within)?,
+            Step::WaitForPods => self.wait_for_pods(None)?,
+
+            // The log lines follow the report of the step.
             Step::Log(_) => {}
         }
         self.schedule_restart(step);
+
         self.notify(ScriptEvent::Completed(step))?;
         let took = StepDuration { time: self.now().elapsed_since(begin), already };
         self.emit(RecordEvent::Step(step.text.clone(), took))?;
-        match &step.step {
-            Step::Log(nodes) => self.show_logs(nodes),
-            _ => Ok(()),
+        if let Step::Log(nodes) = &step.step {
+            self.show_logs(nodes)?;
         }
+        Ok(())
+    }
+
+    /// Runs a command while the output of other programs is held back.
+    fn run_in_foreground(&mut self, command: &Command, text: &str) -> RunResult {
+        self.script_mut().terminal_is_taken = true;
+        let outcome = self.command(command, text);
+        self.script_mut().terminal_is_taken = false;
+        outcome
+    }
+
+    fn show_lesson_question(&mut self) -> RunResult {
+        let Some(lesson) = &self.plan().lesson else { return Ok(()) };
+        for line in lesson.predict.lines() {
+            self.emit(RecordEvent::Note(line))?;
+        }
+        Ok(())
     }
 }

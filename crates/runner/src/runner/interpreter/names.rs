@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::conditions::number;
-use crate::runner::interpreter::{Backend, ClusterView};
+use crate::runner::interpreter::{Backend, ClusterView, PeerEntry};
 use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
@@ -19,27 +19,30 @@ use sim_store::slot::Slot;
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
-    pub(super) fn bind(&mut self, name: &str, what: &LetValue, text: &str) -> RunResult {
-        let (named, shown) = match what {
-            LetValue::Node(selector) => {
-                let node = self.one_of(*selector)?;
-                (BoundValue::Node(node), self.plan().name(node))
-            }
-            LetValue::Id(id) => (BoundValue::Id(*id), id.to_string()),
+    pub(super) fn bind(&mut self, name: &str, expression: &LetValue, text: &str) -> RunResult {
+        let value = match expression {
+            LetValue::Node(selector) => BoundValue::Node(self.choose_node(*selector)?),
+            LetValue::Id(id) => BoundValue::Id(*id),
             LetValue::Number(node, field) => {
                 let Some(info) = self.view().info(*node) else {
                     let label = format!("{} is not running", self.plan().name(*node));
                     return self.script().impossible("cannot read this value", label);
                 };
-                let number = number(&info, field);
-                (BoundValue::Number(number), number.to_string())
+                BoundValue::Number(number(&info, field))
             }
         };
-        self.script_mut().names.insert(name.to_owned(), named);
+        self.script_mut().names.insert(name.to_owned(), value);
+
+        let shown = match value {
+            BoundValue::Node(node) => self.plan().name(node),
+            BoundValue::Id(id) => id.to_string(),
+            BoundValue::Number(number) => number.to_string(),
+        };
         self.emit(RecordEvent::Step(format!("{text}: {shown}"), StepDuration::default()))
     }
 
-    fn one_of(&mut self, selector: Selector) -> RunResult<NodeNo> {
+    /// Picks a random node among those that match a selector.
+    fn choose_node(&mut self, selector: Selector) -> RunResult<NodeNo> {
         let found = select(self.plan(), &*self.view(), selector);
         if found.is_empty() {
             return self
@@ -62,27 +65,39 @@ impl dyn Backend<'_> + '_ {
 
 /// Returns the nodes that match a selector, using the role that each node reports for itself.
 fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo> {
-    if let Selector::InShard(role, slot) = selector {
-        return in_shard(plan, view, role, slot).into_iter().collect();
-    }
-    let master_of = |node| view.myself(node)?.master;
-    let follows =
-        |replica, master| master_of(replica).is_some_and(|id| Some(id) == view.id(master));
-    let as_master = |node| view.myself(node).filter(|myself| myself.flags.is_master());
-    let matches = |&node: &NodeNo| match selector {
-        // The master itself does not have to be running.
-        Selector::MasterOf(replica) => follows(replica, node),
-        Selector::InShard(..) => false,
-        _ if view.status(node) != ProcessStatus::Running => false,
-        Selector::AnyNode => true,
-        Selector::AnyMaster => as_master(node).is_some_and(|myself| myself.slot_count > 0),
-        Selector::AnyReplica => master_of(node).is_some(),
-        Selector::OwnerOf(slot) => {
-            as_master(node).is_some_and(|myself| view.owner(node, slot) == Some(myself.id))
+    let running = plan.roster.members().filter(|&node| view.status(node) == ProcessStatus::Running);
+    match selector {
+        Selector::AnyNode => running.collect(),
+        Selector::AnyMaster => running.filter(|&node| is_master_with_slots(view, node)).collect(),
+        Selector::AnyReplica => running.filter(|&node| master_id(view, node).is_some()).collect(),
+        Selector::OwnerOf(slot) => running.filter(|&node| claims_slot(view, node, slot)).collect(),
+        Selector::ReplicaOf(master) => {
+            running.filter(|&node| is_replica_of(view, node, master)).collect()
         }
-        Selector::ReplicaOf(master) => follows(node, master),
-    };
-    plan.roster.members().filter(matches).collect()
+
+        // These selectors also match nodes that are not running.
+        Selector::MasterOf(replica) => {
+            plan.roster.members().filter(|&node| is_replica_of(view, replica, node)).collect()
+        }
+        Selector::InShard(role, slot) => in_shard(plan, view, role, slot).into_iter().collect(),
+    }
+}
+
+pub(super) fn is_master_with_slots(view: &dyn ClusterView, node: NodeNo) -> bool {
+    view.myself(node).is_some_and(|myself| myself.flags.is_master() && myself.slot_count > 0)
+}
+
+fn claims_slot(view: &dyn ClusterView, node: NodeNo, slot: Slot) -> bool {
+    let Some(myself) = view.myself(node) else { return false };
+    myself.flags.is_master() && view.owner(node, slot) == Some(myself.id)
+}
+
+fn master_id(view: &dyn ClusterView, replica: NodeNo) -> Option<NodeId> {
+    view.myself(replica)?.master
+}
+
+fn is_replica_of(view: &dyn ClusterView, replica: NodeNo, master: NodeNo) -> bool {
+    master_id(view, replica).is_some_and(|id| view.id(master) == Some(id))
 }
 
 /// Returns the master of a slot, or its first replica, preferring one that is running.
@@ -95,18 +110,23 @@ pub(crate) fn in_shard(
     role: ShardRole,
     slot: Slot,
 ) -> Option<NodeNo> {
-    let members = || plan.roster.members();
-    let claims = members().filter_map(|node| view.find(node, view.owner(node, slot)?));
-    let master = claims.max_by_key(|it| (it.config_epoch, it.flags.any(Flags::MYSELF)))?.id;
-    let entry = |node| {
-        let id = view.id(node)?;
-        view.myself(node).or_else(|| members().find_map(|other| view.find(other, id)))
-    };
-    let matches = |&node: &NodeNo| match role {
-        ShardRole::Master => view.id(node) == Some(master),
-        ShardRole::Replica => entry(node).is_some_and(|it| it.master == Some(master)),
-    };
-    members().filter(matches).min_by_key(|&node| !view.is_up(node))
+    // At the same epoch, a node's own claim counts for more than a peer's view.
+    let claims = plan.roster.members().filter_map(|node| view.find(node, view.owner(node, slot)?));
+    let master = claims.max_by_key(|claim| (claim.config_epoch, claim.flags.any(Flags::MYSELF)))?;
+
+    let candidates = plan.roster.members().filter(|&node| match role {
+        ShardRole::Master => view.id(node) == Some(master.id),
+        ShardRole::Replica => {
+            best_entry(plan, view, node).is_some_and(|entry| entry.master == Some(master.id))
+        }
+    });
+    candidates.min_by_key(|&node| !view.is_up(node))
+}
+
+/// Returns a node's entry for itself or, if it is down, the first entry that a peer has for it.
+fn best_entry(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<PeerEntry> {
+    let id = view.id(node)?;
+    view.myself(node).or_else(|| plan.roster.members().find_map(|peer| view.find(peer, id)))
 }
 
 /// Substitutes the variables in a step and parses it again. `locate` returns the current ID and
@@ -120,36 +140,10 @@ pub fn resolve(
     names: &BTreeMap<String, BoundValue>,
     locate: &dyn Fn(NodeNo) -> (Option<NodeId>, u16),
 ) -> Result<PlannedStep, Diagnostic> {
-    let value = |braces: &str| {
-        Some(match template::resolve(braces, &plan.roster, |name| names.get(name).copied())? {
-            PlaceholderValue::Name(node) => plan.name(node),
-            PlaceholderValue::Id(node) => locate(node).0?.to_string(),
-            PlaceholderValue::Port(node) => locate(node).1.to_string(),
-            PlaceholderValue::Number(number) => number.to_string(),
-            PlaceholderValue::SavedId(id) => id.to_string(),
-            PlaceholderValue::Round => planned.round?.to_string(),
-        })
-    };
-    // Reject node ID placeholders that cannot be resolved. Leaving one as literal text would make a
-    // "does not contain" check pass by accident.
-    let lines = planned.lines();
-    for piece in lines.iter().flat_map(|line| template::pieces(line)) {
-        if let TemplatePiece::Pair(_, braces) = piece
-            && let Some(node) = braces.strip_suffix(".id")
-            && value(&format!("{node}.port")).is_some()
-            && value(braces).is_none()
-        {
-            let label =
-                format!("the node has no ID now; save it earlier with `let old = {{{braces}}}`");
-            return Err(Diagnostic::new(
-                format!("`{{{braces}}}` has no value"),
-                planned.span.clone(),
-                label,
-            ));
-        }
-    }
-    let expand = |text: &str| template::expand(text, &value);
-    let expanded = expand(&planned.text);
+    let placeholders = PlaceholderScope { plan, step: planned, names, locate };
+    placeholders.check_ids_are_known()?;
+
+    let expanded = template::expand(&planned.text, |name| placeholders.value(name));
     let text = expanded.text.clone();
     let line = Line::expanded(expanded, planned.span.clone(), &plan.source);
     let context = Context { roster: &plan.roster, start: plan.header.start };
@@ -157,11 +151,65 @@ pub fn resolve(
         Entry::Step { step, .. } => step,
         Entry::Typed(_) => planned.step.clone(),
     };
-    if let (Step::Command(Command::RedisCli(now)), Step::Command(Command::RedisCli(then))) =
-        (&mut step, &planned.step)
+
+    // The input of redis-cli is on separate lines of the script, which were not parsed again.
+    if let Step::Command(Command::RedisCli(original)) = &planned.step
+        && let Step::Command(Command::RedisCli(cli)) = &mut step
     {
-        now.typed.clone_from(&then.typed);
-        now.typed.iter_mut().for_each(|typed| typed.text = expand(&typed.text).text);
+        cli.typed.clone_from(&original.typed);
+        for input in &mut cli.typed {
+            input.text = template::expand(&input.text, |name| placeholders.value(name)).text;
+        }
     }
     Ok(PlannedStep { text, step, ..planned.clone() })
+}
+
+/// The values that the placeholders of a step can refer to.
+struct PlaceholderScope<'a> {
+    plan: &'a Plan,
+    step: &'a PlannedStep,
+    names: &'a BTreeMap<String, BoundValue>,
+    locate: &'a dyn Fn(NodeNo) -> (Option<NodeId>, u16),
+}
+
+impl PlaceholderScope<'_> {
+    /// Returns the replacement for a placeholder such as `victim.port`, given without its braces.
+    fn value(&self, placeholder: &str) -> Option<String> {
+        let roster = &self.plan.roster;
+        let value = template::resolve(placeholder, roster, |name| self.names.get(name).copied())?;
+        Some(match value {
+            PlaceholderValue::Name(node) => self.plan.name(node),
+            PlaceholderValue::Id(node) => {
+                let (id, _) = (self.locate)(node);
+                id?.to_string()
+            }
+            PlaceholderValue::Port(node) => {
+                let (_, port) = (self.locate)(node);
+                port.to_string()
+            }
+            PlaceholderValue::Number(number) => number.to_string(),
+            PlaceholderValue::SavedId(id) => id.to_string(),
+            PlaceholderValue::Round => self.step.round?.to_string(),
+        })
+    }
+
+    /// Rejects node ID placeholders that cannot be resolved. Leaving one as literal text would make
+    /// a "does not contain" check pass by accident.
+    fn check_ids_are_known(&self) -> Result<(), Diagnostic> {
+        let lines = self.step.lines();
+        for piece in lines.iter().flat_map(|line| template::pieces(line)) {
+            let TemplatePiece::Pair(_, name) = piece else { continue };
+            let Some(node) = name.strip_suffix(".id") else { continue };
+
+            // Every node has a port, even while it has no ID.
+            let is_node = self.value(&format!("{node}.port")).is_some();
+            if is_node && self.value(name).is_none() {
+                let message = format!("`{{{name}}}` has no value");
+                let label =
+                    format!("the node has no ID now; save it earlier with `let old = {{{name}}}`");
+                return Err(Diagnostic::new(message, self.step.span.clone(), label));
+            }
+        }
+        Ok(())
+    }
 }

@@ -70,6 +70,7 @@ impl dyn Backend<'_> + '_ {
                 unreachable!("patterns only cut and restore paths");
             };
 
+            // Other faults may cut the same paths, so keep only the paths whose state changes.
             let active = &mut self.script_mut().faults;
             for (from, to) in std::mem::take(paths) {
                 let target = Target::Cut(from, to);
@@ -96,11 +97,11 @@ impl dyn Backend<'_> + '_ {
     fn generate(&mut self, step: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
         let network = self.intact_network();
         match pattern {
-            Pattern::Flap { groups, every, lasts } => Some(GeneratedPattern {
-                faults: self.effective_flap(Flap::new(&network, groups, *every, *lasts))?,
-                group_of: network.group_of(groups),
-                end: network.begin + *lasts,
-            }),
+            Pattern::Flap { groups, every, lasts } => {
+                let faults = self.effective_flap(Flap::new(&network, groups, *every, *lasts))?;
+                let group_of = network.group_of(groups);
+                Some(GeneratedPattern { faults, group_of, end: network.begin + *lasts })
+            }
             Pattern::FlapPaths { paths, every, lasts } => {
                 let flap = Flap::of_paths(network.begin, paths.clone(), *every, *lasts);
                 let faults = self.effective_flap(flap)?;
@@ -108,16 +109,21 @@ impl dyn Backend<'_> + '_ {
             }
             Pattern::Swizzle { nodes, every } => {
                 let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);
+                // The step ends with the last change that a permanent cut does not hide.
                 let &(end, _) = schedule.iter().rfind(|(_, fault)| self.can_have_effect(fault))?;
-                let one_by_one: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
-                let group_of = network.group_of(&one_by_one);
+
+                let singleton_groups: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
+                let group_of = network.group_of(&singleton_groups);
                 Some(GeneratedPattern { faults: schedule.into(), group_of, end })
             }
             Pattern::Random(partitions) => {
                 let seed = self.script().seed;
                 let cuts = partitions.generate(&network, |node: NodeNo| {
-                    seed.small_stream(Purpose::Schedule, step << 32 | u64::from(node.0), 0)
+                    let stream_id = (step << 32) | u64::from(node.0);
+                    seed.small_stream(Purpose::Schedule, stream_id, 0)
                 });
+
+                // Every node is a group of its own.
                 let group_of = (0..self.plan().nodes.len()).collect();
                 Some(GeneratedPattern {
                     faults: cuts.ok()?.into(),

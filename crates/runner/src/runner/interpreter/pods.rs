@@ -8,6 +8,7 @@ mod gates;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::runner::RunResult;
+use crate::runner::interpreter::names::is_master_with_slots;
 use crate::runner::interpreter::{Backend, status_word};
 use crate::runner::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
@@ -122,76 +123,156 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Advances a replacement, and sets the timer for its next check.
-    pub(super) fn continue_pod(&mut self, step: &PlannedStep, mut pod: Replacement) -> RunResult {
+    pub(super) fn continue_pod(&mut self, step: &PlannedStep, pod: Replacement) -> RunResult {
         let Step::Pods(pods) = &step.step else { return Ok(()) };
-        let (node, options, now) = (pod.node, &pods.options, self.now());
-        let mut wait = POLL;
         match pod.phase {
-            // Another step is replacing this pod, so its successor is deleted instead.
-            Phase::Deleting if self.script().timers.is_replacing(node) => {}
-            Phase::Deleting if has_timed_out(&pod, options, now) => {
-                let text =
-                    format!("is not evicted before the drain times out after {}", options.timeout);
-                return self.abandon(&pod, &text);
-            }
-            Phase::Deleting => {
-                if let Some(obstacle) = self.deletion_obstacle(pods, node) {
-                    return self.postpone_deletion(step, pods, pod, &obstacle);
-                }
-                self.delete_pod(&mut pod, options)?;
-            }
-            Phase::Hook if !options.awaits_failover || !self.has_slots(node) => {
-                self.terminate_pod(&mut pod)
-            }
-            Phase::Hook if now >= pod.deadline => {
-                let text = "is still a master when the grace period ends its preStop hook";
-                self.report_pod(node, PodChange::HookFailed, text)?;
-                self.terminate_pod(&mut pod);
-            }
-            Phase::Terminating if self.status(node) == ProcessStatus::Down => {
-                // The pod's network goes away like a machine that is switched off. This only fails
-                // if it is off already.
-                let _ =
-                    self.change_machine(&Step::Process(ProcessAction::Reboot, vec![node]), true);
-                pod.phase = Phase::Uncreated;
-                pod.deadline = now + self.patience(node);
-                return self.continue_pod(step, pod);
-            }
-            Phase::Terminating if now >= pod.deadline => {
-                self.report_pod(node, PodChange::Killed, "has exceeded its grace period")?;
-                let _ = self.apply(&Fault::Kill(node));
-            }
-            Phase::Uncreated => {
-                if let Some(obstacle) = self.creation_obstacle(pods, node) {
-                    return self.postpone(step, pod, STATUS_DELAY, &obstacle);
-                }
-                pod.phase = Phase::Gone;
-                wait = options.downtime;
-            }
-            Phase::Gone if !self.is_shutting_down(node) => {
-                self.start_pod(node, options)?;
-                wait = self.begin_probing(&mut pod, options);
-            }
-            Phase::Probing(since) => match self.probe(node, options.readiness) {
-                Ok(()) if now >= since.unwrap_or(now) + options.min_ready => {
-                    self.report_pod(node, PodChange::Ready, "is ready")?;
-                    return self.replace_in_turn(step, &pod.queue, pod.step_began);
-                }
-                Ok(()) => {
-                    let since = since.unwrap_or(now);
-                    pod.phase = Phase::Probing(Some(since));
-                    wait = options.probe_period.min((since + options.min_ready).since(now));
-                }
-                Err(reason) if now >= pod.deadline => return self.stall(pods, &pod, &reason),
-                Err(_) => {
-                    pod.phase = Phase::Probing(None);
-                    wait = options.probe_period;
-                }
-            },
-            Phase::Hook | Phase::Terminating | Phase::Gone => {}
+            Phase::Deleting => self.try_delete_pod(step, pods, pod),
+            Phase::Hook => self.poll_hook(step, &pods.options, pod),
+            Phase::Terminating => self.poll_termination(step, pod),
+            Phase::Uncreated => self.try_create_pod(step, pods, pod),
+            Phase::Gone => self.try_start_pod(step, &pods.options, pod),
+            Phase::Probing(passing_since) => self.poll_readiness(step, pods, pod, passing_since),
         }
-        self.script_mut().timers.add_pod(now + wait, step, pod);
+    }
+
+    fn try_delete_pod(
+        &mut self,
+        step: &PlannedStep,
+        pods: &PodStep,
+        mut pod: Replacement,
+    ) -> RunResult {
+        let now = self.now();
+        let options = &pods.options;
+        if self.script().timers.is_replacing(pod.node) {
+            // Another step is replacing this pod, so its successor is deleted instead.
+            self.check_pod_at(now + POLL, step, pod);
+            return Ok(());
+        }
+        if has_timed_out(&pod, options, now) {
+            let text =
+                format!("is not evicted before the drain times out after {}", options.timeout);
+            return self.abandon(&pod, &text);
+        }
+        if let Some(obstacle) = self.deletion_obstacle(pods, pod.node) {
+            return self.postpone_deletion(step, pods, pod, &obstacle);
+        }
+
+        self.delete_pod(&mut pod, options)?;
+        self.check_pod_at(now + POLL, step, pod);
         Ok(())
+    }
+
+    /// Sends SIGTERM once the preStop hook has finished or has used up the grace period.
+    fn poll_hook(
+        &mut self,
+        step: &PlannedStep,
+        options: &PodOptions,
+        mut pod: Replacement,
+    ) -> RunResult {
+        let now = self.now();
+        let is_finished = !options.awaits_failover || !self.has_slots(pod.node);
+        if is_finished {
+            self.terminate_pod(&mut pod);
+        } else if now >= pod.deadline {
+            let text = "is still a master when the grace period ends its preStop hook";
+            self.report_pod(pod.node, PodChange::HookFailed, text)?;
+            self.terminate_pod(&mut pod);
+        }
+
+        self.check_pod_at(now + POLL, step, pod);
+        Ok(())
+    }
+
+    /// Waits for the server to exit, and kills it at the end of the grace period.
+    fn poll_termination(&mut self, step: &PlannedStep, mut pod: Replacement) -> RunResult {
+        let now = self.now();
+        let node = pod.node;
+        if self.status(node) == ProcessStatus::Down {
+            // The pod's network goes away like a machine that is switched off. This only fails if
+            // it is off already.
+            let _ = self.change_machine(&Step::Process(ProcessAction::Reboot, vec![node]), true);
+            pod.phase = Phase::Uncreated;
+            pod.deadline = now + self.patience(node);
+            return self.continue_pod(step, pod);
+        }
+
+        if now >= pod.deadline {
+            self.report_pod(node, PodChange::Killed, "has exceeded its grace period")?;
+            let _ = self.apply(&Fault::Kill(node));
+        }
+        self.check_pod_at(now + POLL, step, pod);
+        Ok(())
+    }
+
+    fn try_create_pod(
+        &mut self,
+        step: &PlannedStep,
+        pods: &PodStep,
+        mut pod: Replacement,
+    ) -> RunResult {
+        let now = self.now();
+        if let Some(obstacle) = self.creation_obstacle(pods, pod.node) {
+            return self.postpone(step, pod, STATUS_DELAY, &obstacle);
+        }
+
+        pod.phase = Phase::Gone;
+        self.check_pod_at(now + pods.options.downtime, step, pod);
+        Ok(())
+    }
+
+    fn try_start_pod(
+        &mut self,
+        step: &PlannedStep,
+        options: &PodOptions,
+        mut pod: Replacement,
+    ) -> RunResult {
+        let now = self.now();
+        if self.is_shutting_down(pod.node) {
+            self.check_pod_at(now + POLL, step, pod);
+            return Ok(());
+        }
+
+        self.start_pod(pod.node, options)?;
+        let until_first_probe = self.begin_probing(&mut pod, options);
+        self.check_pod_at(now + until_first_probe, step, pod);
+        Ok(())
+    }
+
+    /// Probes a new pod. Once it has passed for `min_ready` without a failure, the step moves on to
+    /// the next pod.
+    fn poll_readiness(
+        &mut self,
+        step: &PlannedStep,
+        pods: &PodStep,
+        mut pod: Replacement,
+        passing_since: Option<Time>,
+    ) -> RunResult {
+        let now = self.now();
+        let options = &pods.options;
+        if let Err(reason) = self.probe(pod.node, options.readiness) {
+            if now >= pod.deadline {
+                return self.stall(pods, &pod, &reason);
+            }
+            pod.phase = Phase::Probing(None);
+            self.check_pod_at(now + options.probe_period, step, pod);
+            return Ok(());
+        }
+
+        let passing_since = passing_since.unwrap_or(now);
+        let ready_at = passing_since + options.min_ready;
+        if now < ready_at {
+            pod.phase = Phase::Probing(Some(passing_since));
+            let wait = options.probe_period.min(ready_at.since(now));
+            self.check_pod_at(now + wait, step, pod);
+            return Ok(());
+        }
+
+        self.report_pod(pod.node, PodChange::Ready, "is ready")?;
+        self.replace_in_turn(step, &pod.queue, pod.step_began)
+    }
+
+    fn check_pod_at(&mut self, time: Time, step: &PlannedStep, pod: Replacement) {
+        self.script_mut().timers.add_pod(time, step, pod);
     }
 
     /// Starts the grace period, with the preStop hook or else with SIGTERM.
@@ -199,8 +280,9 @@ impl dyn Backend<'_> + '_ {
         self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
         pod.deadline = self.now() + options.grace;
 
-        let runs_hook = options.fails_over && options.grace > Span::ZERO;
-        if runs_hook && self.start_hook(pod.node)? {
+        let has_hook = options.fails_over && options.grace > Span::ZERO;
+        let is_hook_running = if has_hook { self.start_hook(pod.node)? } else { false };
+        if is_hook_running {
             pod.phase = Phase::Hook;
         } else {
             self.terminate_pod(pod);
@@ -262,7 +344,7 @@ impl dyn Backend<'_> + '_ {
         if now >= pod.deadline {
             return self.abandon(&pod, obstacle);
         }
-        self.script_mut().timers.add_pod(now + wait, step, pod);
+        self.check_pod_at(now + wait, step, pod);
         Ok(())
     }
 
@@ -279,7 +361,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     fn has_slots(&self, node: NodeNo) -> bool {
-        self.view().myself(node).is_some_and(|it| it.flags.is_master() && it.slot_count > 0)
+        is_master_with_slots(&*self.view(), node)
     }
 
     /// Sends CLUSTER FAILOVER to a master's first connected replica. Returns true if it was sent.
@@ -287,26 +369,36 @@ impl dyn Backend<'_> + '_ {
         if !self.has_slots(node) {
             return Ok(false);
         }
-        let view = self.view();
-        let is_replica = |&other: &NodeNo| {
-            view.myself(other).is_some_and(|it| it.master == view.id(node))
-                && view.has_master_link(other)
-        };
-        let replica = self.plan().roster.members().find(is_replica);
-        let address = replica.map(|replica| view.address(replica));
-        drop(view);
-        let Some(address) = address else {
+        let Some(replica) = self.connected_replica_address(node) else {
             let text = "has no connected replica for its preStop hook";
-            return self.report_pod(node, PodChange::HookFailed, text).map(|()| false);
+            self.report_pod(node, PodChange::HookFailed, text)?;
+            return Ok(false);
         };
+
+        // The transcript shows the command without the password.
         let mut command = argv!["cluster", "failover"];
-        let line = RedisCli::to(address, command.clone()).line;
+        let line = RedisCli::to(replica, command.clone()).line;
         self.emit_from_timer(RecordEvent::Step(line, StepDuration::default()))?;
-        let password = self.plan().nodes[node.index()].config.get("requirepass");
-        if let Some(password) = password.filter(|it| !it.is_empty()) {
+
+        let config = &self.plan().nodes[node.index()].config;
+        if let Some(password) = config.get("requirepass")
+            && !password.is_empty()
+        {
             command = [argv!["--no-auth-warning", "-a", password], command].concat();
         }
-        self.spawn_redis_cli(&RedisCli::to(address, command)).map(|()| true)
+        self.spawn_redis_cli(&RedisCli::to(replica, command))?;
+        Ok(true)
+    }
+
+    fn connected_replica_address(&self, master: NodeNo) -> Option<SocketAddr> {
+        let view = self.view();
+        for node in self.plan().roster.members() {
+            let is_replica = view.myself(node).is_some_and(|entry| entry.master == view.id(master));
+            if is_replica && view.has_master_link(node) {
+                return Some(view.address(node));
+            }
+        }
+        None
     }
 
     /// Starts the new server. The faults fail if the script has started the node in the meantime,
@@ -359,12 +451,15 @@ impl dyn Backend<'_> + '_ {
 
     /// Returns an address that no node has had before.
     fn new_address(&mut self, node: NodeNo) -> SocketAddr {
+        let plan = self.plan();
+        let network = plan.header.pod_network.to_bits();
         loop {
             self.script_mut().pods.addresses += 1;
-            let network = self.plan().header.pod_network.to_bits();
             let ip = Ipv4Addr::from_bits(network.wrapping_add(self.script().pods.addresses));
-            let moves = self.plan().steps.iter().flat_map(|it| it.step.moves()).map(|(_, to)| to);
-            if self.plan().roster.addresses().chain(moves).all(|taken| taken.ip() != ip) {
+
+            let moves = plan.steps.iter().flat_map(|planned| planned.step.moves());
+            let mut reserved = plan.roster.addresses().chain(moves.map(|(_, to)| to));
+            if reserved.all(|address| address.ip() != ip) {
                 return SocketAddr::new(ip.into(), self.view().address(node).port());
             }
         }
@@ -372,25 +467,37 @@ impl dyn Backend<'_> + '_ {
 
     /// Runs a readiness probe. The error is the reason for its failure.
     fn probe(&self, node: NodeNo, readiness: Readiness) -> Result<(), String> {
-        let (view, status) = (self.view(), self.status(node));
-        let is_replica = || view.myself(node).is_some_and(|it| it.flags.is_replica());
-        let reason = match readiness {
-            Readiness::None if status != ProcessStatus::Down => return Ok(()),
-            _ if view.is_up(node) && view.is_loading(node) => "it is loading",
-            _ if status != ProcessStatus::Running => {
-                return Err(format!("it is {}", status_word(status)));
+        let view = self.view();
+        let status = self.status(node);
+        if readiness == Readiness::None && status != ProcessStatus::Down {
+            return Ok(());
+        }
+
+        // Every probe needs a reply to PING.
+        if view.is_up(node) && view.is_loading(node) {
+            return Err("it is loading".to_owned());
+        }
+        if status != ProcessStatus::Running {
+            return Err(format!("it is {}", status_word(status)));
+        }
+        if readiness == Readiness::Ping {
+            return Ok(());
+        }
+
+        // The stricter probes also need `cluster_state:ok`.
+        let is_alone = view.known_nodes(node) == Some(1);
+        if view.state_ok(node) != Some(true) {
+            let reason = if is_alone { "it knows no other node" } else { "cluster_state:fail" };
+            return Err(reason.to_owned());
+        }
+
+        if readiness == Readiness::Synced {
+            let is_replica = view.myself(node).is_some_and(|myself| myself.flags.is_replica());
+            if is_replica && !view.has_master_link(node) {
+                return Err("master_link_status:down".to_owned());
             }
-            Readiness::Ping => return Ok(()),
-            _ if view.known_nodes(node) == Some(1) && view.state_ok(node) != Some(true) => {
-                "it knows no other node"
-            }
-            _ if view.state_ok(node) != Some(true) => "cluster_state:fail",
-            Readiness::Synced if is_replica() && !view.has_master_link(node) => {
-                "master_link_status:down"
-            }
-            _ => return Ok(()),
-        };
-        Err(reason.to_owned())
+        }
+        Ok(())
     }
 
     fn stall(&mut self, pods: &PodStep, pod: &Replacement, reason: &str) -> RunResult {

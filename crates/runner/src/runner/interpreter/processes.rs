@@ -31,11 +31,19 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn process(&mut self, action: ProcessAction, nodes: &[NodeNo]) -> RunResult {
         match action {
             ProcessAction::Start | ProcessAction::Restart => {
-                nodes.iter().try_for_each(|&node| self.launch(action, node))?;
-                nodes.iter().try_for_each(|&node| self.must_start(node))
+                // Launch all nodes before waiting, so that they start concurrently.
+                for &node in nodes {
+                    self.launch(action, node)?;
+                }
+                for &node in nodes {
+                    self.must_start(node)?;
+                }
+                Ok(())
             }
             ProcessAction::Stop => {
-                nodes.iter().try_for_each(|&node| self.must_apply(&Fault::Terminate(node)))?;
+                for &node in nodes {
+                    self.must_apply(&Fault::Terminate(node))?;
+                }
                 for &node in nodes {
                     // A paused process handles the signal only when it is resumed.
                     if self.status(node) != ProcessStatus::Paused {
@@ -54,17 +62,22 @@ impl dyn Backend<'_> + '_ {
     /// Executes a process step from a timer, without waiting.
     pub(super) fn signal(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
         let status = self.status(node);
-        match (action, status) {
-            (ProcessAction::Restart, _) | (ProcessAction::Start, ProcessStatus::Crashing) => {
+        match action {
+            ProcessAction::Restart => {
                 if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
                     self.must_apply(&Fault::Terminate(node))?;
                 }
                 self.start_when_down(node);
-                Ok(())
             }
-            (ProcessAction::Start, _) => self.must_apply(&Fault::Start(node)),
-            _ => action.fault(node).map_or(Ok(()), |fault| self.must_apply(&fault)),
+            ProcessAction::Start if status == ProcessStatus::Crashing => self.start_when_down(node),
+            ProcessAction::Start => self.must_apply(&Fault::Start(node))?,
+            _ => {
+                if let Some(fault) = action.fault(node) {
+                    self.must_apply(&fault)?;
+                }
+            }
         }
+        Ok(())
     }
 
     /// Executes a `reboot`, `restart … at` or `upgrade` step and waits for it to complete.
@@ -79,7 +92,9 @@ impl dyn Backend<'_> + '_ {
             Step::RestartAt(node, _) => std::slice::from_ref(node),
             _ => &[],
         };
-        self.advance_until(NEVER, &mut |run| !nodes.iter().any(|&it| run.is_shutting_down(it)))?;
+        self.advance_until(NEVER, &mut |run| {
+            !nodes.iter().any(|&node| run.is_shutting_down(node))
+        })?;
         match step {
             Step::RestartAt(node, _) if !stays_down => self.must_start(*node),
             _ => Ok(()),

@@ -1,7 +1,7 @@
 //! Steps that send commands and check their replies.
 
 use crate::runner::interpreter::client::{NoReply, StepClient};
-use crate::runner::interpreter::replies::{self, Unmet};
+use crate::runner::interpreter::replies;
 use crate::runner::interpreter::{Already, Backend, Observed, status_word};
 use crate::runner::record::RecordEvent;
 use crate::runner::{Halt, RunResult};
@@ -55,23 +55,31 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         let end = deadline.min(self.script().horizon);
-        let mut last = None;
+
+        let mut last_mismatch = None;
         loop {
-            match self.inquire(inquiry, deadline) {
-                // If the first reply matches, the condition already held before the wait.
-                Ok(Ok(())) => return Ok(last.is_none().then(|| "already true".to_owned())),
-                Ok(Err(found)) => last = Some(found),
+            let verdict = match self.inquire(inquiry, deadline) {
+                Ok(verdict) => verdict,
                 Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
                 Err(halt) => return Err(halt),
+            };
+            match verdict {
+                // If the first reply matches, the condition already held before the wait.
+                Ok(()) if last_mismatch.is_none() => return Ok(Some("already true".to_owned())),
+                Ok(()) => return Ok(None),
+                Err(reply) => last_mismatch = Some(reply),
             }
-            let next = self.now() + PERIOD;
-            self.advance(next.min(end))?;
-            if next > end {
+
+            let next_attempt = self.now() + PERIOD;
+            self.advance(next_attempt.min(end))?;
+            if next_attempt > end {
                 break;
             }
         }
-        let found = last.unwrap_or_else(|| self.describe_no_reply(&inquiry.asked));
-        Err(self.timed_out(begin, deadline > end, Observed::found(&found)))
+
+        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&inquiry.asked));
+        let hit_run_limit = deadline > end;
+        Err(self.timed_out(begin, hit_run_limit, Observed::found(&found)))
     }
 
     /// Describes a missing reply. If one of the target nodes is not running, the description names
@@ -92,31 +100,37 @@ impl dyn Backend<'_> + '_ {
     /// `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
         let nodes = self.target_nodes(&inquiry.asked);
-        let follows = matches!(inquiry.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
-        let password = self.script().password.clone();
-        let net = self.transport();
-        let client = |&node: &NodeNo| StepClient::new(net.address(node), follows, password.clone());
-        let mut clients: Vec<StepClient> = nodes.iter().map(client).collect();
-        let mut verdict = match nodes.is_empty() {
-            true => Err(Unmet::Unanswered("no node is running".to_owned())),
-            false => Ok(None),
-        };
-        for n in 0..inquiry.times {
+        if nodes.is_empty() {
+            return Ok(Err("no node is running".to_owned()));
+        }
+
+        let follows_redirects =
+            matches!(inquiry.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
+        let mut clients: Vec<StepClient> =
+            nodes.iter().map(|&node| self.client_for(node, follows_redirects)).collect();
+
+        let mut verdict = Ok(None);
+        for round in 0..inquiry.times {
             let mut replies = Vec::new();
             for (&node, client) in nodes.iter().zip(&mut clients) {
-                let command = args(inquiry.command_at(n));
-                let reply = self.call(client, command, deadline)?;
-                replies.push((self.plan().name(node), reply.map_err(NoReply::words)));
+                let reply = self.call(client, args(inquiry.command_at(round)), deadline)?;
+                replies.push((self.plan().name(node), reply.map_err(NoReply::description)));
             }
-            verdict = verdict.and_then(|_| replies::check_replies(inquiry, &replies, n));
+            verdict = replies::check_replies(inquiry, &replies, round);
             if verdict.is_err() {
                 break;
             }
         }
+
         for client in &mut clients {
             client.close(self.transport());
         }
         Ok(replies::conclude(inquiry, verdict))
+    }
+
+    fn client_for(&mut self, node: NodeNo, follows_redirects: bool) -> StepClient {
+        let password = self.script().password.clone();
+        StepClient::new(self.transport().address(node), follows_redirects, password)
     }
 
     /// Returns the nodes that a query is sent to.
@@ -146,9 +160,7 @@ impl dyn Backend<'_> + '_ {
         command: Args,
         deadline: Time,
     ) -> RunResult<Result<Reply, NoReply>> {
-        let password = self.script().password.clone();
-        let address = self.transport().address(node);
-        let mut client = StepClient::new(address, redirections == Redirections::Follow, password);
+        let mut client = self.client_for(node, redirections == Redirections::Follow);
         let reply = self.call(&mut client, command, deadline);
         client.close(self.transport());
         reply
@@ -166,9 +178,11 @@ impl dyn Backend<'_> + '_ {
             if let Some(result) = client.advance(self.transport()) {
                 return Ok(result);
             }
+
             let end = deadline.min(self.script().horizon);
-            let wakes = client.wakes_at().unwrap_or(NEVER);
-            if !self.tick(end.min(wakes))? && end <= wakes {
+            let retry_at = client.wakes_at().unwrap_or(NEVER);
+            let had_event = self.tick(end.min(retry_at))?;
+            if !had_event && end <= retry_at {
                 client.close(self.transport());
                 return Err(Halt::TimeUp);
             }
@@ -177,7 +191,7 @@ impl dyn Backend<'_> + '_ {
 }
 
 impl NoReply {
-    fn words(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             NoReply::Refused => "connection refused",
             NoReply::Lost => "the connection was lost",

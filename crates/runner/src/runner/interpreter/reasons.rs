@@ -59,26 +59,36 @@ pub(crate) enum DownReason {
 impl DownReason {
     /// Returns the reason if this node reports `cluster_state:fail`.
     pub(crate) fn of(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<DownReason> {
-        view.state_ok(node).filter(|is_ok| !is_ok)?;
+        if view.state_ok(node) != Some(false) {
+            return None;
+        }
+
         let owners: Vec<PeerEntry> = peers(view, node).filter(|peer| peer.slot_count > 0).collect();
-        let masters = owners.iter().filter(|peer| peer.flags.is_master());
-        let reachable = masters.clone().filter(|peer| !peer.flags.is_failing()).count();
-        let masters = masters.count();
-        let failed: Vec<&PeerEntry> =
-            owners.iter().filter(|peer| peer.flags.any(Flags::FAIL)).collect();
-        let ranges = view.slot_ranges(node).into_iter();
-        Some(match ranges.map(|(first, last, _)| last.number() - first.number() + 1).sum() {
-            0 if view.known_nodes(node) == Some(1) => DownReason::Alone,
-            0 => DownReason::NoSlots,
-            _ if reachable < majority(masters) => DownReason::Minority(reachable, masters),
-            _ if !failed.is_empty() => {
-                let slots = failed.iter().map(|peer| u32::from(peer.slot_count)).sum();
-                let names = failed.iter().map(|peer| name_of(plan, view, peer.id));
-                DownReason::Failed(names.collect(), slots)
-            }
-            SLOTS => DownReason::RejoinDelay,
-            assigned => DownReason::Unassigned(SLOTS - assigned),
-        })
+        let ranges = view.slot_ranges(node);
+        let assigned: u16 =
+            ranges.iter().map(|(first, last, _)| last.number() - first.number() + 1).sum();
+        if assigned == 0 {
+            let is_alone = view.known_nodes(node) == Some(1);
+            return Some(if is_alone { DownReason::Alone } else { DownReason::NoSlots });
+        }
+
+        let masters: Vec<_> = owners.iter().filter(|peer| peer.flags.is_master()).collect();
+        let reachable = masters.iter().filter(|peer| !peer.flags.is_failing()).count();
+        if reachable < majority(masters.len()) {
+            return Some(DownReason::Minority(reachable, masters.len()));
+        }
+
+        let failed: Vec<_> = owners.iter().filter(|peer| peer.flags.any(Flags::FAIL)).collect();
+        if !failed.is_empty() {
+            let names = failed.iter().map(|peer| name_of(plan, view, peer.id)).collect();
+            let slots = failed.iter().map(|peer| u32::from(peer.slot_count)).sum();
+            return Some(DownReason::Failed(names, slots));
+        }
+
+        if assigned < SLOTS {
+            return Some(DownReason::Unassigned(SLOTS - assigned));
+        }
+        Some(DownReason::RejoinDelay)
     }
 
     /// Describes the reason. `several` selects the plural form.
@@ -108,22 +118,29 @@ impl DownReason {
 
     /// Returns a suggested fix.
     pub(crate) fn hint(&self, plan: &Plan, view: &dyn ClusterView) -> Option<String> {
-        let down = || plan.roster.members().filter(|&node| !view.is_up(node));
         match self {
-            DownReason::Alone => Some(
-                "join them with `redis-cli --cluster create`, or set `formed = true` in `[cluster]`"
-                    .to_owned(),
-            ),
+            DownReason::Alone => {
+                let hint = "join them with `redis-cli --cluster create`, \
+                            or set `formed = true` in `[cluster]`";
+                Some(hint.to_owned())
+            }
             DownReason::NoSlots | DownReason::Unassigned(_) => {
                 Some("`redis-cli --cluster fix` assigns slots that have no owner".to_owned())
             }
             DownReason::Minority(..) | DownReason::Failed(..) => {
-                let down: Vec<String> = down().map(|node| plan.name(node)).collect();
-                let is_cut = view.paths().impaired().any(|(.., path)| path.is_closed());
-                match down.is_empty() {
-                    false => Some(format!("not running: {}", listed(&down))),
-                    true => is_cut.then(|| "the network is partitioned; `heal` restores it".to_owned()),
+                let down: Vec<String> = plan
+                    .roster
+                    .members()
+                    .filter(|&node| !view.is_up(node))
+                    .map(|node| plan.name(node))
+                    .collect();
+                if !down.is_empty() {
+                    return Some(format!("not running: {}", listed(&down)));
                 }
+                if view.paths().impaired().any(|(.., path)| path.is_closed()) {
+                    return Some("the network is partitioned; `heal` restores it".to_owned());
+                }
+                None
             }
             DownReason::RejoinDelay => None,
         }
@@ -151,28 +168,37 @@ pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<Str
 
 /// Describes a node failure or partition that no node has detected yet, if there is one.
 pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
-    let up: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
-    let is_unmarked = |node: &NodeNo| {
-        let Some(id) = view.id(*node) else { return false };
-        let mut flags = up.iter().filter_map(|&it| Some(view.find(it, id)?.flags)).peekable();
-        flags.peek().is_some() && !flags.any(|flags| flags.any(Flags::FAIL))
-    };
-    let down = plan.roster.members().filter(|&node| !view.is_up(node)).filter(is_unmarked);
-    let down: Vec<String> = down.map(|node| plan.name(node)).collect();
-    if !down.is_empty() {
-        return Some(format!("no node has marked {} as failed yet", listed(&down)));
-    }
-    let is_unseen = |from: NodeNo, to: NodeNo| {
-        view.id(to).and_then(|id| view.find(from, id)).is_some_and(|peer| !peer.flags.is_failing())
-    };
-    let mut cut = view.paths().impaired().filter(|(.., path)| path.is_closed());
-    let is_undetected = cut.any(|(from, to, _)| match (from, to) {
-        (Site::Node(from), Site::Node(to)) => {
-            view.is_up(from) && view.is_up(to) && is_unseen(from, to) && is_unseen(to, from)
+    let running: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
+    let mut unnoticed = Vec::new();
+    for node in plan.roster.members() {
+        if !view.is_up(node) && is_known_but_not_failed(view, &running, node) {
+            unnoticed.push(plan.name(node));
         }
-        _ => false,
-    });
-    is_undetected.then(|| "no node has detected the partition yet".to_owned())
+    }
+    if !unnoticed.is_empty() {
+        return Some(format!("no node has marked {} as failed yet", listed(&unnoticed)));
+    }
+
+    for (from, to, _) in view.paths().impaired().filter(|(.., path)| path.is_closed()) {
+        let (Site::Node(from), Site::Node(to)) = (from, to) else { continue };
+        let are_both_up = view.is_up(from) && view.is_up(to);
+        if are_both_up && sees_as_healthy(view, from, to) && sees_as_healthy(view, to, from) {
+            return Some("no node has detected the partition yet".to_owned());
+        }
+    }
+    None
+}
+
+/// Returns true if at least one of `observers` knows `node`, and none has marked it as FAIL.
+fn is_known_but_not_failed(view: &dyn ClusterView, observers: &[NodeNo], node: NodeNo) -> bool {
+    let Some(id) = view.id(node) else { return false };
+    let mut entries = observers.iter().filter_map(|&observer| view.find(observer, id)).peekable();
+    entries.peek().is_some() && !entries.any(|entry| entry.flags.any(Flags::FAIL))
+}
+
+fn sees_as_healthy(view: &dyn ClusterView, node: NodeNo, peer: NodeNo) -> bool {
+    let entry = view.id(peer).and_then(|id| view.find(node, id));
+    entry.is_some_and(|entry| !entry.flags.is_failing())
 }
 
 /// Explains why nodes cannot connect to each other after a CLUSTER MEET.
@@ -184,15 +210,24 @@ pub(crate) fn why_not_connected(
     if let Some(node) = nodes.iter().find(|&&node| !view.is_up(node)) {
         return Some(format!("{} is not running", plan.name(*node)));
     }
-    let closed =
-        |from: NodeNo, to: NodeNo| view.paths().between(from.into(), to.into()).is_closed();
-    nodes.iter().find_map(|&from| {
-        let beyond =
-            nodes.iter().filter(|&&to| to != from && (closed(from, to) || closed(to, from)));
-        let beyond: Vec<String> = beyond.map(|&to| plan.name(to)).collect();
-        let ports = if beyond.len() == 1 { "port" } else { "ports" };
-        (!beyond.is_empty()).then(|| {
-            format!("{} cannot reach the bus {ports} of {}", plan.name(from), listed(&beyond))
-        })
-    })
+
+    for &from in nodes {
+        let unreachable: Vec<String> = nodes
+            .iter()
+            .filter(|&&to| to != from && is_cut_either_way(view, from.into(), to.into()))
+            .map(|&to| plan.name(to))
+            .collect();
+        if unreachable.is_empty() {
+            continue;
+        }
+
+        let name = plan.name(from);
+        let ports = if unreachable.len() == 1 { "port" } else { "ports" };
+        return Some(format!("{name} cannot reach the bus {ports} of {}", listed(&unreachable)));
+    }
+    None
+}
+
+fn is_cut_either_way(view: &dyn ClusterView, from: Site, to: Site) -> bool {
+    view.paths().between(from, to).is_closed() || view.paths().between(to, from).is_closed()
 }

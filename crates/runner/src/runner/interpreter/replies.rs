@@ -24,40 +24,71 @@ pub(crate) enum Unmet {
 /// A node's name, paired with its reply or with the reason why it did not reply.
 pub(crate) type NamedReply = (String, Result<Reply, &'static str>);
 
-/// Checks the replies to the `n`th repetition of the command. If a negated query matches, returns
-/// the replies as text for the failure message.
+/// The part of a node's reply that a query checks.
+struct CheckedText<'a> {
+    node: &'a str,
+    text: String,
+}
+
+impl CheckedText<'_> {
+    fn describe(&self) -> String {
+        format!("{}: {}", self.node, shown(&self.text))
+    }
+}
+
+/// Checks the replies to one repetition of the command. If a negated query matches, returns the
+/// replies as text for the failure message.
 pub(crate) fn check_replies(
     inquiry: &ClientQuery,
     replies: &[NamedReply],
-    n: u64,
+    round: u64,
 ) -> Result<Option<String>, Unmet> {
-    let mut texts: Vec<(&str, String)> = Vec::new();
-    for (name, reply) in replies {
-        let unanswered = |why: &&str| Unmet::Unanswered(format!("{name}: {why}"));
-        let reply = reply.as_ref().map_err(unanswered)?;
-        if inquiry.test == ReplyCheck::Answered && reply.error().is_some() {
-            return Err(Unmet::Mismatch(format!("{name}: {}", shown(&text(reply)))));
-        }
-        let text = match (reply, &inquiry.test) {
-            // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept
-            // both forms.
-            (Reply::Nil | Reply::NilArray, ReplyCheck::Equal(value)) if !value.at(n).is_empty() => {
-                "(nil)".to_owned()
-            }
-            _ => part(inquiry, reply, name).map_err(Unmet::Unanswered)?,
-        };
-        texts.push((name, text));
+    let mut answers = Vec::new();
+    for (node, reply) in replies {
+        let reply = reply.as_ref().map_err(|why| Unmet::Unanswered(format!("{node}: {why}")))?;
+        let text = text_to_check(inquiry, reply, node, round)?;
+        answers.push(CheckedText { node, text });
     }
-    let verdict = match &inquiry.test {
-        ReplyCheck::Same | ReplyCheck::Different => compare(&inquiry.test, &texts),
-        test => match texts.iter().find(|(_, text)| !holds(test, text, n)) {
-            None => Ok(()),
-            Some((name, text)) => Err(format!("{name}: {}", shown(text))),
-        },
+
+    let mismatch = match &inquiry.test {
+        ReplyCheck::Same => describe_difference(&answers),
+        ReplyCheck::Different => describe_duplicate(&answers),
+        test => answers
+            .iter()
+            .find(|answer| !holds(test, &answer.text, round))
+            .map(CheckedText::describe),
     };
-    verdict.map_err(Unmet::Mismatch)?;
-    let replies = texts.iter().map(|(name, text)| format!("{name}: {}", shown(text)));
-    Ok(inquiry.negated.then(|| replies.take(REPLIES_MAX).collect::<Vec<_>>().join("; ")))
+    if let Some(mismatch) = mismatch {
+        return Err(Unmet::Mismatch(mismatch));
+    }
+
+    if !inquiry.negated {
+        return Ok(None);
+    }
+    let matched: Vec<_> = answers.iter().take(REPLIES_MAX).map(CheckedText::describe).collect();
+    Ok(Some(matched.join("; ")))
+}
+
+/// Converts a node's reply to the text that the query compares with its expected value.
+fn text_to_check(
+    inquiry: &ClientQuery,
+    reply: &Reply,
+    node: &str,
+    round: u64,
+) -> Result<String, Unmet> {
+    if inquiry.test == ReplyCheck::Answered && reply.error().is_some() {
+        return Err(Unmet::Mismatch(format!("{node}: {}", shown(&text(reply)))));
+    }
+
+    // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept both.
+    if matches!(reply, Reply::Nil | Reply::NilArray)
+        && let ReplyCheck::Equal(expected) = &inquiry.test
+        && !expected.at(round).is_empty()
+    {
+        return Ok("(nil)".to_owned());
+    }
+
+    requested_part(inquiry, reply, node).map_err(Unmet::Unanswered)
 }
 
 /// Inverts the result if the query is negated. The error describes the actual replies.
@@ -73,40 +104,39 @@ pub(crate) fn conclude(
     }
 }
 
-fn compare(test: &ReplyCheck, texts: &[(&str, String)]) -> Result<(), String> {
-    let describe = |at: usize| {
-        let (name, text) = &texts[at];
-        format!("{name}: {}", shown(text))
-    };
-    for (at, (_, text)) in texts.iter().enumerate() {
-        let equal = texts[..at].iter().position(|(_, other)| other == text);
-        match (test, equal) {
-            (ReplyCheck::Same, None) if at > 0 => {
-                return Err(format!("{}; {}", describe(0), describe(at)));
-            }
-            (ReplyCheck::Different, Some(first)) => {
-                return Err(format!("{}; {}", describe(first), describe(at)));
-            }
-            _ => {}
+/// Describes the first two answers that differ, if any do.
+fn describe_difference(answers: &[CheckedText<'_>]) -> Option<String> {
+    let (first, others) = answers.split_first()?;
+    let different = others.iter().find(|other| other.text != first.text)?;
+    Some(format!("{}; {}", first.describe(), different.describe()))
+}
+
+/// Describes the first two answers that are equal, if any are.
+fn describe_duplicate(answers: &[CheckedText<'_>]) -> Option<String> {
+    for (index, answer) in answers.iter().enumerate() {
+        if let Some(earlier) = answers[..index].iter().find(|other| other.text == answer.text) {
+            return Some(format!("{}; {}", earlier.describe(), answer.describe()));
         }
     }
-    Ok(())
+    None
 }
 
 /// Returns the requested INFO field, or the whole reply if no field was requested. A missing field
 /// is an error.
-fn part(inquiry: &ClientQuery, reply: &Reply, name: &str) -> Result<String, String> {
+fn requested_part(inquiry: &ClientQuery, reply: &Reply, node: &str) -> Result<String, String> {
     let text = text(reply);
     let Some(field) = &inquiry.field else { return Ok(text) };
-    let lines = || text.lines().filter_map(|line| line.split_once(':'));
-    match lines().find(|(name, _)| name == field) {
-        Some((_, value)) => Ok(value.to_owned()),
-        None => {
-            let near = suggest::nearest(field, lines().map(|(name, _)| name));
-            let near = near.map_or(String::new(), |near| format!("; did you mean `{near}`?"));
-            Err(format!("{name}: INFO has no field `{field}`{near}"))
-        }
+
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    if let Some((_, value)) = fields.clone().find(|(name, _)| name == field) {
+        return Ok(value.to_owned());
     }
+
+    let mut message = format!("{node}: INFO has no field `{field}`");
+    if let Some(similar) = suggest::nearest(field, fields.map(|(name, _)| name)) {
+        message += &format!("; did you mean `{similar}`?");
+    }
+    Err(message)
 }
 
 /// Formats a reply as redis-cli does when its output is a pipe.
@@ -136,5 +166,21 @@ fn holds(test: &ReplyCheck, text: &str, n: u64) -> bool {
             text.parse().is_ok_and(|found: i64| comparison.holds(found, *number))
         }
         ReplyCheck::Answered | ReplyCheck::Same | ReplyCheck::Different => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn comparisons_name_the_first_offending_pair() {
+        let answers = [("7000", "a"), ("7001", "b"), ("7002", "b")]
+            .map(|(node, text)| CheckedText { node, text: text.to_owned() });
+
+        assert_eq!(describe_difference(&answers).unwrap(), "7000: a; 7001: b");
+        assert_eq!(describe_difference(&answers[1..]), None);
+        assert_eq!(describe_duplicate(&answers).unwrap(), "7001: b; 7002: b");
+        assert_eq!(describe_duplicate(&answers[..2]), None);
     }
 }

@@ -112,6 +112,13 @@ fn pass_on(sink: &mut dyn Sink, record: &Record) -> RunResult {
     }
 }
 
+/// A position in the output of a process, which is a list of chunks.
+#[derive(Clone, Copy, Default)]
+struct OutputPosition {
+    chunk: usize,
+    byte: usize,
+}
+
 /// The terminal of one redis-cli process.
 pub(crate) struct Terminal {
     pub(crate) tool: ToolNo,
@@ -122,9 +129,8 @@ pub(crate) struct Terminal {
     expects_abort: bool,
     /// The command-line arguments.
     words: Vec<String>,
-    /// The read position in the process's output, as a chunk index and a byte offset within that
-    /// chunk.
-    taken: (usize, usize),
+    /// The end of the output that has been read.
+    taken: OutputPosition,
     /// Output that has been read but not shown, because its line is incomplete.
     held_back: Vec<(TextSource, String)>,
     /// All output shown so far.
@@ -141,6 +147,7 @@ impl dyn TerminalHost<'_> + '_ {
         let hint = self.hint_for(cli);
         let mut terminal = self.open_terminal(cli);
         let unread = self.interact(cli, &mut terminal)?;
+
         let tool = terminal.tool;
         if cli.manner == CliRunMode::Background && unread.is_none() {
             if cli.is_session() {
@@ -151,11 +158,12 @@ impl dyn TerminalHost<'_> + '_ {
             self.terminals_mut().background = Some(terminal);
             return Ok(());
         }
+
         let has_failed =
             !matches!(self.tools().status(tool), Status::Ended(ExitCode(0)) | Status::Interrupted);
         self.conclude(terminal)?;
         match unread {
-            Some(line) => Err(self.unread(line, hint)),
+            Some(line) => Err(self.unread_input_error(line, hint)),
             None => self.tool_exited(cli, has_failed, hint),
         }
     }
@@ -167,8 +175,10 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Describes what the background redis-cli is waiting for.
     pub fn describe_background_tool(&self) -> Observed {
-        let none = || "no redis-cli is running in the background".into();
-        self.terminals().background.as_ref().map_or_else(none, |it| self.awaited_by(it))
+        match &self.terminals().background {
+            Some(terminal) => self.awaited_by(terminal),
+            None => "no redis-cli is running in the background".into(),
+        }
     }
 
     fn type_line(&mut self, tool: ToolNo, line: &str) {
@@ -183,26 +193,29 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Starts redis-cli in a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
-        let (dies_after, site) = match cli.manner {
-            CliRunMode::Aborted(requests) => (Some(requests), Site::Clients),
-            CliRunMode::Beside(node) => (None, Site::Beside(node)),
-            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => {
-                (None, Site::Clients)
-            }
+        let dies_after = match cli.manner {
+            CliRunMode::Aborted(requests) => Some(requests),
+            _ => None,
         };
+        let site = match cli.manner {
+            CliRunMode::Beside(node) => Site::Beside(node),
+            _ => Site::Clients,
+        };
+
         let stdout_is_terminal = cli.filters.is_empty();
         let shell = Shell { stdin_is_terminal: true, stdout_is_terminal, ..Shell::default() };
-        let words = cli.words.clone();
         let invocation =
-            Invocation { words: words.clone(), shell, dies_after, ..Invocation::default() };
+            Invocation { words: cli.words.clone(), shell, dies_after, ..Invocation::default() };
         let (tools, net) = self.tools_mut();
+        let tool = tools.start_at(net, site, invocation);
+
         Terminal {
-            tool: tools.start_at(net, site, invocation),
+            tool,
             span: self.script().span.clone(),
             job: Job::Foreground,
             expects_abort: dies_after.is_some(),
-            words,
-            taken: (0, 0),
+            words: cli.words.clone(),
+            taken: OutputPosition::default(),
             held_back: Vec::new(),
             output: String::new(),
             filters: cli.filters.clone(),
@@ -226,38 +239,43 @@ impl dyn TerminalHost<'_> + '_ {
         outcome
     }
 
+    /// Alternates between running redis-cli and typing its next line of input. Returns the first
+    /// line that is left when it exits.
     fn feed_input<'c>(
         &mut self,
         cli: &'c RedisCli,
         terminal: &mut Terminal,
     ) -> RunResult<Option<&'c TypedLine>> {
         let tool = terminal.tool;
-        let mut typed = cli.typed.iter().peekable();
-        let mut last = None;
+        let mut input = cli.typed.iter().peekable();
+        let mut last_typed = None;
+
         loop {
             self.show(terminal)?;
             match self.tools().status(tool) {
-                Status::Running
-                    if cli.manner == CliRunMode::Background && typed.peek().is_none() =>
-                {
-                    return Ok(None);
-                }
                 Status::Running => {
-                    let outcome = self.run_tool(tool);
-                    let last = last.filter(|_| cli.is_session());
-                    outcome.map_err(|halt| self.explain_time_limit(halt, terminal, last))?;
-                }
-                Status::Asks { question } => match typed.next() {
-                    Some(line) => {
-                        self.advance(self.now() + self.plan().header.typing)?;
-                        last = Some(line);
-                        self.type_line(tool, &line.text);
+                    // The script moves on once a background job has read all of its input.
+                    if cli.manner == CliRunMode::Background && input.peek().is_none() {
+                        return Ok(None);
                     }
-                    None if cli.is_session() || cli.reads_argument() => self.end_input(tool),
-                    None => return Err(unanswered(terminal, &question)),
-                },
+                    if let Err(halt) = self.run_tool(tool) {
+                        let pending_command = if cli.is_session() { last_typed } else { None };
+                        return Err(self.explain_time_limit(halt, terminal, pending_command));
+                    }
+                }
+                Status::Asks { question } => {
+                    if let Some(line) = input.next() {
+                        self.advance(self.now() + self.plan().header.typing)?;
+                        self.type_line(tool, &line.text);
+                        last_typed = Some(line);
+                    } else if cli.is_session() || cli.reads_argument() {
+                        self.end_input(tool);
+                    } else {
+                        return Err(unanswered(terminal, &question));
+                    }
+                }
                 Status::Ended(_) | Status::Interrupted | Status::Stuck(_) => {
-                    return Ok(typed.next());
+                    return Ok(input.next());
                 }
             }
         }
@@ -276,11 +294,13 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Flushes all remaining background output at the end of the run.
     pub fn show_rest_of_background(&mut self) {
-        let background = self.terminals_mut().background.take();
-        // Ignore cancellation by the sink, since the run is over anyway.
-        let _ = background.map_or(Ok(()), |terminal| self.show_rest(terminal));
-        let mut detached = std::mem::take(&mut self.terminals_mut().detached).into_iter();
-        let _ = detached.try_for_each(|terminal| self.show_rest(terminal));
+        // Cancellation by the sink is not an error here, since the run is over anyway.
+        if let Some(terminal) = self.terminals_mut().background.take() {
+            let _ = self.show_rest(terminal);
+        }
+        for terminal in std::mem::take(&mut self.terminals_mut().detached) {
+            let Ok(()) = self.show_rest(terminal) else { break };
+        }
     }
 
     fn show_rest(&mut self, mut terminal: Terminal) -> RunResult {
@@ -309,19 +329,26 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Shows the output of timer-started processes that have exited.
     pub fn show_detached(&mut self) -> RunResult {
-        let has_ended =
-            |tools: &Tools, terminal: &Terminal| !tools.status(terminal.tool).is_alive();
         // This runs after every event, so return early without allocating.
-        let any_has_ended =
-            || self.terminals().detached.iter().any(|it| has_ended(self.tools(), it));
-        if self.script().terminal_is_taken || !any_has_ended() {
+        if self.script().terminal_is_taken {
             return Ok(());
         }
+        if self.terminals().detached.iter().all(|terminal| self.is_alive(terminal)) {
+            return Ok(());
+        }
+
         let detached = std::mem::take(&mut self.terminals_mut().detached);
-        let (ended, others): (Vec<_>, _) =
-            detached.into_iter().partition(|it| has_ended(self.tools(), it));
-        self.terminals_mut().detached = others;
-        ended.into_iter().try_for_each(|terminal| self.end_detached(terminal))
+        let (alive, exited): (Vec<_>, Vec<_>) =
+            detached.into_iter().partition(|terminal| self.is_alive(terminal));
+        self.terminals_mut().detached = alive;
+        for terminal in exited {
+            self.end_detached(terminal)?;
+        }
+        Ok(())
+    }
+
+    fn is_alive(&self, terminal: &Terminal) -> bool {
+        self.tools().status(terminal.tool).is_alive()
     }
 
     fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
@@ -358,6 +385,7 @@ impl dyn TerminalHost<'_> + '_ {
             }
             Status::Running => unreachable!("redis-cli has already stopped"),
         }
+
         self.script_mut().output = terminal.output;
         let (tools, net) = self.tools_mut();
         tools.forget(net, terminal.tool);

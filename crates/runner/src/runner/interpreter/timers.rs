@@ -18,7 +18,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
-use sim_scenario::step::{Command, ProcessAction, Step};
+use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
@@ -109,7 +109,12 @@ impl Timers {
     }
 
     fn take_due(&mut self, now: Time) -> Option<Timer> {
-        Some(self.queue.first_entry().filter(|first| first.key().0 <= now)?.remove())
+        let first = self.queue.first_entry()?;
+        let &(due, _) = first.key();
+        if due > now {
+            return None;
+        }
+        Some(first.remove())
     }
 }
 
@@ -125,8 +130,9 @@ impl ScriptState {
 impl dyn Backend<'_> + '_ {
     /// Schedules a delayed step, such as `after 5s kill 7002`.
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
-        let (at, step) = (self.now() + after, PlannedStep { after: None, ..step.clone() });
-        self.script_mut().timers.add(at, Timer { step, action: TimerAction::Execute(number) });
+        let due = self.now() + after;
+        let step = PlannedStep { after: None, ..step.clone() };
+        self.script_mut().timers.add(due, Timer { step, action: TimerAction::Execute(number) });
     }
 
     /// Schedules the end of a step's faults. For `pause 7001 for 3s`, the timer starts immediately.
@@ -162,9 +168,11 @@ impl dyn Backend<'_> + '_ {
             Step::RestartAt(node, _) => (vec![*node], true),
             _ => return,
         };
+
         let now = self.now();
         let ScriptState { timers, faults, .. } = self.script_mut();
         let Some(delay) = step.lasts else {
+            // A step without `for` is permanent.
             for node in nodes {
                 timers.cancel_restart(node);
             }
@@ -186,11 +194,14 @@ impl dyn Backend<'_> + '_ {
     pub fn start_timers_of_dead_nodes(&mut self) {
         let mut index = 0;
         while let Some(AfterDeath { nodes, .. }) = self.script().timers.after_deaths.get(index) {
-            if nodes.iter().any(|&node| self.is_armed(node) || self.is_shutting_down(node)) {
+            let is_exit_pending =
+                nodes.iter().any(|&node| self.is_armed(node) || self.is_shutting_down(node));
+            if is_exit_pending {
                 index += 1;
                 continue;
             }
 
+            // The wait is over. If no node is down, there is nothing to restart.
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let now = self.now();
             let timers = &mut self.script_mut().timers;
@@ -200,6 +211,7 @@ impl dyn Backend<'_> + '_ {
                 continue;
             }
 
+            // Other steps have registered their restart already, in `schedule_restart`.
             if is_crash_point {
                 timers.restarts.extend(nodes.iter().map(|&node| (node, id)));
             }
@@ -210,62 +222,81 @@ impl dyn Backend<'_> + '_ {
     pub fn run_due_timers(&mut self) -> RunResult {
         self.run_due_patterns()?;
         loop {
-            let (now, script) = (self.now(), self.script_mut());
-            let Some(Timer { step, action }) = script.timers.take_due(now) else { return Ok(()) };
+            let now = self.now();
+            let script = self.script_mut();
+            let Some(timer) = script.timers.take_due(now) else { return Ok(()) };
+
             // Attribute a failure to the timer's step rather than to the interrupted step.
-            let span = replace(&mut script.span, step.span.clone());
-            match action {
-                TimerAction::Execute(number) => {
-                    let outcome = self.step_without_waiting(number, &step);
-                    self.skip_if_impossible(outcome, &step.text)?;
-                }
-                TimerAction::Expire(id) => {
-                    self.end_faults(&step, id)?;
-                    self.report_expiry(&step)?;
-                }
-                TimerAction::Restart(id, nodes) => {
-                    self.restart_after_fault(id, &nodes)?;
-                    self.report_expiry(&step)?;
-                }
-                TimerAction::Pod(pod) => self.continue_pod(&step, pod)?,
-            }
-            self.script_mut().span = span;
+            let interrupted = replace(&mut script.span, timer.step.span.clone());
+            self.fire_timer(timer)?;
+            self.script_mut().span = interrupted;
         }
     }
 
+    fn fire_timer(&mut self, Timer { step, action }: Timer) -> RunResult {
+        match action {
+            TimerAction::Execute(number) => {
+                let outcome = self.step_without_waiting(number, &step);
+                self.skip_if_impossible(outcome, &step.text)
+            }
+            TimerAction::Expire(id) => {
+                self.end_faults(&step, id)?;
+                self.report_expiry(&step)
+            }
+            TimerAction::Restart(id, nodes) => {
+                self.restart_after_fault(id, &nodes)?;
+                self.report_expiry(&step)
+            }
+            TimerAction::Pod(pod) => self.continue_pod(&step, pod),
+        }
+    }
+
+    /// Starts a delayed step. A timer must not advance the clock, so nothing waits for its effect.
     fn step_without_waiting(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         self.check_targets_are_running(step)?;
-        let mut already = None;
+
+        let mut skip_reason = None;
         match &step.step {
+            // These steps emit their own records, so they return without the report below.
+            Step::Pods(pods) => return self.begin_pods(step, pods),
+            Step::Command(Command::RedisCli(cli)) => {
+                return self.start_delayed_cli(cli, &step.text);
+            }
+            Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
+
             Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) => {
                 self.change_machine(&step.step, step.lasts.is_some())?;
             }
             Step::Process(ProcessAction::Pause, _) => {
-                already = self.start_faults(step, EffectCheck::Skipped)?;
+                skip_reason = self.start_faults(step, EffectCheck::Skipped)?;
             }
             Step::Process(action, nodes) => {
-                nodes.iter().try_for_each(|&node| self.signal(*action, node))?;
+                for &node in nodes {
+                    self.signal(*action, node)?;
+                }
             }
-            Step::Disturb(_) => already = self.start_faults(step, EffectCheck::Required)?,
+            Step::Disturb(_) => skip_reason = self.start_faults(step, EffectCheck::Required)?,
             Step::Pattern(pattern) => {
                 self.start_pattern(number, pattern)?;
             }
-            Step::Pods(pods) => return self.begin_pods(step, pods),
             Step::StartWorkload(name) => self.start_workload(name),
-            Step::Command(Command::RedisCli(cli)) => {
-                let connected = self.connect_direct(cli);
-                let text = connected.as_ref().map_or(&step.text, |cli| &cli.line);
-                self.emit_from_timer(RecordEvent::Step(text.clone(), StepDuration::default()))?;
-                return self
-                    .spawn_redis_cli(&self.with_password(connected.as_ref().unwrap_or(cli)));
-            }
-            Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
+
             // The parser rejects `after` on all other steps.
             _ => {}
         }
         self.schedule_restart(step);
-        let took = StepDuration { time: Span::ZERO, already };
+
+        let took = StepDuration { time: Span::ZERO, already: skip_reason };
         self.emit_from_timer(RecordEvent::Step(step.text.clone(), took))
+    }
+
+    fn start_delayed_cli(&mut self, cli: &RedisCli, text: &str) -> RunResult {
+        let connected = self.connect_direct(cli);
+        let line = connected.as_ref().map_or(text, |cli| &cli.line);
+        self.emit_from_timer(RecordEvent::Step(line.to_owned(), StepDuration::default()))?;
+
+        let cli = connected.as_ref().unwrap_or(cli);
+        self.spawn_redis_cli(&self.with_password(cli))
     }
 
     fn restart_after_fault(&mut self, id: FaultId, nodes: &[NodeNo]) -> RunResult {
@@ -297,8 +328,10 @@ impl dyn Backend<'_> + '_ {
         let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));
         let Some((&(at, _), timer)) = pending else { return Ok(()) };
         self.script_mut().span = timer.step.span.clone();
-        let (now, at) = (human(Span(self.now().0)), human(Span(at.0)));
-        let label = format!("it is due at +{at}, but the script ends at +{now}");
+
+        let now = human(Span(self.now().0));
+        let due = human(Span(at.0));
+        let label = format!("it is due at +{due}, but the script ends at +{now}");
         self.script().unexpected("this step never ran", label)
     }
 }

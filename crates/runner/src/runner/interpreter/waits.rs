@@ -28,7 +28,7 @@ impl<'a> WaitGoal<'a> {
 
     /// Returns true if the wait is over.
     pub fn is_reached<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
-        self.condition.holds(view) || self.failed.as_mut().is_some_and(|it| it.holds(view))
+        self.condition.holds(view) || self.failed.as_mut().is_some_and(|failed| failed.holds(view))
     }
 }
 
@@ -51,19 +51,23 @@ impl dyn Backend<'_> + '_ {
     /// Waits until a pre-formed cluster serves. If some members are down from the start, waits a
     /// limited time for the others to mark them as FAIL and to fail over.
     pub fn wait_until_serving(&mut self, node_timeout: Span) -> RunResult {
-        let (plan, serves) = (self.plan(), Condition::Cluster(State::Ok));
+        let plan = self.plan();
         let absent = plan.absent();
-        let sees = |node| {
-            absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))
-        };
-        let is_known = Condition::Every(plan.roster.members().flat_map(sees).collect());
-        let goal = |condition| WaitGoal::new(plan, condition);
+
         let mut deadline = NEVER;
         if !absent.is_empty() {
+            let mut detections = Vec::new();
+            for node in plan.roster.members() {
+                for &down in &absent {
+                    detections.push((node, Condition::Sees(node, down, PeerStatus::Fail)));
+                }
+            }
             deadline = self.now() + node_timeout.times(TIMEOUTS_TO_SETTLE);
-            self.wait_for(&mut goal(&is_known), deadline)?;
+            self.wait_for(&mut WaitGoal::new(plan, &Condition::Every(detections)), deadline)?;
         }
-        self.wait_for(&mut goal(&serves), deadline).map(drop)
+
+        self.wait_for(&mut WaitGoal::new(plan, &Condition::Cluster(State::Ok)), deadline)?;
+        Ok(())
     }
 
     pub(super) fn begin_wait(&self, within: Option<Span>) -> (Time, Time) {
@@ -95,14 +99,26 @@ impl dyn Backend<'_> + '_ {
         condition: &Condition,
         within: Option<Span>,
     ) -> RunResult<Already> {
-        let (plan, (begin, deadline)) = (self.plan(), self.begin_wait(within));
-        let watch = |condition| WatchedCondition::new(plan, condition, "");
-        let failed = condition.with_pfail_as_fail();
-        let failed = failed.as_ref().filter(|failed| !watch(failed).holds(&*self.view()));
-        let mut goal = WaitGoal { condition: watch(condition), failed: failed.map(watch) };
+        let plan = self.plan();
+        let (begin, deadline) = self.begin_wait(within);
+
+        // A node can skip PFAIL, so FAIL also ends a wait for PFAIL, unless it is set already.
+        let fail_condition = condition.with_pfail_as_fail();
+        let mut goal = WaitGoal::new(plan, condition);
+        if let Some(failed) = &fail_condition {
+            let has_failed_already = WatchedCondition::new(plan, failed, "").holds(&*self.view());
+            if !has_failed_already {
+                goal.failed = Some(WatchedCondition::new(plan, failed, ""));
+            }
+        }
+
         let outcome = self.wait_for(&mut goal, deadline);
         self.end_wait(begin, outcome, &|run| goal.condition.found(&*run.view()))?;
-        Ok((self.now() == begin).then(|| goal.condition.already(&*self.view())))
+
+        if self.now() == begin {
+            return Ok(Some(goal.condition.already(&*self.view())));
+        }
+        Ok(None)
     }
 
     /// Executes `wait for redis-cli`.
@@ -120,12 +136,14 @@ impl dyn Backend<'_> + '_ {
 
     /// Builds the error for a wait that has timed out or has reached the run's time limit.
     pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
-        let (waited, span) = (human(self.now().elapsed_since(begin)), self.script().span.clone());
+        let waited = human(self.now().elapsed_since(begin));
+        let span = self.script().span.clone();
         let Observed { found, hint } = found;
         if !at_limit {
             let failure = Diagnostic::new(format!("timed out after {waited}"), span, found);
             return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
         }
+
         let limit = human(self.plan().header.limit);
         let message = format!("the run reached its time limit of {limit} after waiting {waited}");
         let hint = hint.or_else(|| self.script().limit_hint(self.plan()));

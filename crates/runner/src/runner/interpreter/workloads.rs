@@ -13,6 +13,7 @@ impl dyn Backend<'_> + '_ {
         self.stop_workload(name)?;
         let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
         self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
+
         let Some(summary) = summary else { return Ok(()) };
         for loss in &summary.losses {
             let cause = summary.events[loss.event].cause;
@@ -41,9 +42,11 @@ impl dyn Backend<'_> + '_ {
         WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion,
         text: &str,
     ) -> RunResult {
-        if !self.can_count(figure)
-            || matches!(operand, WorkloadOperand::Figure(other) if !self.can_count(other))
-        {
+        let is_supported = match operand {
+            WorkloadOperand::Number(_) => self.can_count(figure),
+            WorkloadOperand::Figure(other) => self.can_count(figure) && self.can_count(other),
+        };
+        if !is_supported {
             let already = Some("skipped: this backend cannot count this statistic".to_owned());
             let took = record::StepDuration { time: Span::ZERO, already };
             return self.emit(RecordEvent::Step(text.to_owned(), took));

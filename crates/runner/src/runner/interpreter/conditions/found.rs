@@ -4,12 +4,12 @@
 //! negation.
 
 use crate::runner::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, matches_sight, number, status_word,
+    WatchedCondition, entries_for, epochs_differ, has_status, number, status_word,
 };
 use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, Operand, PEER_STATUSES, PeerStatus};
+use sim_scenario::condition::{Condition, Field, Operand, PEER_STATUSES, PeerStatus};
 use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
@@ -18,78 +18,103 @@ const DESCRIBED_MAX: usize = 3;
 const NONE_RUNS: &str = "no node is running";
 
 impl WatchedCondition<'_> {
+    /// Describes the part of the cluster's state that a condition refers to.
     pub(crate) fn describe(&self, view: &dyn ClusterView, condition: &Condition) -> String {
-        let name = |node: &NodeNo| self.plan.name(*node);
-        let of_node = |node: &NodeNo, describe: &dyn Fn() -> String| match view.state_ok(*node) {
-            Some(_) => format!("{} {}", name(node), describe()),
-            None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
-            None if view.is_up(*node) => format!("{} is not in cluster mode", name(node)),
-            None => format!("{} is not running", name(node)),
-        };
-        let down_reason = |node| DownReason::of(self.plan, view, node);
         match condition {
+            // Compound conditions.
             Condition::Not(inner) => self.describe(view, inner),
             Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
                 self.describe_parts(view, condition)
             }
+
+            // Conditions on the whole cluster.
+            Condition::Cluster(_) => {
+                self.tally(view, |node| DownReason::of(self.plan, view, node), describe_state)
+            }
+            Condition::NodesAgree => self.describe_agreement(view),
+            Condition::EpochsDiffer => self.describe_epochs(view),
+            Condition::SlotOwner(slot, _) => self.describe_owners(view, *slot),
             Condition::RangeOwner(first, last, owner) => {
-                let is_wrong = |slot: &Slot| {
-                    let part = Condition::SlotOwner(*slot, *owner);
-                    !WatchedCondition::new(self.plan, &part, self.output).holds(view)
-                };
-                let slot = first.up_to(*last).find(is_wrong).unwrap_or(*first);
+                let slot =
+                    self.first_slot_not_owned_by(view, *first, *last, *owner).unwrap_or(*first);
                 format!("for slot {slot}, {}", self.describe_owners(view, slot))
             }
-            Condition::Cluster(_) => self.tally(view, down_reason, state),
-            Condition::NodesAgree => self.describe_agreement(view),
-            Condition::EpochsDiffer => self.tally(
-                view,
-                |node| epochs_differ(view, node),
-                |differ, _| {
-                    let masters = if *differ { "no two masters" } else { "two masters" };
-                    format!("that {masters} have the same config epoch")
-                },
-            ),
-            Condition::SlotOwner(slot, _) => self.describe_owners(view, *slot),
+
+            // Conditions on one node.
             Condition::Running(node, _) => {
-                format!("{} is {}", name(node), status_word(view.status(*node)))
+                format!("{} is {}", self.plan.name(*node), status_word(view.status(*node)))
             }
-            Condition::State(node, _) => {
-                of_node(node, &|| format!("reports {}", state(&down_reason(*node), false)))
-            }
-            Condition::SlotCount(node, ..) => of_node(node, &|| {
+            Condition::State(node, _) => self.describe_node(view, *node, &|| {
+                let reason = DownReason::of(self.plan, view, *node);
+                format!("reports {}", describe_state(&reason, false))
+            }),
+            Condition::SlotCount(node, ..) => self.describe_node(view, *node, &|| {
                 let count = view.myself(*node).map_or(0, |myself| myself.slot_count);
                 format!("owns {}", plural(usize::from(count), "slot"))
             }),
-            Condition::Knows(node, _) => of_node(node, &|| {
+            Condition::Knows(node, _) => self.describe_node(view, *node, &|| {
                 format!("knows {}", plural(view.known_nodes(*node).unwrap_or(0), "node"))
             }),
-            Condition::Field(node, field, _, operand) => of_node(node, &|| {
-                let info = view.info(*node).unwrap_or_default();
-                let value = format!("has {}:{}", field.0, number(&info, field));
-                match operand {
-                    Operand::Number(_) => value,
-                    Operand::Field(other) => {
-                        format!("{value} and {}:{}", other.0, number(&info, other))
-                    }
-                }
+            Condition::Field(node, field, _, operand) => self.describe_node(view, *node, &|| {
+                describe_fields(&view.info(*node).unwrap_or_default(), field, operand)
             }),
-            Condition::Sees(node, subject, _) => of_node(node, &|| {
-                let peers = entries_for(view, *node, *subject);
-                let entries: Vec<String> = peers.map(|peer| self.flags(view, &peer)).collect();
-                match entries.is_empty() {
-                    true => format!("does not know {}", name(subject)),
-                    false if node == subject => format!("sees itself as {}", entries.join("; ")),
-                    false => format!("sees {} as {}", name(subject), entries.join("; ")),
+            Condition::Sees(node, subject, _) => {
+                self.describe_node(view, *node, &|| self.describe_entries(view, *node, *subject))
+            }
+            Condition::Key(node, key, _) => {
+                let name = self.plan.name(*node);
+                match view.key(*node, key) {
+                    Some(value) => format!("{name} {}", describe_key(key, &value)),
+                    None if view.is_unresponsive(*node) => format!("{name} is not responding"),
+                    None => format!("{name} is not running"),
                 }
-            }),
-            Condition::Key(node, key, _) => match view.key(*node, key) {
-                Some(value) => format!("{} {}", name(node), describe_key(key, &value)),
-                None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
-                None => format!("{} is not running", name(node)),
-            },
+            }
+
             Condition::Output(text) => describe_output(self.output.trim_end(), text),
         }
+    }
+
+    /// Returns a node's name, followed by `details` or by the reason why it has no cluster state.
+    fn describe_node(
+        &self,
+        view: &dyn ClusterView,
+        node: NodeNo,
+        details: &dyn Fn() -> String,
+    ) -> String {
+        let name = self.plan.name(node);
+        if view.state_ok(node).is_some() {
+            format!("{name} {}", details())
+        } else if view.is_unresponsive(node) {
+            format!("{name} is not responding")
+        } else if view.is_up(node) {
+            format!("{name} is not in cluster mode")
+        } else {
+            format!("{name} is not running")
+        }
+    }
+
+    /// Describes the entries for `subject` in the node table of `node`.
+    fn describe_entries(&self, view: &dyn ClusterView, node: NodeNo, subject: NodeNo) -> String {
+        let entries: Vec<String> =
+            entries_for(view, node, subject).map(|peer| self.describe_flags(view, &peer)).collect();
+        if entries.is_empty() {
+            format!("does not know {}", self.plan.name(subject))
+        } else if node == subject {
+            format!("sees itself as {}", entries.join("; "))
+        } else {
+            format!("sees {} as {}", self.plan.name(subject), entries.join("; "))
+        }
+    }
+
+    fn describe_epochs(&self, view: &dyn ClusterView) -> String {
+        self.tally(
+            view,
+            |node| epochs_differ(view, node),
+            |differ, _| {
+                let masters = if *differ { "no two masters" } else { "two masters" };
+                format!("that {masters} have the same config epoch")
+            },
+        )
     }
 
     /// Describes the first false subcondition, or the first few subconditions if they all hold.
@@ -97,26 +122,33 @@ impl WatchedCondition<'_> {
         if let Some(unmet) = self.unmet(view, condition) {
             return self.describe(view, unmet);
         }
+
         let mut parts =
             super::parts(self.plan, view, condition).map(|part| self.describe(view, part));
-        let described: Vec<String> = parts.by_ref().take(DESCRIBED_MAX).collect();
-        match (described.is_empty(), parts.next()) {
-            (true, _) => NONE_RUNS.to_owned(),
-            (false, None) => described.join("; "),
-            (false, Some(_)) => format!("{}; …", described.join("; ")),
+        let mut described: Vec<String> = parts.by_ref().take(DESCRIBED_MAX).collect();
+        if described.is_empty() {
+            return NONE_RUNS.to_owned();
         }
+        if parts.next().is_some() {
+            described.push("…".to_owned());
+        }
+        described.join("; ")
     }
 
     /// Describes a node table entry using the flag names of the condition language.
-    fn flags(&self, view: &dyn ClusterView, peer: &PeerEntry) -> String {
-        let statuses = PEER_STATUSES.iter().filter(|(_, status)| matches_sight(peer, *status));
-        let words = statuses.map(|&(word, status)| match (status, peer.master) {
-            (PeerStatus::Replica, Some(master)) => {
-                format!("{word} of {}", name_of(self.plan, view, master))
+    fn describe_flags(&self, view: &dyn ClusterView, peer: &PeerEntry) -> String {
+        let mut words = Vec::new();
+        for &(word, status) in PEER_STATUSES.iter().filter(|(_, status)| has_status(peer, *status))
+        {
+            if status == PeerStatus::Replica
+                && let Some(master) = peer.master
+            {
+                words.push(format!("{word} of {}", name_of(self.plan, view, master)));
+            } else {
+                words.push(word.to_owned());
             }
-            _ => word.to_owned(),
-        });
-        words.collect::<Vec<_>>().join(", ")
+        }
+        words.join(", ")
     }
 
     fn describe_owners(&self, view: &dyn ClusterView, slot: Slot) -> String {
@@ -130,55 +162,70 @@ impl WatchedCondition<'_> {
     /// Describes the first slot with a disputed owner. If there is none, lists the nodes that
     /// agree.
     fn describe_agreement(&self, view: &dyn ClusterView) -> String {
-        let (names, nodes): (Vec<String>, Vec<NodeNo>) = self.running(view).unzip();
-        let differs = |slot: &Slot| {
-            let mut owners = nodes.iter().map(|&node| view.owner(node, *slot));
-            owners.next().is_some_and(|first| owners.any(|owner| owner != first))
-        };
-        match (Slot::all().find(differs), names.as_slice()) {
-            (Some(slot), _) => format!("slot {slot}: {}", self.describe_owners(view, slot)),
-            (None, []) => NONE_RUNS.to_owned(),
-            (None, [name]) => format!("only {name} is running"),
-            (None, names) => format!("{} agree", listed(names)),
+        let nodes: Vec<NodeNo> = self.responding_nodes(view).collect();
+        let Some((&first, others)) = nodes.split_first() else { return NONE_RUNS.to_owned() };
+
+        for slot in Slot::all() {
+            let owner = view.owner(first, slot);
+            if others.iter().any(|&node| view.owner(node, slot) != owner) {
+                return format!("slot {slot}: {}", self.describe_owners(view, slot));
+            }
         }
+
+        if others.is_empty() {
+            return format!("only {} is running", self.plan.name(first));
+        }
+        let names: Vec<String> = nodes.iter().map(|&node| self.plan.name(node)).collect();
+        format!("{} agree", listed(&names))
     }
 
-    fn running(&self, view: &dyn ClusterView) -> impl Iterator<Item = (String, NodeNo)> {
-        let answers = |node: &NodeNo| {
-            super::is_active(self.plan, view, *node) && view.state_ok(*node).is_some()
-        };
-        self.plan.roster.members().filter(answers).map(|node| (self.plan.name(node), node))
+    fn responding_nodes(&self, view: &dyn ClusterView) -> impl Iterator<Item = NodeNo> {
+        self.plan.roster.members().filter(|&node| {
+            super::is_active(self.plan, view, node) && view.state_ok(node).is_some()
+        })
     }
 
-    /// Groups the running nodes by the result of `answer_of`. `words` formats each result, and
-    /// takes a flag that selects the plural form.
+    /// Groups the running nodes by their answer, as in `7000, 7001 report ok; 7002 reports fail`.
+    /// The second argument of `describe` selects the plural form.
     fn tally<T: PartialEq>(
         &self,
         view: &dyn ClusterView,
         answer_of: impl Fn(NodeNo) -> T,
-        words: impl Fn(&T, bool) -> String,
+        describe: impl Fn(&T, bool) -> String,
     ) -> String {
-        let mut answers: Vec<(T, Vec<String>)> = Vec::new();
-        for (name, node) in self.running(view) {
+        let mut groups: Vec<(T, Vec<String>)> = Vec::new();
+        for node in self.responding_nodes(view) {
+            let name = self.plan.name(node);
             let answer = answer_of(node);
-            match answers.iter_mut().find(|(known, _)| *known == answer) {
+            match groups.iter_mut().find(|(known, _)| *known == answer) {
                 Some((_, names)) => names.push(name),
-                None => answers.push((answer, vec![name])),
+                None => groups.push((answer, vec![name])),
             }
         }
-        let describe = |(answer, names): &(T, Vec<String>)| {
-            let several = names.len() > 1;
-            let verb = if several { "report" } else { "reports" };
-            format!("{} {verb} {}", listed(names), words(answer, several))
-        };
-        match answers.as_slice() {
-            [] => NONE_RUNS.to_owned(),
-            answers => answers.iter().map(describe).collect::<Vec<_>>().join("; "),
+        if groups.is_empty() {
+            return NONE_RUNS.to_owned();
         }
+
+        let mut clauses = Vec::new();
+        for (answer, names) in &groups {
+            let is_plural = names.len() > 1;
+            let verb = if is_plural { "report" } else { "reports" };
+            clauses.push(format!("{} {verb} {}", listed(names), describe(answer, is_plural)));
+        }
+        clauses.join("; ")
     }
 }
 
-fn state(reason: &Option<DownReason>, several: bool) -> String {
+/// Quotes the CLUSTER INFO fields on both sides of a comparison.
+fn describe_fields(info: &str, field: &Field, operand: &Operand) -> String {
+    let mut text = format!("has {}:{}", field.0, number(info, field));
+    if let Operand::Field(other) = operand {
+        text += &format!(" and {}:{}", other.0, number(info, other));
+    }
+    text
+}
+
+fn describe_state(reason: &Option<DownReason>, several: bool) -> String {
     match reason {
         None => "ok".to_owned(),
         Some(reason) => format!("fail: {}", reason.describe(several)),
@@ -188,11 +235,13 @@ fn state(reason: &Option<DownReason>, several: bool) -> String {
 /// Quotes the output line that contains `text`. Falls back to the last line if there is no match.
 fn describe_output(output: &str, text: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
-    match (lines.iter().find(|line| line.contains(text)), lines.as_slice()) {
-        (_, []) => "there was no output".to_owned(),
-        (Some(line), _) => format!("the output contains the line: {line}"),
-        (None, [line]) => format!("the output was: {line}"),
-        (None, [.., last]) => format!("the output has {} lines, ending with: {last}", lines.len()),
+    if let Some(line) = lines.iter().find(|line| line.contains(text)) {
+        return format!("the output contains the line: {line}");
+    }
+    match lines.as_slice() {
+        [] => "there was no output".to_owned(),
+        [line] => format!("the output was: {line}"),
+        [.., last] => format!("the output has {} lines, ending with: {last}", lines.len()),
     }
 }
 

@@ -47,14 +47,17 @@ impl dyn Backend<'_> + '_ {
     /// only waits for the pods that it has updated.
     fn update_obstacle(&self, step: &PodStep, node: NodeNo) -> Option<String> {
         let position = step.nodes.iter().position(|&other| other == node)?;
-        let mut pods = self.stateful_set(step, node);
+        let mut awaited = self.stateful_set(step, node);
         if !step.options.is_ordered {
-            pods.retain(|pod| pod.node.is_some_and(|it| step.nodes[..position].contains(&it)));
+            let updated = &step.nodes[..position];
+            awaited.retain(|pod| pod.node.is_some_and(|other| updated.contains(&other)));
         } else if self.plan().roster.pod(node).is_none() {
             // Without pod names, only the step shows which nodes form the StatefulSet.
-            pods.retain(|pod| pod.node.is_none_or(|it| step.nodes.contains(&it)));
+            awaited.retain(|pod| pod.node.is_none_or(|other| step.nodes.contains(&other)));
         }
-        Some(format!("is not replaced: the rollout has stalled, because {}", unready(&pods)?))
+
+        let reason = unready(&awaited)?;
+        Some(format!("is not replaced: the rollout has stalled, because {reason}"))
     }
 
     /// With `OrderedReady`, the controller creates a pod once all lower ordinals are ready.
@@ -62,10 +65,13 @@ impl dyn Backend<'_> + '_ {
         if !step.options.is_ordered {
             return None;
         }
-        let (_, own) = split_pod_name(self.plan().roster.pod(node)?)?;
-        let mut pods = self.stateful_set(step, node);
-        pods.retain(|pod| split_pod_name(&pod.name).is_some_and(|(_, ordinal)| ordinal < own));
-        Some(format!("is not created again, because {}", unready(&pods)?))
+
+        let (_, ordinal) = split_pod_name(self.plan().roster.pod(node)?)?;
+        let mut awaited = self.stateful_set(step, node);
+        awaited.retain(|pod| split_pod_name(&pod.name).is_some_and(|(_, other)| other < ordinal));
+
+        let reason = unready(&awaited)?;
+        Some(format!("is not created again, because {reason}"))
     }
 
     /// Returns all pods, except those that are known to be in another StatefulSet than `node`.
@@ -89,6 +95,8 @@ impl dyn Backend<'_> + '_ {
             }
             pods.push(PodStatus { name: self.pod_name(node), node: Some(node), is_ready });
         }
+
+        // Add the rows of the pod table that match no node.
         for name in &roster.unready_pods {
             if pods.iter().all(|pod| pod.name != *name) {
                 pods.push(PodStatus { name: name.clone(), node: None, is_ready: false });
@@ -118,7 +126,7 @@ impl dyn Backend<'_> + '_ {
 /// Returns a clause such as `cache-4 is not ready`, or `None` if all pods are ready.
 fn unready(pods: &[PodStatus]) -> Option<String> {
     let names: Vec<&str> =
-        pods.iter().filter(|it| !it.is_ready).map(|it| it.name.as_str()).collect();
+        pods.iter().filter(|pod| !pod.is_ready).map(|pod| pod.name.as_str()).collect();
     match names[..] {
         [] => None,
         [name] => Some(format!("{name} is not ready")),

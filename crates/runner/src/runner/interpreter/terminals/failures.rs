@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 
 use crate::runner::Halt;
 use crate::runner::interpreter::terminals::{Terminal, TerminalHost};
-use crate::runner::interpreter::{Observed, reasons, status_word};
+use crate::runner::interpreter::{ClusterView, Observed, reasons, status_word};
 use crate::runner::record::Ending;
 use sim_engine::admin::tools::{BlockedOn, resolve};
 use sim_engine::admin::{Address, initial_addresses};
+use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::step::TypedLine;
@@ -38,14 +39,18 @@ impl dyn TerminalHost<'_> + '_ {
         terminal: &Terminal,
         last: Option<&TypedLine>,
     ) -> Halt {
-        let is_requested = self.script().stops_on_request();
-        let (Halt::TimeUp, false) = (&halt, is_requested) else { return halt };
+        if !matches!(halt, Halt::TimeUp) || self.script().stops_on_request() {
+            return halt;
+        }
+
         let mut diagnostic = self.script().limit_reached(self.plan());
         let Some(line) = last else {
             let Observed { found, hint } = self.awaited_by(terminal);
             diagnostic.label = found;
             return Halt::Failed(Ending::Limit, diagnostic.maybe_hint(hint));
         };
+
+        // Point at the unanswered line, and mention the step as a second location.
         let step = std::mem::replace(&mut diagnostic.span, line.span.clone());
         diagnostic.label = "redis-cli is still waiting for the reply to this line".to_owned();
         let hint = "redis-cli reads the next line only after the reply to this one; \
@@ -56,44 +61,48 @@ impl dyn TerminalHost<'_> + '_ {
     /// Describes what a running redis-cli is waiting for, and why it is stuck.
     pub(super) fn awaited_by(&self, terminal: &Terminal) -> Observed {
         let view = self.view();
-        let server = |address: &Address| {
-            let at = resolve(address).ok().map(SocketAddr::from)?;
-            self.plan().roster.all().find(|&node| view.address(node) == at)
-        };
-        let is_silent = |address: &Address| {
-            let node = server(address)?;
-            let status = self.status(node);
-            let answers = status == ProcessStatus::Running;
-            (!answers).then(|| format!(": {} is {}", self.plan().name(node), status_word(status)))
-        };
         match self.tools().blocked_on(terminal.tool) {
-            Some(BlockedOn::Join) => {
-                let nodes = initial_addresses(&terminal.words)
-                    .iter()
-                    .filter_map(server)
-                    .collect::<Vec<_>>();
-                let waits = "redis-cli is still waiting for the nodes to join";
-                match reasons::why_not_connected(self.plan(), &*view, &nodes) {
-                    None => waits.into(),
-                    Some(why) => Observed {
-                        found: format!("{waits}: {why}"),
-                        hint: Some(ENDLESS_JOIN.to_owned()),
-                    },
-                }
-            }
+            Some(BlockedOn::Join) => self.describe_pending_join(&*view, terminal),
             Some(BlockedOn::Connection(to)) => {
-                let why = is_silent(&to).unwrap_or_default();
-                format!("redis-cli is still waiting for a connection to {to}{why}").into()
+                let status = self.status_suffix(&*view, &to);
+                format!("redis-cli is still waiting for a connection to {to}{status}").into()
             }
             Some(BlockedOn::Reply(sent)) => {
-                let why = is_silent(&sent.to).unwrap_or_default();
-                format!("redis-cli is still waiting for a reply ({sent}){why}").into()
+                let status = self.status_suffix(&*view, &sent.to);
+                format!("redis-cli is still waiting for a reply ({sent}){status}").into()
             }
             None => "redis-cli is still running".into(),
         }
     }
 
-    pub(super) fn unread(&self, line: &TypedLine, hint: Option<String>) -> Halt {
+    fn describe_pending_join(&self, view: &dyn ClusterView, terminal: &Terminal) -> Observed {
+        let nodes: Vec<NodeNo> = initial_addresses(&terminal.words)
+            .iter()
+            .filter_map(|address| self.node_at(view, address))
+            .collect();
+
+        let waiting = "redis-cli is still waiting for the nodes to join";
+        let Some(reason) = reasons::why_not_connected(self.plan(), view, &nodes) else {
+            return waiting.into();
+        };
+        Observed { found: format!("{waiting}: {reason}"), hint: Some(ENDLESS_JOIN.to_owned()) }
+    }
+
+    /// Returns a suffix such as `: 7001 is paused` if the node at `address` is not running.
+    fn status_suffix(&self, view: &dyn ClusterView, address: &Address) -> String {
+        let Some(node) = self.node_at(view, address) else { return String::new() };
+        match self.status(node) {
+            ProcessStatus::Running => String::new(),
+            status => format!(": {} is {}", self.plan().name(node), status_word(status)),
+        }
+    }
+
+    fn node_at(&self, view: &dyn ClusterView, address: &Address) -> Option<NodeNo> {
+        let address = SocketAddr::from(resolve(address).ok()?);
+        self.plan().roster.all().find(|&node| view.address(node) == address)
+    }
+
+    pub(super) fn unread_input_error(&self, line: &TypedLine, hint: Option<String>) -> Halt {
         let message = "redis-cli exited before it read this input";
         let label = match self.script().output.lines().rfind(|line| !line.trim().is_empty()) {
             Some(last) => format!("its last output was: {}", last.trim()),

@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::run_pipeline;
-use crate::runner::interpreter::terminals::{Terminal, TerminalHost};
+use crate::runner::interpreter::terminals::{OutputPosition, Terminal, TerminalHost};
 use crate::runner::record::{Channel, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
 use sim_engine::admin::tools::TextSource;
@@ -18,10 +18,14 @@ impl dyn TerminalHost<'_> + '_ {
         if terminal.filters.is_empty() {
             return Ok(code);
         }
-        let output: Vec<u8> = self.tools().printed(terminal.tool, |printed| {
-            let all = printed.iter().filter(|printed| printed.source == TextSource::Stdout);
-            all.flat_map(|printed| printed.text.iter().copied()).collect()
+
+        let output: Vec<u8> = self.tools().printed(terminal.tool, |chunks| {
+            let stdout = chunks.iter().filter(|chunk| chunk.source == TextSource::Stdout);
+            stdout.flat_map(|chunk| chunk.text.iter().copied()).collect()
         });
+
+        // The sink may replace the input of the pipeline. That only changes the text that is shown:
+        // `expect output` and the exit code are based on the actual output.
         let replacement = self.pipe_input(&output);
         let ended = run_pipeline(&terminal.filters, FilterOutput { output, code });
         terminal.output.push_str(&String::from_utf8_lossy(&ended.output));
@@ -68,19 +72,23 @@ impl dyn TerminalHost<'_> + '_ {
         Ok(())
     }
 
+    /// Moves the output that has not been read yet into the terminal's buffer.
     pub(super) fn take_printed(&self, terminal: &mut Terminal) {
-        let Terminal { tool, taken, held_back, .. } = terminal;
-        let (piece, bytes) = *taken;
-        self.tools().printed(*tool, |printed| {
-            let Some((last, before)) = printed.split_last() else { return };
-            *taken = (before.len(), last.text.len());
-            for (at, printed) in printed[piece..].iter().enumerate() {
-                // The last chunk may have grown since it was read.
-                let fresh = &printed.text[if at == 0 { bytes } else { 0 }..];
-                if !fresh.is_empty() {
-                    held_back.push((printed.source, String::from_utf8_lossy(fresh).into_owned()));
+        self.tools().printed(terminal.tool, |chunks| {
+            let Some(last) = chunks.last() else { return };
+
+            // The chunk that was read last may have grown, so continue in the middle of it.
+            let mut start = terminal.taken.byte;
+            for chunk in &chunks[terminal.taken.chunk..] {
+                let unread = &chunk.text[start..];
+                if !unread.is_empty() {
+                    let text = String::from_utf8_lossy(unread).into_owned();
+                    terminal.held_back.push((chunk.source, text));
                 }
+                start = 0;
             }
+
+            terminal.taken = OutputPosition { chunk: chunks.len() - 1, byte: last.text.len() };
         });
     }
 }
