@@ -11,31 +11,37 @@ use sim_store::rng::Seed;
 
 /// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
+    let nodes = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
+    let formed = plan.formation.map(|planned| Formation {
+        masters: plan.masters.clone(),
+        absent: plan.absent(),
+        current_epoch: planned.current_epoch,
+        start: planned.start,
+        spread: planned.spread,
+    });
+
     let header = &plan.header;
-    let node = |node: &NodePlan| NodeSetup {
+    Setup {
+        start: header.start,
+        network: header.network.clone(),
+        disks: header.disks,
+        formed,
+        crash_report: header.crash_report,
+        input_takes: header.input_takes,
+        memory_budget: header.memory_budget,
+        ..Setup::new(seed, nodes)
+    }
+}
+
+fn node_setup(plan: &Plan, node: &NodePlan) -> NodeSetup {
+    NodeSetup {
         ip: node.address.ip(),
         config: node.config.clone(),
         id: node.id,
         pids: node.pids.clone(),
         disk: Disk { nodes_conf: node.nodes_conf.as_deref().map(Into::into), ..Disk::default() },
-        host: header.host.clone(),
+        host: plan.header.host.clone(),
         clock_offset: node.clock_offset,
-    };
-    Setup {
-        start: header.start,
-        network: header.network.clone(),
-        disks: header.disks,
-        formed: plan.formation.map(|planned| Formation {
-            masters: plan.masters.clone(),
-            absent: plan.absent(),
-            current_epoch: planned.current_epoch,
-            start: planned.start,
-            spread: planned.spread,
-        }),
-        crash_report: header.crash_report,
-        input_takes: header.input_takes,
-        memory_budget: header.memory_budget,
-        ..Setup::new(seed, plan.nodes.iter().map(node).collect())
     }
 }
 

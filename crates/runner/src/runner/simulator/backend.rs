@@ -137,7 +137,7 @@ impl<'a> Backend<'a> for Runner<'a> {
             Some((_, Fault::Cut(paths))) if group_of.is_empty() => Affected::Paths(paths),
             _ => Affected::Between(group_of),
         };
-        self.track_network_fault(affected, false);
+        self.track_impairment(affected);
     }
 
     fn is_waiting_to_hold(&self, filter: MessageFilter) -> bool {

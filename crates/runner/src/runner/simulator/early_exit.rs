@@ -27,20 +27,20 @@ pub(crate) struct EarlyEnd {
 /// Returns the index from which all remaining steps are passive. A passive step only waits, or
 /// checks a condition that cannot change once the cluster is quiescent.
 pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
-    let is_quiet = |step: &PlannedStep| {
-        step.after.is_none()
-            && step.lasts.is_none()
-            && match &step.step {
-                Step::Wait(_)
-                | Step::Note(_)
-                | Step::Ask
-                | Step::Log(_)
-                | Step::ExpectInvariants(_) => true,
-                Step::Expect(condition) => is_stable(condition),
-                _ => false,
-            }
-    };
-    steps.iter().rposition(|step| !is_quiet(step)).map_or(0, |last| last + 1)
+    steps.iter().rposition(|step| !is_passive(step)).map_or(0, |last| last + 1)
+}
+
+fn is_passive(step: &PlannedStep) -> bool {
+    if step.after.is_some() || step.lasts.is_some() {
+        return false;
+    }
+    match &step.step {
+        Step::Wait(_) | Step::Note(_) | Step::Ask | Step::Log(_) | Step::ExpectInvariants(_) => {
+            true
+        }
+        Step::Expect(condition) => is_stable(condition),
+        _ => false,
+    }
 }
 
 fn is_stable(condition: &Condition) -> bool {
@@ -67,43 +67,72 @@ impl Runner<'_> {
 
     /// Returns true if the rest of the run can be skipped.
     pub(crate) fn can_end_early(&mut self) -> bool {
-        if !self.early_end.is_allowed || self.early_end.is_over {
-            return self.early_end.is_over;
-        }
-        if self.options.ends_despite_clients {
-            return self.is_quiescent_with_clients();
-        }
-        if !self.nothing_is_pending() || !self.stage.is_idle() {
-            self.early_end.since = None;
-            self.early_end.is_over = self.script.timers.is_empty()
-                && self.judge.as_ref().is_some_and(|it| self.is_stalled(&mut it.borrow_mut()));
-            return self.early_end.is_over;
-        }
-        let now = self.stage.now();
-        if self.judge.as_ref().is_some_and(|judge| judge.borrow_mut().has_recovered(now)) {
-            // All liveness deadlines have passed, so later events cannot change the verdict.
-            self.early_end.is_over = true;
-            return true;
-        }
-        let is_at_rest = self.stage.is_quiescent();
-        self.early_end.since = if is_at_rest { self.early_end.since.or(Some(now)) } else { None };
-        let quiescent_for = self.early_end.since.map(|since| now.elapsed_since(since));
-        self.early_end.is_over = match &self.judge {
-            None => quiescent_for.is_some_and(|span| span >= self.stage.settling_time()),
-            // Every node pings every other node within one node timeout (§7.4.3), so wait that long
-            // for changes to propagate.
-            Some(_) if quiescent_for.is_some_and(|span| span < self.stage.node_timeout()) => false,
-            Some(judge) => {
-                is_at_rest && judge.borrow_mut().try_settle_early(&self.stage.world)
-                    || self.is_stalled(&mut judge.borrow_mut())
-                    || self.has_settled_despite_cuts(&mut judge.borrow_mut())
-            }
-        };
-        // The end of a pause is not preceded by any activity, but it decides the downtime.
-        if self.early_end.is_over && self.judge.is_some() && self.any_node_pauses_writes() {
-            self.early_end.is_over = false;
+        if self.early_end.is_allowed && !self.early_end.is_over {
+            self.early_end.is_over = if self.options.ends_despite_clients {
+                self.poll_quiescence_with_clients()
+            } else {
+                self.poll_quiescence()
+            };
         }
         self.early_end.is_over
+    }
+
+    /// Tracks how long the cluster has been quiescent. Returns true once the outcome is final.
+    fn poll_quiescence(&mut self) -> bool {
+        if !self.nothing_is_pending() || !self.stage.is_idle() {
+            self.early_end.since = None;
+            // A run that still has work to do can only end early if it has stalled for good.
+            if self.script.timers.is_empty()
+                && let Some(checker) = &self.judge
+            {
+                return self.conclude_if_stalled(&mut checker.borrow_mut());
+            }
+            return false;
+        }
+
+        let now = self.stage.now();
+        if let Some(checker) = &self.judge
+            && checker.borrow_mut().has_recovered(now)
+        {
+            // All liveness deadlines have passed, so later events cannot change the verdict.
+            return true;
+        }
+
+        if !self.stage.is_quiescent() {
+            self.early_end.since = None;
+        } else if self.early_end.since.is_none() {
+            self.early_end.since = Some(now);
+        }
+        let quiescent_for = self.early_end.since.map(|since| now.elapsed_since(since));
+
+        let Some(checker) = &self.judge else {
+            return quiescent_for.is_some_and(|span| span >= self.stage.settling_time());
+        };
+        let has_verdict = self.try_conclude(&mut checker.borrow_mut(), quiescent_for);
+
+        // The end of a pause is not preceded by any activity, but it decides the downtime.
+        has_verdict && !self.any_node_pauses_writes()
+    }
+
+    /// Lets the checker reach its final verdict ahead of time. Returns true if it has done so.
+    fn try_conclude(&self, checker: &mut InvariantChecker, quiescent_for: Option<Span>) -> bool {
+        if let Some(quiescent_for) = quiescent_for {
+            // Every node pings every other node within one node timeout (§7.4.3), so wait that long
+            // for changes to propagate.
+            if quiescent_for < self.stage.node_timeout() {
+                return false;
+            }
+            let has_settled = checker.try_settle_early(&self.stage.world);
+            if has_settled {
+                return true;
+            }
+        }
+
+        let has_stalled = self.conclude_if_stalled(checker);
+        if has_stalled {
+            return true;
+        }
+        self.try_settle_despite_cuts(checker)
     }
 
     /// Notes that the current state stands for the rest of a wait.
@@ -120,32 +149,35 @@ impl Runner<'_> {
 
     /// Returns true if the cluster has stopped changing, whether or not it is healthy. The
     /// invariant checker can then determine the final result early.
-    fn is_stalled(&self, judge: &mut InvariantChecker) -> bool {
-        let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
-        let is_stalled = self.stage.now().elapsed_since(judge.last_event_at()) >= longest_pause
-            && self.stage.may_be_stable();
-        if is_stalled {
-            judge.skip_to_deadlines();
+    fn conclude_if_stalled(&self, checker: &mut InvariantChecker) -> bool {
+        let longest_pause = self.stage.max_idle_interval() + checker.clock_rollback();
+        let silence = self.stage.now().elapsed_since(checker.last_event_at());
+        if silence < longest_pause || !self.stage.may_be_stable() {
+            return false;
         }
-        is_stalled
+        checker.skip_to_deadlines();
+        true
     }
 
     /// Returns true if a cluster with permanent cuts has recovered and stopped changing.
-    fn has_settled_despite_cuts(&self, judge: &mut InvariantChecker) -> bool {
-        let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
-        self.stage.now().since(judge.last_activity().min(self.stage.now())) >= longest_pause
-            && self.stage.may_be_stable_despite_cuts()
-            && judge.try_settle_early(&self.stage.world)
+    fn try_settle_despite_cuts(&self, checker: &mut InvariantChecker) -> bool {
+        let now = self.stage.now();
+        let longest_pause = self.stage.max_idle_interval() + checker.clock_rollback();
+        let silence = now.since(checker.last_activity().min(now));
+        if silence < longest_pause || !self.stage.may_be_stable_despite_cuts() {
+            return false;
+        }
+        checker.try_settle_early(&self.stage.world)
     }
 
-    fn is_quiescent_with_clients(&mut self) -> bool {
+    /// Returns true once the cluster has been quiescent long enough for its clients to catch up.
+    fn poll_quiescence_with_clients(&mut self) -> bool {
         if !self.nothing_is_pending() || !self.stage.is_quiescent_ignoring_workloads() {
             self.early_end.since = None;
             return false;
         }
         let now = self.stage.now();
         let since = *self.early_end.since.get_or_insert(now);
-        self.early_end.is_over = now.elapsed_since(since) >= UNTIL_CLIENTS_NOTICE;
-        self.early_end.is_over
+        now.elapsed_since(since) >= UNTIL_CLIENTS_NOTICE
     }
 }

@@ -54,8 +54,9 @@ impl FailedAssertion {
         let mut step = plan.steps[index].clone();
         let is_unmet = matches!(ending, Ending::Unexpected | Ending::InVain | Ending::Limit);
         // A timer or the memory budget can also end the run during an assertion.
-        let is_own = failure.span == step.span && runner.stage.world.memory_overrun().is_none();
-        if !is_unmet || !is_own || !step.step.is_assertion() {
+        let is_caused_by_step =
+            failure.span == step.span && runner.stage.world.memory_overrun().is_none();
+        if !is_unmet || !is_caused_by_step || !step.step.is_assertion() {
             return None;
         }
         if step.has_names {
@@ -64,6 +65,7 @@ impl FailedAssertion {
 
         let failed = runner.stage.now();
         let obstacle = runner.obstacle(&step.step);
+        // Waiting longer is pointless for an `expect … for` that held at first.
         let has_held = step.lasts.is_some() && failed > began;
         let outlook = if has_held { None } else { runner.look_ahead(&step.step) };
         Some(FailedAssertion { index, step, ending, began, failed, obstacle, outlook })
@@ -95,7 +97,9 @@ impl Runner<'_> {
         if query.asked == QueryTarget::Running {
             return None;
         }
-        if let Some(role) = query.role_condition().filter(|_| !query.negated) {
+        if !query.negated
+            && let Some(role) = query.role_condition()
+        {
             return Some(role);
         }
 
@@ -103,12 +107,16 @@ impl Runner<'_> {
         let mut parts = Vec::new();
         for node in (self as &dyn Backend<'_>).target_nodes(&query.asked) {
             parts.push(Condition::Running(node, true));
+
+            // A node in state `fail` refuses commands with keys, unless configured otherwise.
             let config = &self.plan.nodes[node.index()].config;
             let reads_when_down =
-                config.get("cluster-allow-reads-when-down").is_some_and(|it| it == "yes");
-            if query.key().is_some() && view.state_ok(node).is_some() && !reads_when_down {
+                config.get("cluster-allow-reads-when-down").is_some_and(|value| value == "yes");
+            let is_cluster_node = view.state_ok(node).is_some();
+            if query.key().is_some() && is_cluster_node && !reads_when_down {
                 parts.push(Condition::State(node, State::Ok));
             }
+
             if let Some(owner) = self.redirection_target(query, node) {
                 parts.push(Condition::Running(owner, true));
             }

@@ -60,36 +60,46 @@ impl ActiveNetworkFault {
     }
 }
 
+/// Returns the path to which a fault adds delay or packet loss.
+fn impaired_path(fault: &Fault) -> Option<(Site, Site)> {
+    match *fault {
+        Fault::Delay(_, _, Delay::NONE) | Fault::Loss(_, _, 0) => None,
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => Some((from, to)),
+        _ => None,
+    }
+}
+
 impl Runner<'_> {
     /// Applies a step's faults, and tracks the ones that are required to have an effect.
     pub(super) fn inject_tracked(&mut self, faults: &[Fault]) -> RunResult {
         match faults {
+            [Fault::Heal] => return self.heal(),
+            [Fault::Release(..), ..] => return self.release(faults),
             [Fault::Partition(groups)] => {
                 let group_of = NetworkBaseline::of(&self.stage.world).group_of(groups);
-                self.track_network_fault(Affected::Between(group_of), true);
+                self.track_cut(Affected::Between(group_of));
             }
-            [Fault::Cut(ways)] => self.track_network_fault(Affected::Paths(ways.clone()), true),
-            [Fault::Heal] => {
-                let (over, still) = self.faults.active.drain(..).partition(|fault| fault.is_cut);
-                self.faults.active = still;
-                self.interpreter().must_apply(&Fault::Heal)?;
-                return self.check_faults_had_effect(&over);
-            }
+            [Fault::Cut(paths)] => self.track_cut(Affected::Paths(paths.clone())),
             [Fault::Delay(..) | Fault::Loss(..), ..] => {
-                let impaired = faults.iter().filter_map(|fault| match *fault {
-                    Fault::Delay(_, _, Delay::NONE) | Fault::Loss(_, _, 0) => None,
-                    Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => Some((from, to)),
-                    _ => None,
-                });
-                let impaired: DirectedPaths = impaired.collect();
+                let impaired: DirectedPaths = faults.iter().filter_map(impaired_path).collect();
                 if !impaired.is_empty() {
-                    self.track_network_fault(Affected::Paths(impaired), false);
+                    self.track_impairment(Affected::Paths(impaired));
                 }
             }
-            [Fault::Release(..), ..] => return self.release(faults),
             _ => {}
         }
-        faults.iter().try_for_each(|fault| self.apply_tracked(fault))
+
+        for fault in faults {
+            self.apply_tracked(fault)?;
+        }
+        Ok(())
+    }
+
+    /// Restores all paths, and checks that each cut has blocked some traffic.
+    fn heal(&mut self) -> RunResult {
+        let cuts: Vec<_> = self.faults.active.extract_if(.., |fault| fault.is_cut).collect();
+        self.interpreter().must_apply(&Fault::Heal)?;
+        self.check_faults_had_effect(&cuts)
     }
 
     pub(crate) fn change_clock(&mut self, fault: &Fault) -> RunResult {
@@ -107,9 +117,17 @@ impl Runner<'_> {
         self.interpreter().must_apply(fault)
     }
 
-    pub(super) fn track_network_fault(&mut self, paths: Affected, is_cut: bool) {
-        let (span, since) = (self.script.span.clone(), self.stage.world.now());
-        self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut });
+    fn track_cut(&mut self, paths: Affected) {
+        let span = self.script.span.clone();
+        let since = self.stage.world.now();
+        self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut: true });
+    }
+
+    /// Tracks a network fault that `heal` does not end.
+    pub(super) fn track_impairment(&mut self, paths: Affected) {
+        let span = self.script.span.clone();
+        let since = self.stage.world.now();
+        self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut: false });
     }
 
     /// Checks at the end of the script that every remaining fault has had an effect.

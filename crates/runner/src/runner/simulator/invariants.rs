@@ -54,33 +54,48 @@ pub fn invariant_failure(
     plan: &Plan,
     span: Range<usize>,
 ) -> Option<Diagnostic> {
-    let violated = report.violations().find_map(|violation| {
-        let own = which.iter().find(|&&it| it == violation.invariant);
-        Some((violation, *own.or(which.iter().find(|&&it| violation.violates(it)))?))
-    });
-    let (invariant, problem, detail) = match (violated, which) {
-        (Some((violation, invariant)), _) => {
-            (invariant, "violated", describe_violation(violation, plan))
+    for violation in report.violations() {
+        if let Some(invariant) = violated_among(which, violation) {
+            let detail = describe_violation(violation, plan);
+            return Some(invariant_error(invariant, "violated", &detail, plan, span));
         }
-        (None, &[only]) if report.is_undecided(only) => (
-            only,
-            "not tested",
-            "the cluster has not recovered yet, but still has time; wait longer".to_owned(),
-        ),
-        (None, &[only]) if report.count(only) == 0 => {
-            (only, "not tested", "the run never reached a state in which it applies".to_owned())
-        }
-        (None, _) => return None,
-    };
-
-    // Snapshots contain the message, so it has the stable name unless the step uses the other one.
-    let is_written = plan.source.text(&span).contains(invariant.display_name());
-    let name = if is_written { invariant.display_name() } else { invariant.name() };
-    let diagnostic = Diagnostic::new(format!("invariant `{name}` was {problem}"), span, detail);
-    if name == invariant.display_name() {
-        return Some(diagnostic.hint(format!("invariant: {}", invariant.description())));
     }
-    Some(diagnostic.hint(format!("invariant: {} (`{invariant}`)", invariant.description())))
+
+    let &[invariant] = which else { return None };
+    let detail = if report.is_undecided(invariant) {
+        "the cluster has not recovered yet, but still has time; wait longer"
+    } else if report.count(invariant) == 0 {
+        "the run never reached a state in which it applies"
+    } else {
+        return None;
+    };
+    Some(invariant_error(invariant, "not tested", detail, plan, span))
+}
+
+/// Returns the requested invariant that a violation affects, preferring an exact match.
+fn violated_among(requested: &[Invariant], violation: &Violation) -> Option<Invariant> {
+    if requested.contains(&violation.invariant) {
+        return Some(violation.invariant);
+    }
+    requested.iter().copied().find(|&invariant| violation.violates(invariant))
+}
+
+fn invariant_error(
+    invariant: Invariant,
+    problem: &str,
+    detail: &str,
+    plan: &Plan,
+    span: Range<usize>,
+) -> Diagnostic {
+    // Snapshots contain the message, so it has the stable name unless the step uses the other one.
+    let uses_display_name = plan.source.text(&span).contains(invariant.display_name());
+    let name = if uses_display_name { invariant.display_name() } else { invariant.name() };
+
+    let mut hint = format!("invariant: {}", invariant.description());
+    if name != invariant.display_name() {
+        hint += &format!(" (`{invariant}`)");
+    }
+    Diagnostic::new(format!("invariant `{name}` was {problem}"), span, detail).hint(hint)
 }
 
 /// Describes a violation, with its time and the nodes involved.

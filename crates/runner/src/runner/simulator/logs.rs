@@ -58,7 +58,9 @@ impl Observer for LogStore {
         if self.step_index < log.news_until.max(log.file_until) {
             log.lines.push(line());
         } else {
-            (log.lines, log.shown) = (Vec::new(), 0);
+            // No remaining step shows this log, so free its memory.
+            log.lines = Vec::new();
+            log.shown = 0;
         }
     }
 }
@@ -69,7 +71,7 @@ impl LogStore {
     pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogStore {
         let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
         for (index, step) in steps.iter().enumerate() {
-            let (named, is_file) = match &step.step {
+            let (shown_nodes, shows_whole_file) = match &step.step {
                 Step::Log(nodes) => (nodes.as_slice(), false),
                 Step::Command(Command::PipedLogs(nodes, _)) => (nodes.as_slice(), true),
                 Step::Command(Command::Show(document)) if document.file == NodeFile::Log => {
@@ -77,16 +79,19 @@ impl LogStore {
                 }
                 _ => continue,
             };
-            let keep = |log: &mut KeptLog| match is_file {
-                true => log.file_until = index + 1,
-                false => log.news_until = index + 1,
-            };
-            match step.has_names {
+
+            if step.has_names {
                 // A variable is resolved only when the step runs, so it could refer to any node.
-                true => logs.iter_mut().for_each(keep),
-                false => named.iter().for_each(|node| keep(&mut logs[node.index()])),
+                for log in &mut logs {
+                    log.keep_for_step(index, shows_whole_file);
+                }
+            } else {
+                for node in shown_nodes {
+                    logs[node.index()].keep_for_step(index, shows_whole_file);
+                }
             }
         }
+
         LogStore { logs, fresh: live.then(Vec::new), step_index: 0 }
     }
 
@@ -122,7 +127,9 @@ impl LogStore {
 
     /// Marks all lines so far as shown.
     pub(crate) fn mark_all_shown(&mut self) {
-        self.logs.iter_mut().for_each(|log| log.mark_shown(self.step_index));
+        for log in &mut self.logs {
+            log.mark_shown(self.step_index);
+        }
     }
 
     pub(crate) fn last_of(&self, node: NodeNo) -> &str {
@@ -136,6 +143,15 @@ impl LogStore {
 }
 
 impl KeptLog {
+    /// Retains the lines that the step at `index` will show.
+    fn keep_for_step(&mut self, index: usize, shows_whole_file: bool) {
+        if shows_whole_file {
+            self.file_until = index + 1;
+        } else {
+            self.news_until = index + 1;
+        }
+    }
+
     /// Marks all lines as shown, and drops them unless a later step shows the whole file.
     fn mark_shown(&mut self, step_index: usize) {
         if step_index >= self.file_until {

@@ -14,33 +14,36 @@ impl Runner<'_> {
         &mut self,
         node: NodeNo,
         to: SocketAddr,
-        stays_away: bool,
+        stays_down: bool,
     ) -> RunResult {
         if self.stage.world.address(node) == to {
-            return self
-                .script
-                .impossible("this step has no effect", "the node already has this address");
+            let label = "the node already has this address";
+            return self.script.impossible("this step has no effect", label);
         }
-        let is_free = self.stage.world.check_address(node, to);
-        self.script.accept(self.plan, Some(node), is_free)?;
-        let mut then = vec![(Span::ZERO, Fault::Move(node, to))];
-        if !stays_away {
-            then.push((Span::ZERO, Fault::Start(node)));
+        let address_check = self.stage.world.check_address(node, to);
+        self.script.accept(self.plan, Some(node), address_check)?;
+
+        let mut after_exit = vec![(Span::ZERO, Fault::Move(node, to))];
+        if !stays_down {
+            after_exit.push((Span::ZERO, Fault::Start(node)));
         }
-        let ends = self.stage.end(node, then);
-        self.script.accept(self.plan, Some(node), ends)
+        let result = self.stage.end(node, after_exit);
+        self.script.accept(self.plan, Some(node), result)
     }
 
     /// Begins shutting down the machines that are still powered on.
     pub(crate) fn shut_down(&mut self, nodes: &[NodeNo]) -> RunResult {
-        let has_power = |node: &&NodeNo| self.stage.world.has_power(**node);
-        let mut on: Vec<NodeNo> = nodes.iter().filter(has_power).copied().collect();
-        if on.is_empty() {
-            on = nodes.to_vec(); // Let the first node produce the error.
+        let mut targets = nodes.to_vec();
+        targets.retain(|&node| self.stage.world.has_power(node));
+        if targets.is_empty() {
+            // All machines are off already. Let the first one produce the error.
+            targets = nodes.to_vec();
         }
-        on.into_iter().try_for_each(|node| {
-            let ends = self.stage.shut_down(node);
-            self.script.accept(self.plan, Some(node), ends)
-        })
+
+        for node in targets {
+            let result = self.stage.shut_down(node);
+            self.script.accept(self.plan, Some(node), result)?;
+        }
+        Ok(())
     }
 }

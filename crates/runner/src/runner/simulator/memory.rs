@@ -12,6 +12,15 @@ const BYTES_PER_PAIR: u64 = 180;
 /// The trial allocation is skipped if the node tables need fewer bytes than this.
 const SMALL_TABLES: u64 = 64 << 20;
 
+fn can_allocate(bytes: u64) -> bool {
+    let Ok(bytes) = usize::try_from(bytes) else { return false };
+    let mut trial = Vec::<u8>::new();
+    let is_granted = trial.try_reserve_exact(bytes).is_ok();
+    // The optimizer may otherwise remove the allocation and assume that it succeeds.
+    std::hint::black_box(&mut trial);
+    is_granted
+}
+
 impl Runner<'_> {
     /// Fails if the nodes have exceeded their memory budget.
     #[inline(always)]
@@ -40,16 +49,10 @@ impl Runner<'_> {
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
-        let can_allocate = |bytes: usize| {
-            let mut trial = Vec::<u8>::new();
-            let is_granted = trial.try_reserve_exact(bytes).is_ok();
-            // The optimizer may otherwise remove the allocation and assume that it succeeds.
-            std::hint::black_box(&mut trial);
-            is_granted
-        };
-        if bytes < SMALL_TABLES || usize::try_from(bytes).is_ok_and(can_allocate) {
+        if bytes < SMALL_TABLES || can_allocate(bytes) {
             return Ok(());
         }
+
         let message = format!(
             "not enough memory for a cluster of {nodes} nodes: their node tables need {} MB",
             bytes / 1_000_000
@@ -63,7 +66,11 @@ impl Runner<'_> {
     /// Returns the source span of the current step. While the cluster is starting, returns the span
     /// of the first step.
     fn step_span(&self) -> ByteSpan {
-        let first = self.plan.steps.first().filter(|_| self.script.span.is_empty());
-        first.map_or(&self.script.span, |step| &step.span).clone()
+        if self.script.span.is_empty()
+            && let Some(first) = self.plan.steps.first()
+        {
+            return first.span.clone();
+        }
+        self.script.span.clone()
     }
 }

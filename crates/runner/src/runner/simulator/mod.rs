@@ -108,6 +108,8 @@ impl<'a> Runner<'a> {
         let stage = Stage::new(setup::of(plan, seed));
         let script = ScriptState::new(plan, seed, options.until);
         let mut runner = Runner::on(stage, script, plan, options, sink);
+
+        // Attach the observers.
         let world = &mut runner.stage.world;
         if !options.without_logs || shows_a_log_file(plan) {
             world.observe(Box::new(Rc::clone(&runner.logs)));
@@ -116,8 +118,12 @@ impl<'a> Runner<'a> {
         if let Some(judge) = &runner.judge {
             world.observe(Box::new(Rc::clone(judge)));
         }
-        for (node, _) in (0..).zip(&plan.nodes).filter(|(_, node_plan)| node_plan.real) {
-            world.make_remote(NodeNo(node));
+
+        // Add the other participants: real servers, workloads and recorded clients.
+        for (number, node) in (0..).zip(&plan.nodes) {
+            if node.real {
+                world.make_remote(NodeNo(number));
+            }
         }
         runner.stage.crew = ClientGroups::new(setup::workloads(plan, seed), world);
         if runner.judge.is_some() {
@@ -193,29 +199,36 @@ impl<'a> Runner<'a> {
 
     /// Runs the plan to its end.
     pub(super) fn run(mut self) -> Finished {
-        let result = self.start_and_run_script().and_then(|()| {
-            self.interpreter().end_script()?;
-            self.check_all_faults_had_effect()?;
-            // Flush the log lines written at the very end of the last step.
-            self.show_fresh_logs()
-        });
+        let result = self.run_whole_script();
         if !matches!(result, Err(Halt::Cancelled)) {
             self.terminal_host().show_rest_of_background();
         }
         let (ending, failure) = self.script.ending(self.plan, result);
+
         let Stage { world, crew, .. } = &self.stage;
         world.audit_at_end();
-        for workload in
-            crew.workloads().filter(|it| ending == Ending::Unexpected || !it.is_running())
-        {
-            self.sink.look_at_unfinished(workload, world);
+        for workload in crew.workloads() {
+            if ending == Ending::EXPECTATION_FAILED || !workload.is_running() {
+                self.sink.look_at_unfinished(workload, world);
+            }
         }
+
         let summary =
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
         let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());
+
         // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
         Finished { summary, world: self.stage.world, began: self.began, report }
+    }
+
+    /// Executes the steps, and the checks that are due at the end of a script.
+    fn run_whole_script(&mut self) -> RunResult {
+        self.start_and_run_script()?;
+        self.interpreter().end_script()?;
+        self.check_all_faults_had_effect()?;
+        // Flush the log lines written at the very end of the last step.
+        self.show_fresh_logs()
     }
 
     /// Starts the cluster and executes the steps.

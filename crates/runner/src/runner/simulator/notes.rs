@@ -35,44 +35,52 @@ struct RecentFault {
 }
 
 impl Runner<'_> {
-    /// Tracks a step that has just been executed.
+    /// Remembers a step that has just been executed, if it is a fault that takes time to detect.
     pub(crate) fn track(&mut self, step: &PlannedStep) {
         use ProcessAction::{Restart, Resume, Start};
-        let is_cut = |fault: &Fault| matches!(fault, Fault::Partition(_) | Fault::Cut(_));
         let victim = match &step.step {
             Step::Process(Start | Restart | Resume, _) => {
-                return self.recent.fault = None;
+                self.recent.fault = None;
+                return;
             }
             Step::Process(_, nodes) => nodes.first().copied(),
             Step::Disturb(faults) if faults.iter().any(is_cut) => None,
             _ => return,
         };
         self.recent.added.clear();
+
         // A temporary fault (one with `for`) may be intended to end before the cluster detects it.
-        let is_permanent = step.lasts.is_none();
-        let (step, at) = (step.text.clone(), self.stage.now());
-        self.recent.fault =
-            is_permanent.then_some(RecentFault { step, at, victim, is_noted: false });
+        if step.lasts.is_some() {
+            self.recent.fault = None;
+            return;
+        }
+        self.recent.fault = Some(RecentFault {
+            step: step.text.clone(),
+            at: self.stage.now(),
+            victim,
+            is_noted: false,
+        });
     }
 
     /// Describes the last fault if it is undetected because the node timeout has not elapsed.
     pub(crate) fn describe_undetected_fault(&self) -> Option<String> {
         let fault = self.recent.fault.as_ref()?;
-        let (elapsed, timeout) =
-            (self.stage.now().elapsed_since(fault.at), self.stage.node_timeout());
-        if elapsed >= timeout {
+        let elapsed = self.stage.now().elapsed_since(fault.at);
+        let timeout = self.stage.node_timeout();
+        let view = WorldView(&self.stage.world);
+        if elapsed >= timeout || reasons::undetected(self.plan, &view).is_none() {
             return None;
         }
-        reasons::undetected(self.plan, &WorldView(&self.stage.world))?;
+
+        let time_passed = if elapsed == Span::ZERO {
+            "no time has passed".to_owned()
+        } else {
+            format!("only {} have passed", human(elapsed))
+        };
         Some(format!(
-            "no node has detected `{}` yet: {} passed, and cluster-node-timeout is {}",
+            "no node has detected `{}` yet: {time_passed}, and cluster-node-timeout is {}",
             fault.step,
-            if elapsed == Span::ZERO {
-                "no time has".to_owned()
-            } else {
-                format!("only {} have", human(elapsed))
-            },
-            human(timeout),
+            human(timeout)
         ))
     }
 
@@ -91,12 +99,11 @@ impl Runner<'_> {
     /// Returns a note if a `--cluster` command is about to run before a new node has finished
     /// joining.
     pub(crate) fn unfinished_join(&self, cli: &RedisCli) -> Option<String> {
-        let is_joining = |node: &NodeNo| {
-            let joined = Condition::joined(*node, &self.plan.roster);
-            !WatchedCondition::new(self.plan, &joined, "").holds(&WorldView(&self.stage.world))
-        };
-        let added = self.recent.added.iter().copied().filter(|_| cli.is_cluster_manager());
-        let node = added.into_iter().find(is_joining)?;
+        if self.recent.added.is_empty() || !cli.is_cluster_manager() {
+            return None;
+        }
+
+        let &node = self.recent.added.iter().find(|&&node| !self.has_joined(node))?;
         let name = self.plan.name(node);
         Some(format!(
             "{name} had not finished joining when redis-cli started: gossip needs a few seconds to spread a new \
@@ -107,15 +114,21 @@ impl Runner<'_> {
     /// Returns the nodes that a command may have just added, meaning those that it names by port
     /// and that have no slots.
     fn slotless_nodes_in(&self, cli: &RedisCli) -> Vec<NodeNo> {
-        let world = &self.stage.world;
-        let is_named = |node: &NodeNo| {
-            let port = world.address(*node).port().to_string();
-            cli.words.iter().any(|word| word.rsplit(':').next() == Some(&port))
-        };
-        let is_empty = |node: &NodeNo| {
-            WorldView(world).myself(*node).is_some_and(|myself| myself.slot_count == 0)
-        };
-        self.plan.roster.members().filter(is_named).filter(is_empty).collect()
+        let view = WorldView(&self.stage.world);
+        let mut nodes = Vec::new();
+        for node in self.plan.roster.members() {
+            let port = view.address(node).port().to_string();
+            let is_named = cli.words.iter().any(|word| word.rsplit(':').next() == Some(&port));
+            if is_named && view.myself(node).is_some_and(|myself| myself.slot_count == 0) {
+                nodes.push(node);
+            }
+        }
+        nodes
+    }
+
+    fn has_joined(&self, node: NodeNo) -> bool {
+        let joined = Condition::joined(node, &self.plan.roster);
+        WatchedCondition::new(self.plan, &joined, "").holds(&WorldView(&self.stage.world))
     }
 
     /// Prints a note if a command is about to show the cluster's health before a recent fault has
@@ -129,7 +142,10 @@ impl Runner<'_> {
             return Ok(());
         }
         let Some(note) = self.undetected_fault() else { return Ok(()) };
-        self.recent.fault.iter_mut().for_each(|fault| fault.is_noted = true);
+
+        if let Some(fault) = &mut self.recent.fault {
+            fault.is_noted = true;
+        }
         self.emit_note(&note)
     }
 
@@ -155,7 +171,12 @@ impl Runner<'_> {
     }
 }
 
+fn is_cut(fault: &Fault) -> bool {
+    matches!(fault, Fault::Partition(_) | Fault::Cut(_))
+}
+
 fn is_cluster_command(cli: &RedisCli, subcommands: &[&str]) -> bool {
-    matches!(cli.command(), [name, subcommand, ..]
-        if name.eq_ignore_ascii_case("cluster") && subcommands.iter().any(|it| subcommand.eq_ignore_ascii_case(it)))
+    let [name, subcommand, ..] = cli.command() else { return false };
+    name.eq_ignore_ascii_case("cluster")
+        && subcommands.iter().any(|wanted| subcommand.eq_ignore_ascii_case(wanted))
 }

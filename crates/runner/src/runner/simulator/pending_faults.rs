@@ -15,7 +15,7 @@ pub(crate) struct PendingFault {
     /// The byte range of the fault's step in the scenario file.
     span: ByteSpan,
     since: Time,
-    what: PendingEffect,
+    effect: PendingEffect,
 }
 
 impl PendingFault {
@@ -39,21 +39,23 @@ impl PendingEffect {
     /// Returns an error label if the fault has had no effect.
     fn missing_effect(self, since: Time, world: &World) -> Option<String> {
         match self {
+            // The world removes an interception or a crash point once it has fired.
             PendingEffect::Message(filter) => match world.interception(filter)? {
                 Interception::Lose(left) => {
                     Some(format!("{left} of these messages were never sent"))
                 }
                 Interception::Hold => Some("no such message was sent".to_owned()),
             },
-            PendingEffect::Point(node) => {
-                world.armed(node).map(|_| "the node never reached this point".to_owned())
+            PendingEffect::Point(node) if world.armed(node).is_some() => {
+                Some("the node never reached this point".to_owned())
             }
-            PendingEffect::Pause(_) => (since == world.now())
-                .then(|| "no time passed while the node was paused".to_owned()),
-            PendingEffect::Sync(node) => {
-                let waited = world.slow_disk_has_blocked(node)?;
-                (!waited).then(|| "the node never synced to disk during the fault".to_owned())
+            PendingEffect::Pause(_) if since == world.now() => {
+                Some("no time passed while the node was paused".to_owned())
             }
+            PendingEffect::Sync(node) if world.slow_disk_has_blocked(node) == Some(false) => {
+                Some("the node never synced to disk during the fault".to_owned())
+            }
+            PendingEffect::Point(_) | PendingEffect::Pause(_) | PendingEffect::Sync(_) => None,
         }
     }
 }
@@ -61,15 +63,9 @@ impl PendingEffect {
 impl Runner<'_> {
     /// Applies a fault to one node or path, and tracks whether it has an effect.
     pub(crate) fn apply_tracked(&mut self, fault: &Fault) -> RunResult {
-        let awaited = match *fault {
-            Fault::Trap(filter, _) => PendingEffect::Message(filter),
-            Fault::Arm(node, _) => PendingEffect::Point(node),
-            Fault::Pause(node) => PendingEffect::Pause(node),
-            Fault::Resume(node) => {
-                self.interpreter().must_apply(fault)?;
-                return self.check_pending_faults(|what| what == PendingEffect::Pause(node));
-            }
-            Fault::SlowDisk(node, takes) => return self.slow_disk(node, takes),
+        // For these faults, the current state shows whether they change anything.
+        match *fault {
+            Fault::SlowDisk(node, latency) => return self.slow_disk(node, latency),
             Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
                 return self.change_clock(fault);
             }
@@ -77,10 +73,21 @@ impl Runner<'_> {
                 let label = "it already has this address";
                 return self.script.impossible("this step has no effect", label);
             }
-            _ => return self.interpreter().must_apply(fault),
-        };
+            _ => {}
+        }
+
         self.interpreter().must_apply(fault)?;
-        self.expect_effect(awaited);
+
+        // These faults take effect later, so they are checked when they end.
+        match *fault {
+            Fault::Trap(filter, _) => self.expect_effect(PendingEffect::Message(filter)),
+            Fault::Arm(node, _) => self.expect_effect(PendingEffect::Point(node)),
+            Fault::Pause(node) => self.expect_effect(PendingEffect::Pause(node)),
+            Fault::Resume(node) => {
+                self.check_pending_faults(|effect| effect == PendingEffect::Pause(node))?;
+            }
+            _ => {}
+        }
         Ok(())
     }
 
@@ -99,74 +106,85 @@ impl Runner<'_> {
 
     /// Ends a `hold` whose duration has expired. Later messages are delivered normally.
     pub(crate) fn stop_holding(&mut self, filters: &[MessageFilter]) -> RunResult {
+        let world = &mut self.stage.world;
         for &filter in filters {
-            self.stage.world.release_matching(filter);
+            world.release_matching(filter);
         }
 
-        let world = &self.stage.world;
-        let is_over = |filter: &MessageFilter| {
-            !matches!(world.interception(*filter), Some(Interception::Lose(_)))
-        };
-        let over: Vec<MessageFilter> = filters.iter().copied().filter(is_over).collect();
+        // A filter that drops messages by now belongs to another step, so it stays.
+        let mut ended = filters.to_vec();
+        ended.retain(|&filter| !matches!(world.interception(filter), Some(Interception::Lose(_))));
+
+        // The check reads the interceptions, so it has to precede their removal.
         let outcome = self.check_pending_faults(
-            |what| matches!(what, PendingEffect::Message(filter) if over.contains(&filter)),
+            |effect| matches!(effect, PendingEffect::Message(filter) if ended.contains(&filter)),
         );
-        over.into_iter().for_each(|filter| self.stage.world.remove_interception(filter));
+        for filter in ended {
+            self.stage.world.remove_interception(filter);
+        }
         outcome
     }
 
     /// Stops tracking a node's slow disk. The world only remembers whether the current sync time
     /// has blocked the node, so an earlier one can no longer be judged.
     pub(super) fn forget_slow_disk(&mut self, node: NodeNo) {
-        self.faults.waiting.retain(|fault| fault.what != PendingEffect::Sync(node));
+        self.faults.waiting.retain(|fault| fault.effect != PendingEffect::Sync(node));
     }
 
-    fn slow_disk(&mut self, node: NodeNo, takes: Span) -> RunResult {
-        // A zero duration ends the fault and restores the default sync time.
-        let ends = takes == Span::ZERO;
-        let usual = self.plan.header.disks.sync_takes;
-        let will_take = if ends { usual } else { DurationModel::Exactly(takes) };
-        if self.stage.world.sync_latency(node) == will_take {
-            let takes = match will_take {
+    /// Sets the time that a node's disk takes to sync. Zero restores the default.
+    fn slow_disk(&mut self, node: NodeNo, sync_time: Span) -> RunResult {
+        let is_repair = sync_time == Span::ZERO;
+        let default = self.plan.header.disks.sync_takes;
+        let new_latency = if is_repair { default } else { DurationModel::Exactly(sync_time) };
+        if self.stage.world.sync_latency(node) == new_latency {
+            let latency = match new_latency {
                 DurationModel::Exactly(span) => human(span),
                 DurationModel::About(span) => format!("about {}", human(span)),
             };
             let name = self.plan.name(node);
-            let label = format!("a disk sync on node {name} already takes {takes}");
+            let label = format!("a disk sync on node {name} already takes {latency}");
             return self.script.impossible("this step has no effect", label);
         }
-        self.check_pending_faults(|what| what == PendingEffect::Sync(node))?;
-        self.interpreter().must_apply(&Fault::SlowDisk(node, takes))?;
-        if !ends {
+
+        // Any earlier fault on this disk ends here.
+        self.check_pending_faults(|effect| effect == PendingEffect::Sync(node))?;
+
+        self.interpreter().must_apply(&Fault::SlowDisk(node, sync_time))?;
+        if !is_repair {
             self.expect_effect(PendingEffect::Sync(node));
         }
         Ok(())
     }
 
-    fn expect_effect(&mut self, what: PendingEffect) {
-        let (span, since) = (self.script.span.clone(), self.stage.world.now());
-        self.faults.waiting.push(PendingFault { span, since, what });
+    fn expect_effect(&mut self, effect: PendingEffect) {
+        let span = self.script.span.clone();
+        let since = self.stage.world.now();
+        self.faults.waiting.push(PendingFault { span, since, effect });
     }
 
     /// Stops tracking the selected faults, and fails if any of them had no effect. If a step
     /// targets several nodes or paths, it only needs to affect one of them.
     pub(super) fn check_pending_faults(
         &mut self,
-        which: impl Fn(PendingEffect) -> bool,
+        is_selected: impl Fn(PendingEffect) -> bool,
     ) -> RunResult {
-        let (over, still) = self.faults.waiting.drain(..).partition(|waiting| which(waiting.what));
-        self.faults.waiting = still;
-        let over: Vec<PendingFault> = over;
-        let missing =
-            |waiting: &PendingFault| waiting.what.missing_effect(waiting.since, &self.stage.world);
-        let had_effect = |step: &PendingFault| {
-            let mut parts = over.iter().filter(|part| part.is_from_same_step(step));
-            parts.any(|part| missing(part).is_none())
-        };
-        let no_effect = |step: &PendingFault| Some((step.span.clone(), missing(step)?));
-        match over.iter().filter(|step| !had_effect(step)).find_map(no_effect) {
-            Some((span, label)) if self.plan.strict => self.fail_without_effect(&span, &label),
-            _ => Ok(()),
+        let ended: Vec<PendingFault> =
+            self.faults.waiting.extract_if(.., |fault| is_selected(fault.effect)).collect();
+        if !self.plan.strict {
+            return Ok(());
         }
+
+        let world = &self.stage.world;
+        for fault in &ended {
+            let Some(label) = fault.effect.missing_effect(fault.since, world) else { continue };
+            let step_had_effect = ended
+                .iter()
+                .filter(|other| other.is_from_same_step(fault))
+                .any(|other| other.effect.missing_effect(other.since, world).is_none());
+            if !step_had_effect {
+                return self.fail_without_effect(&fault.span, &label);
+            }
+        }
+        Ok(())
     }
 }

@@ -23,20 +23,25 @@ pub(crate) fn in_copy(
     deadline: Option<Time>,
     pacer: Option<Pacer<'_>>,
 ) -> Result<Option<InquiryResult>, MemoryExceeded> {
-    let (options, mut silence) = (Options::default(), Silence);
-    let (stage, script) = (Stage::from_world(world, seed), ScriptState::new(plan, seed, None));
+    let options = Options::default();
+    let mut silence = Silence;
+    let stage = Stage::from_world(world, seed);
+    let script = ScriptState::new(plan, seed, None);
     let mut runner = Runner::on(stage, script, plan, &options, &mut silence);
     runner.script.password = password.map(str::to_owned);
     if let Some(pacer) = pacer {
         runner.pacer = Some(pacer);
     }
+
     let outcome = runner.interpreter().inquire(inquiry, deadline.unwrap_or(NEVER));
     if let Some(cause) = runner.stage.world.memory_overrun() {
         return Err(cause);
     }
-    Ok(match outcome {
-        Ok(verdict) => Some(verdict),
-        Err(Halt::Cancelled) => None,
-        Err(_) => Some(Err(runner.interpreter().describe_no_reply(&inquiry.asked))),
-    })
+
+    let verdict = match outcome {
+        Ok(verdict) => verdict,
+        Err(Halt::Cancelled) => return Ok(None),
+        Err(_) => Err(runner.interpreter().describe_no_reply(&inquiry.asked)),
+    };
+    Ok(Some(verdict))
 }

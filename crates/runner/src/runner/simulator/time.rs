@@ -16,21 +16,26 @@ impl Runner<'_> {
     /// Advances virtual time to `time`.
     pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
         let end = time.min(self.script.horizon);
-        if self.can_end_early() {
-            self.skip_until(end);
-            return Ok(());
-        }
-        while self.stage.now() < end {
-            if self.can_batch() {
-                self.run_batch(end)?;
-            } else if !self.next_event(end)? {
-                break;
-            }
+        loop {
             if self.can_end_early() {
                 self.skip_until(end);
                 return Ok(());
             }
+            if self.stage.now() >= end {
+                break;
+            }
+
+            if self.can_batch() {
+                self.run_batch(end)?;
+            } else {
+                let had_event = self.next_event(end)?;
+                if !had_event {
+                    break;
+                }
+            }
         }
+
+        // Run the events that are due exactly at `end`, and fail if `time` exceeds the horizon.
         self.advance_until(time, |_| false)?;
         Ok(())
     }
@@ -38,22 +43,30 @@ impl Runner<'_> {
     /// Runs a batch of events without inspecting the world between them.
     fn run_batch(&mut self, end: Time) -> RunResult {
         // Skip straight to the next event if it is further away than one progress interval.
-        let next = self.stage.next_event().unwrap_or(NEVER);
-        let length = self.sampler.as_ref().map_or(PROGRESS, |sampler| sampler.interval());
-        let pause = (self.stage.now() + length).max(next).min(end).min(self.script.next_timer());
-        // No event budget is set, so this cannot fail.
-        if self.terminals.detached.is_empty() {
-            let _ = self.stage.run_until(pause);
+        let next_event = self.stage.next_event().unwrap_or(NEVER);
+        let interval = self.sampler.as_ref().map_or(PROGRESS, |sampler| sampler.interval());
+        let next_report = (self.stage.now() + interval).max(next_event);
+        let batch_end = next_report.min(end).min(self.script.next_timer());
+
+        // No event budget is set, so running the stage cannot fail.
+        let detached = &self.terminals.detached;
+        if detached.is_empty() {
+            let _ = self.stage.run_until(batch_end);
             self.interpreter().run_due_timers()?;
-        } else {
-            let has_ended = |tools: &Tools| {
-                self.terminals.detached.iter().any(|it| !tools.status(it.tool).is_alive())
-            };
-            if !self.stage.run_until_tools(pause, has_ended).unwrap_or_default() {
-                self.interpreter().run_due_timers()?;
-            }
-            self.terminal_host().show_detached()?;
+            return self.report_progress();
         }
+
+        // The batch also ends when a detached redis-cli exits, so that its output appears on time.
+        let has_exited = self
+            .stage
+            .run_until_tools(batch_end, |tools: &Tools| {
+                detached.iter().any(|terminal| !tools.status(terminal.tool).is_alive())
+            })
+            .unwrap_or(false);
+        if !has_exited {
+            self.interpreter().run_due_timers()?;
+        }
+        self.terminal_host().show_detached()?;
         self.report_progress()
     }
 
@@ -87,17 +100,22 @@ impl Runner<'_> {
 
     /// Executes the next event or timer. Returns false if there is none before `end`.
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
-        let due = self.script.next_timer();
+        let next_timer = self.script.next_timer();
+        let limit = end.min(next_timer);
         if let Some(pace) = self.pace {
-            self.approach_next_event(end.min(due), pace)?;
+            self.approach_next_event(limit, pace)?;
         }
-        let mut happened = self.stage.step(end.min(due)).is_ok_and(|happened| happened);
-        if !happened && due <= end {
+
+        // A timer fires only after all events up to its time.
+        let ran_event = self.stage.step(limit).unwrap_or(false);
+        let is_timer_due = !ran_event && next_timer <= end;
+        if is_timer_due {
             self.interpreter().run_due_timers()?;
-            happened = true;
         }
+
         self.show_world_to_sink();
-        if !self.can_batch() || !self.terminals.detached.is_empty() {
+        let needs_polling = !self.can_batch() || !self.terminals.detached.is_empty();
+        if needs_polling {
             self.show_fresh_logs()?;
             self.terminal_host().show_background()?;
             self.terminal_host().show_detached()?;
@@ -105,8 +123,9 @@ impl Runner<'_> {
                 self.interpreter().start_timers_of_dead_nodes();
             }
         }
+
         self.report_progress()?;
-        Ok(happened)
+        Ok(ran_event || is_timer_due)
     }
 
     /// Advances the clock in increments of `pace` until the next event or `end` is within reach.
@@ -120,37 +139,55 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Invokes the callbacks that follow the run, most of which can cancel it.
     fn report_progress(&mut self) -> RunResult {
         self.check_limits()?;
-        if self.pacer.as_mut().is_some_and(|pacer| pacer(&mut self.stage).is_break()) {
-            return Err(Halt::Cancelled);
+
+        if let Some(pacer) = &mut self.pacer {
+            let flow = pacer(&mut self.stage);
+            if flow.is_break() {
+                return Err(Halt::Cancelled);
+            }
         }
+
+        // This runs after every event, so only compute `is_idle` if there is a sampler.
         let is_idle = self.sampler.is_some() && self.nothing_is_pending();
-        if self.sampler.as_mut().is_some_and(|it| it.sample(&mut self.stage, is_idle).is_break()) {
-            return Err(Halt::Cancelled);
+        if let Some(sampler) = &mut self.sampler {
+            let flow = sampler.sample(&mut self.stage, is_idle);
+            if flow.is_break() {
+                return Err(Halt::Cancelled);
+            }
         }
-        if self.stage.world.now() < self.progress {
+
+        // The remaining callbacks run once per progress interval.
+        let now = self.stage.world.now();
+        if now < self.progress {
             return Ok(());
         }
-        self.progress = self.stage.world.now() + PROGRESS;
-        self.sink.progress(self.stage.world.now());
-        match (&self.judge, self.is_enough) {
-            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().report_so_far()) => {
-                Err(Halt::Cancelled)
-            }
-            _ => Ok(()),
+        self.progress = now + PROGRESS;
+        self.sink.progress(now);
+
+        if let Some(checker) = &self.judge
+            && let Some(has_enough_violations) = self.is_enough
+            && has_enough_violations(checker.borrow().report_so_far())
+        {
+            return Err(Halt::Cancelled);
         }
+        Ok(())
     }
 
     /// Waits until the nodes of a pre-formed cluster are running and serving.
     pub(crate) fn settle(&mut self) -> RunResult {
         let Some(formation) = self.plan.formation else { return Ok(()) };
+
+        // Each node only has to be seen running once, so the scan resumes where it stopped.
         let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();
         self.advance_until(NEVER, |stage| {
             let runs = |node: NodeNo| stage.world.status(node) == ProcessStatus::Running;
             while waiting.next_if(|&node| runs(node)).is_some() {}
             waiting.peek().is_none()
         })?;
+
         let node_timeout = self.stage.node_timeout();
         self.interpreter().wait_until_serving(node_timeout)?;
         // Hide the startup logs from later `log` steps.

@@ -25,7 +25,8 @@ impl WorldView<'_> {
     /// it reads.
     #[inline(always)]
     fn peer(&self, bus: &Bus, ix: PeerIx) -> PeerEntry {
-        let (ids, peer) = (self.0.ids(), bus.table.peer(ix));
+        let ids = self.0.ids();
+        let peer = bus.table.peer(ix);
         let endpoint = ids.endpoint(bus.table.endpoint(ix));
         PeerEntry {
             id: bus.id_of(ids, ix),
@@ -78,11 +79,11 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn is_loading(&self, node: NodeNo) -> bool {
-        self.0.node(node).is_some_and(|it| it.is_loading())
+        self.0.node(node).is_some_and(|server| server.is_loading())
     }
 
     fn has_master_link(&self, node: NodeNo) -> bool {
-        self.0.node(node).is_some_and(|it| it.replication.upstream.is_connected())
+        self.0.node(node).is_some_and(|server| server.replication.upstream.is_connected())
     }
 
     fn state_ok(&self, node: NodeNo) -> Option<bool> {
