@@ -184,7 +184,9 @@ impl OpenRun {
     }
 
     fn remember(&mut self, step: PlannedStep) {
-        self.number += u64::from(!step.step.is_assertion());
+        if !step.step.is_assertion() {
+            self.number += 1;
+        }
         if is_context(&step.step) || !AmbiguousWrite::all_in(&step.text).is_empty() {
             self.plan.steps.push(step);
         }

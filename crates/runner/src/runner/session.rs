@@ -19,7 +19,7 @@ pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
 use crate::runner::session::log_files::LogFiles;
-use crate::runner::{Halt, Options, Runner, Suspended};
+use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
@@ -151,46 +151,40 @@ impl<'a> LiveSession<'a> {
     /// # Errors
     /// Returns an error if the scenario is invalid or one of its steps fails.
     pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
-        let above = without_limit(file);
         // Keep the script's own time limit, so that a step that hangs fails just as it does in
         // `sim run`. If the limit is too short for the script to load, retry without it.
-        let plan = load(&text(file)).or_else(|_| load(&text(&above)))?;
+        let base = without_limit(file);
+        let plan = load(&text(file)).or_else(|_| load(&text(&base)))?;
+
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
         let log_files = Rc::new(RefCell::new(LogFiles::default()));
         runner.stage.world.observe(Box::new(Rc::clone(&log_files)));
-        let outcome = runner.start_and_run_script().and_then(|()| {
-            runner.script.horizon = Time::ZERO + MAX_DURATION;
-            match plan.recording.last() {
-                Some(last) => runner.pass_until(last.at.max(runner.stage.now())),
-                None => Ok(()),
-            }
-        });
-        let rejected = match outcome {
-            Err(Halt::Failed(_, why)) => Some(why),
+
+        let failure = match run_script_and_recording(&mut runner, &plan.recording) {
+            Ok(()) | Err(Halt::Cancelled) => None,
+            Err(Halt::Failed(_, diagnostic)) => Some(diagnostic),
             Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
-            _ => None,
         };
-        let names = runner.script.names.clone();
-        let run = Some(runner.suspend());
-        if let Some(why) = rejected {
-            return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![why] }));
+        let run = runner.suspend();
+        if let Some(failure) = failure {
+            return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![failure] }));
         }
+
+        // The session's steps and clients continue where those of the script end.
         let number = plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
-        let client = |act: &RecordedAction| match act.act {
-            ExternalAction::Client(client, _) => Some(client + 1),
-            ExternalAction::Server(..) => None,
-        };
-        let next_client = plan.recording.iter().filter_map(client).max().unwrap_or(1);
-        let mut context = load(&text(&lenient(&above)))?;
+        let next_client = first_unused_client(&plan.recording);
+        let names = run.script.names.clone();
+        let mut context = load(&text(&lenient(&base)))?;
         context.steps.retain(|step| is_context(&step.step));
+
         Ok(LiveSession {
             load,
-            base: above,
+            base,
             context,
             plan,
-            run,
+            run: Some(run),
             lent: None,
             is_cut_short: false,
             done: Vec::new(),
@@ -210,15 +204,17 @@ impl<'a> LiveSession<'a> {
     }
 
     fn stage(&self) -> &Stage {
-        let own = self.run.as_ref().map(|run| &run.stage);
-        own.or(self.lent.as_ref())
-            .expect("a running step lends its stage before the session is used")
+        if let Some(run) = &self.run {
+            return &run.stage;
+        }
+        self.lent.as_ref().expect("a running step lends its stage before the session is used")
     }
 
     fn stage_mut(&mut self) -> &mut Stage {
-        let own = self.run.as_mut().map(|run| &mut run.stage);
-        own.or(self.lent.as_mut())
-            .expect("a running step lends its stage before the session is used")
+        if let Some(run) = &mut self.run {
+            return &mut run.stage;
+        }
+        self.lent.as_mut().expect("a running step lends its stage before the session is used")
     }
 
     #[must_use]
@@ -462,10 +458,13 @@ impl<'a> LiveSession<'a> {
         let file = self.file(with_clients, |index, step| {
             // Omit a failed `expect` step if an identical step succeeded later. Otherwise the
             // replay would stop at the failed step.
-            let same = |later: &DoneStep| !later.is_unmet && later.line == step.line;
-            !step.is_unmet || !self.done[index..].iter().any(same)
-        });
-        file.map(|file| text(&file))
+            let is_superseded = step.is_unmet
+                && self.done[index..]
+                    .iter()
+                    .any(|later| !later.is_unmet && later.line == step.line);
+            !is_superseded
+        })?;
+        Some(text(&file))
     }
 
     /// Builds a plan that replays the session so far, with `then` as an optional final step.
@@ -483,37 +482,57 @@ impl<'a> LiveSession<'a> {
         Ok((self.load)(&text(&file))?)
     }
 
+    /// Builds a scenario that replays the steps that `keep_step` selects. Returns `None` if the
+    /// recording of the clients is needed but was discarded.
     fn file(
         &self,
         with_clients: bool,
-        keeps: impl Fn(usize, &DoneStep) -> bool,
+        keep_step: impl Fn(usize, &DoneStep) -> bool,
     ) -> Option<ScenarioFile> {
-        let steps = self.done.iter().enumerate().filter(|(index, step)| keeps(*index, step));
-        let steps = steps.map(|(_, step)| format!("{}{}", time_of(step.at), step.line));
-        let end = match self.is_cut_short {
-            true => "# the end of the session came during the last step".to_owned(),
-            false => format!("{}# the end of the session", time_of(self.now())),
-        };
         let mut file = lenient(&self.base);
-        file.script.value.steps.extend(steps.chain([end]).map(script_line));
-        let lasted = self.now().since(Time::ZERO);
-        let limit = format!("{}s", (lasted + DEFAULT_LIMIT).as_micros() / 1_000_000);
-        file.limit = (lasted > DEFAULT_LIMIT).then(|| Located::new(limit));
-        if self.is_cut_short {
-            // Set the time limit so that the replay stops where the session did. A scenario is
-            // rejected if a fixed-duration step exceeds the limit, so in that case let the step run
-            // to completion.
-            file.limit = Some(Located::new(seconds(self.now())));
-            if (self.load)(&text(&file)).is_err() {
-                file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
+        let script = &mut file.script.value.steps;
+        for (index, step) in self.done.iter().enumerate() {
+            if keep_step(index, step) {
+                script.push(script_line(format!("{}{}", time_of(step.at), step.line)));
             }
         }
+        if self.is_cut_short {
+            script.push(script_line("# the end of the session came during the last step"));
+        } else {
+            script.push(script_line(format!("{}# the end of the session", time_of(self.now()))));
+        }
+
+        self.set_replay_limit(&mut file);
+
         if with_clients {
-            let before = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
-            let recording = format!("{before}{}", self.recording.text()?);
-            file.recording = (!recording.is_empty()).then(|| Located::new(recording));
+            let initial = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
+            let recording = format!("{initial}{}", self.recording.text()?);
+            if !recording.is_empty() {
+                file.recording = Some(Located::new(recording));
+            }
         }
         Some(file)
+    }
+
+    /// Sets the time limit of an exported scenario.
+    fn set_replay_limit(&self, file: &mut ScenarioFile) {
+        if self.is_cut_short {
+            // The replay should stop where the session did. A scenario is rejected if a
+            // fixed-duration step exceeds the limit, so in that case let the step complete.
+            file.limit = Some(Located::new(seconds(self.now())));
+            if (self.load)(&text(file)).is_err() {
+                file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
+            }
+            return;
+        }
+
+        let elapsed = self.now().since(Time::ZERO);
+        if elapsed > DEFAULT_LIMIT {
+            let whole_seconds = (elapsed + DEFAULT_LIMIT).as_micros() / 1_000_000;
+            file.limit = Some(Located::new(format!("{whole_seconds}s")));
+        } else {
+            file.limit = None;
+        }
     }
 
     /// Returns the fingerprint of the session so far.
@@ -529,6 +548,24 @@ impl<'a> LiveSession<'a> {
     }
 }
 
+/// Runs the initial script, lifts its time limit, and replays the rest of its recording.
+fn run_script_and_recording(runner: &mut Runner<'_>, recording: &[RecordedAction]) -> RunResult {
+    runner.start_and_run_script()?;
+    runner.script.horizon = Time::ZERO + MAX_DURATION;
+    if let Some(last) = recording.last() {
+        runner.pass_until(last.at.max(runner.stage.now()))?;
+    }
+    Ok(())
+}
+
+fn first_unused_client(recording: &[RecordedAction]) -> u32 {
+    let clients = recording.iter().filter_map(|recorded| match recorded.act {
+        ExternalAction::Client(client, _) => Some(client),
+        ExternalAction::Server(..) => None,
+    });
+    clients.max().unwrap_or(0) + 1
+}
+
 /// Returns the `at +TIME` prefix for a recorded step.
 fn time_of(at: Time) -> String {
     format!("at +{} ", seconds(at))
@@ -541,20 +578,23 @@ fn seconds(time: Time) -> String {
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
 /// an address, or starts a node, a listener, a workload or a background redis-cli.
 pub(super) fn is_context(step: &Step) -> bool {
-    use ProcessAction::{Restart, Start};
-    step.moves().next().is_some()
-        || matches!(step, Step::Command(Command::RedisCli(it)) if it.manner == CliRunMode::Background)
-        || matches!(
-            step,
-            Step::Let(..)
-                | Step::WaitForTool(_)
-                | Step::Pods(_)
-                | Step::Process(Start | Restart, _)
-                | Step::Command(Command::Server(_) | Command::Password(_))
-                | Step::Listen(_)
-                | Step::StartWorkload(_)
-                | Step::StopWorkload(_)
-        )
+    let assigns_address = step.moves().next().is_some();
+    if assigns_address {
+        return true;
+    }
+
+    match step {
+        Step::Command(Command::RedisCli(cli)) => cli.manner == CliRunMode::Background,
+        Step::Let(..)
+        | Step::WaitForTool(_)
+        | Step::Pods(_)
+        | Step::Process(ProcessAction::Start | ProcessAction::Restart, _)
+        | Step::Command(Command::Server(_) | Command::Password(_))
+        | Step::Listen(_)
+        | Step::StartWorkload(_)
+        | Step::StopWorkload(_) => true,
+        _ => false,
+    }
 }
 
 /// Returns a copy of the scenario with the recording removed and strict mode disabled. Strict mode

@@ -25,68 +25,110 @@ const TEXT_LINE: u64 = 0;
 #[derive(Debug, Default)]
 pub(super) struct ActionLog {
     blocks: Vec<Vec<u8>>,
-    /// The time and the arguments of the last command.
-    last: (Time, Arc<Args>),
+    last: PreviousCommand,
     /// A lower bound on the size of the recording as text.
     text_bytes: usize,
 }
 
+/// The command from which the next one is stored as a difference.
+#[derive(Debug, Default)]
+struct PreviousCommand {
+    at: Time,
+    args: Arc<Args>,
+}
+
+impl PreviousCommand {
+    /// Reads a difference, and turns this command into the next one.
+    fn read_next(&mut self, input: &mut &[u8]) -> Option<()> {
+        let elapsed = read_number(input)?;
+        self.at = Time(self.at.0.wrapping_add(elapsed));
+
+        let count = read_number(input)? as usize;
+        let args = Arc::make_mut(&mut self.args);
+        args.resize(count, Vec::new());
+        for arg in args {
+            let shared = read_number(input)? as usize;
+            arg.truncate(shared);
+            arg.extend_from_slice(read_bytes(input)?);
+        }
+        Some(())
+    }
+}
+
+/// A block is closed at this size, which leaves room for its last action.
+const BLOCK_FULL_BYTES: usize = BLOCK_BYTES * 15 / 16;
+
 impl ActionLog {
-    pub(super) fn push(&mut self, at: Time, act: &ExternalAction) {
-        self.text_bytes = self.text_bytes.saturating_add(LINE_BYTES_MIN + act.bytes());
+    /// Appends an action, or discards the whole log if it has grown too large.
+    pub(super) fn push(&mut self, at: Time, action: &ExternalAction) {
+        self.text_bytes = self.text_bytes.saturating_add(LINE_BYTES_MIN + action.bytes());
         if self.text_bytes > TEXT_BYTES_MAX {
-            (self.blocks, self.last) = Default::default();
+            self.blocks = Vec::new();
+            self.last = PreviousCommand::default();
             return;
         }
-        if self.blocks.last().is_none_or(|block| block.len() >= BLOCK_BYTES * 15 / 16) {
+
+        if self.blocks.last().is_none_or(|block| block.len() >= BLOCK_FULL_BYTES) {
             self.blocks.push(Vec::with_capacity(BLOCK_BYTES));
         }
-        let Some(out) = self.blocks.last_mut() else { return };
-        let ExternalAction::Client(client, ClientAction::Send(words)) = act else {
+        let Some(block) = self.blocks.last_mut() else { return };
+
+        // Anything but a command is stored as its line of text.
+        let ExternalAction::Client(client, ClientAction::Send(args)) = action else {
             let mut line = String::new();
-            recording::write_line(at, act, &mut line);
-            write_number(TEXT_LINE, out);
-            return write_bytes(line.as_bytes(), out);
+            recording::write_line(at, action, &mut line);
+            write_number(TEXT_LINE, block);
+            write_bytes(line.as_bytes(), block);
+            return;
         };
-        let (last_at, last_words) = &self.last;
-        write_number(u64::from(*client) + 1, out);
-        write_number(at.0.wrapping_sub(last_at.0), out);
-        write_number(words.len() as u64, out);
-        for (index, word) in words.iter().enumerate() {
-            let before = last_words.get(index).map_or(&[][..], Vec::as_slice);
-            let shared = common_prefix(word, before);
-            write_number(shared as u64, out);
-            write_bytes(&word[shared..], out);
+
+        // A command is stored as its difference from the previous one. Adding one to the client's
+        // ID keeps it distinct from `TEXT_LINE`.
+        write_number(u64::from(*client) + 1, block);
+        write_number(at.0.wrapping_sub(self.last.at.0), block);
+        write_number(args.len() as u64, block);
+        for (index, arg) in args.iter().enumerate() {
+            let previous = self.last.args.get(index).map_or(&[][..], Vec::as_slice);
+            let shared = common_prefix(arg, previous);
+            write_number(shared as u64, block);
+            write_bytes(&arg[shared..], block);
         }
-        self.text_bytes += words.len();
-        self.last = (at, Arc::clone(words));
+
+        // As text, each argument also needs a separator.
+        self.text_bytes += args.len();
+        self.last = PreviousCommand { at, args: Arc::clone(args) };
     }
 
     /// Returns the recording in the format of scenario files, or `None` if it is too large.
     pub(super) fn text(&self) -> Option<String> {
-        let (mut text, mut at, mut last) = (String::new(), Time::ZERO, Arc::new(Args::new()));
-        for mut input in self.blocks.iter().map(Vec::as_slice) {
-            while let Some(source) = read_number(&mut input) {
-                if source == TEXT_LINE {
-                    text.push_str(str::from_utf8(read_bytes(&mut input)?).ok()?);
+        if self.text_bytes > TEXT_BYTES_MAX {
+            return None;
+        }
+
+        let mut text = String::new();
+        let mut command = PreviousCommand::default();
+        for block in &self.blocks {
+            let mut input = block.as_slice();
+            while let Some(tag) = read_number(&mut input) {
+                if tag == TEXT_LINE {
+                    let line = read_bytes(&mut input)?;
+                    text.push_str(str::from_utf8(line).ok()?);
                     continue;
                 }
-                at = Time(at.0.wrapping_add(read_number(&mut input)?));
-                let words = Arc::make_mut(&mut last);
-                words.resize(read_number(&mut input)? as usize, Vec::new());
-                for word in words {
-                    word.truncate(read_number(&mut input)? as usize);
-                    word.extend_from_slice(read_bytes(&mut input)?);
-                }
-                let act = ClientAction::Send(Arc::clone(&last));
-                let act = ExternalAction::Client((source - 1) as u32, act);
-                recording::write_line(at, &act, &mut text);
+
+                // The tag of a command is its client's ID plus one.
+                let client = (tag - 1) as u32;
+                command.read_next(&mut input)?;
+                let send = ClientAction::Send(Arc::clone(&command.args));
+                recording::write_line(command.at, &ExternalAction::Client(client, send), &mut text);
             }
+
+            // `text_bytes` is only a lower bound.
             if text.len() > TEXT_BYTES_MAX {
                 return None;
             }
         }
-        (self.text_bytes <= TEXT_BYTES_MAX).then_some(text)
+        Some(text)
     }
 }
 
@@ -110,7 +152,8 @@ fn write_number(mut number: u64, out: &mut Vec<u8>) {
 }
 
 fn read_number(input: &mut &[u8]) -> Option<u64> {
-    let digits = input.split_off(..=input.iter().position(|&byte| byte < 0x80)?)?;
+    let last_digit = input.iter().position(|&byte| byte < 0x80)?;
+    let digits = input.split_off(..=last_digit)?;
     Some(digits.iter().rfold(0, |number, byte| (number << 7) | u64::from(byte & 0x7f)))
 }
 

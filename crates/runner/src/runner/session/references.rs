@@ -3,6 +3,8 @@
 //! A reference by key or slot is replaced by the node's name before the step is parsed. The step is
 //! recorded with that name, so a replay does not repeat the lookup.
 
+use std::net::SocketAddr;
+
 use crate::runner::interpreter::{ClusterView, in_shard, resolve};
 use crate::runner::session::{LiveSession, StepError};
 use crate::runner::simulator::view::WorldView;
@@ -14,6 +16,11 @@ use sim_scenario::template::{self, BoundValue};
 use sim_scenario::words::{Cursor, Line, Word};
 use sim_store::slot::Slot;
 
+/// The number of words in a reference such as `master of key cart:2`.
+const REFERENCE_WORDS: usize = 4;
+/// The number of words before `key` or `slot` in a reference.
+const ROLE_WORDS: usize = 2;
+
 impl LiveSession<'_> {
     /// Looks up a node by its name, its current address, a variable, or a reference such as
     /// `master of key cart:2`.
@@ -21,58 +28,89 @@ impl LiveSession<'_> {
     /// # Errors
     /// Returns an error if `text` does not identify exactly one node.
     pub fn node(&self, text: &str) -> Result<NodeNo, StepError> {
-        let variable = |name: &str| match self.names.get(name)? {
-            BoundValue::Node(node) => Some(self.plan.name(*node)),
-            BoundValue::Number(_) | BoundValue::Id(_) => None,
-        };
-        let text = template::expand(&self.with_node_names(text)?, variable).text;
-        let address = text.parse().ok();
-        if let Some(node) = self.plan.roster.all().find(|&it| Some(self.address(it)) == address) {
+        let text = self.with_node_names(text)?;
+        let text = template::expand(&text, |variable| self.node_name_in(variable)).text;
+
+        // Steps may have moved nodes, so try their current addresses first.
+        if let Ok(address) = text.parse::<SocketAddr>()
+            && let Some(node) = self.plan.roster.all().find(|&node| self.address(node) == address)
+        {
             return Ok(node);
         }
+
         let line = Line::detached(&text);
         let words = line.words().map_err(invalid)?;
         let mut cursor = Cursor::new(&line, &words, &self.plan.roster);
-        cursor.node().and_then(|node| cursor.finish().map(|()| node)).map_err(invalid)
+        let node = cursor.node().map_err(invalid)?;
+        cursor.finish().map_err(invalid)?;
+        Ok(node)
+    }
+
+    fn node_name_in(&self, variable: &str) -> Option<String> {
+        match self.names.get(variable)? {
+            BoundValue::Node(node) => Some(self.plan.name(*node)),
+            BoundValue::Number(_) | BoundValue::Id(_) => None,
+        }
     }
 
     /// Replaces each reference by key or slot with the name of its node.
     pub(super) fn with_node_names(&self, text: &str) -> Result<String, StepError> {
-        let line = Line::detached(text);
         // `let` has its own syntax for references, and the parser reports unbalanced quotes.
-        let is_exempt = step::is_comment(&line) || step::from_verb(text).next() == Some("let");
-        let words = line.words().ok().filter(|_| !is_exempt).unwrap_or_default();
-        let (mut replaced, mut copied, mut index) = (String::new(), 0, 0);
+        let line = Line::detached(text);
+        if step::is_comment(&line) || step::from_verb(text).next() == Some("let") {
+            return Ok(text.to_owned());
+        }
+        let Ok(words) = line.words() else { return Ok(text.to_owned()) };
+
+        let mut rewritten = String::new();
+        let mut copied_bytes = 0;
+        let mut index = 0;
         while index < words.len() {
             let Some(role) = role_at(&words[index..]) else {
                 index += 1;
                 continue;
             };
-            let mut cursor = Cursor::new(&line, &words[index + 2..], &self.plan.roster);
+            let mut cursor = Cursor::new(&line, &words[index + ROLE_WORDS..], &self.plan.roster);
             let slot = step::slot_or_key(&mut cursor).map_err(invalid)?;
+
             // After `is`, the words describe a role instead of naming a node.
-            let verb = words[..index].last().filter(|word| word.text == "is" && !word.quoted);
-            let replacement = match (verb, role) {
-                (None, _) => self.name_in_shard(role, slot)?,
-                (Some(_), ShardRole::Master) => format!("owns slot {slot}"),
-                (Some(_), ShardRole::Replica) => {
-                    format!("is replica of {}", self.name_in_shard(ShardRole::Master, slot)?)
-                }
-            };
-            replaced.extend([&text[copied..verb.unwrap_or(&words[index]).at], &replacement, " "]);
-            index += 4;
-            copied = words.get(index).map_or(text.len(), |next| next.at);
+            if let Some(previous) = words[..index].last()
+                && unquoted(previous) == Some("is")
+            {
+                rewritten += &text[copied_bytes..previous.at];
+                rewritten += &self.role_predicate(role, slot)?;
+            } else {
+                rewritten += &text[copied_bytes..words[index].at];
+                rewritten += &self.name_in_shard(role, slot)?;
+            }
+            rewritten.push(' ');
+
+            index += REFERENCE_WORDS;
+            copied_bytes = words.get(index).map_or(text.len(), |next| next.at);
         }
-        Ok(match copied {
-            0 => text.to_owned(),
-            _ => (replaced + &text[copied..]).trim_end().to_owned(),
-        })
+
+        if rewritten.is_empty() {
+            return Ok(text.to_owned());
+        }
+        rewritten += &text[copied_bytes..];
+        Ok(rewritten.trim_end().to_owned())
+    }
+
+    /// Translates `is master of slot N` or `is replica of slot N` into the condition language.
+    fn role_predicate(&self, role: ShardRole, slot: Slot) -> Result<String, StepError> {
+        match role {
+            ShardRole::Master => Ok(format!("owns slot {slot}")),
+            ShardRole::Replica => {
+                Ok(format!("is replica of {}", self.name_in_shard(ShardRole::Master, slot)?))
+            }
+        }
     }
 
     fn name_in_shard(&self, role: ShardRole, slot: Slot) -> Result<String, StepError> {
-        let node = in_shard(&self.plan, &WorldView(&self.stage().world), role, slot);
-        let none = || StepError::invalid(&format!("slot {slot} has no {}", role.word()));
-        node.map(|node| self.plan.name(node)).ok_or_else(none)
+        match in_shard(&self.plan, &WorldView(&self.stage().world), role, slot) {
+            Some(node) => Ok(self.plan.name(node)),
+            None => Err(StepError::invalid(&format!("slot {slot} has no {}", role.word()))),
+        }
     }
 
     /// Replaces the variables in a step of `plan` with their current values.
@@ -92,12 +130,16 @@ impl LiveSession<'_> {
 
 /// Returns the role if the words start with a reference by key or slot.
 fn role_at(words: &[Word]) -> Option<ShardRole> {
-    let word = |at: usize| words.get(at).filter(|it| !it.quoted).map(|it| it.text.as_str());
-    match (word(0)?, word(1)?, word(2)?) {
+    let [role, of, kind, ..] = words else { return None };
+    match (unquoted(role)?, unquoted(of)?, unquoted(kind)?) {
         ("master" | "primary" | "owner", "of", "key" | "slot") => Some(ShardRole::Master),
         ("replica" | "slave", "of", "key" | "slot") => Some(ShardRole::Replica),
         _ => None,
     }
+}
+
+fn unquoted(word: &Word) -> Option<&str> {
+    if word.quoted { None } else { Some(&word.text) }
 }
 
 pub(super) fn invalid(diagnostic: Diagnostic) -> StepError {

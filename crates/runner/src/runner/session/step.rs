@@ -82,16 +82,18 @@ impl RunningStep {
     /// observe the cluster qualify, because other steps cannot be partially replayed.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
-        matches!(self.work, StepWork::OnCopy(_))
-            || matches!(&self.step.step, Step::ExpectReply(query) if query.is_read_only())
-            || matches!(
-                self.step.step,
-                Step::Expect(_)
-                    | Step::Wait(_)
-                    | Step::WaitUntil(..)
-                    | Step::WaitHeard(..)
-                    | Step::WaitForTool(_)
-            )
+        if matches!(self.work, StepWork::OnCopy(_)) {
+            return true;
+        }
+        match &self.step.step {
+            Step::ExpectReply(query) => query.is_read_only(),
+            Step::Expect(_)
+            | Step::Wait(_)
+            | Step::WaitUntil(..)
+            | Step::WaitHeard(..)
+            | Step::WaitForTool(_) => true,
+            _ => false,
+        }
     }
 
     /// Makes the step call its pacer after every event, and at least once per `interval` of virtual
@@ -105,47 +107,58 @@ impl RunningStep {
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
         let RunningStep { line, plan, step, number, begin, work, pace } = self;
+
         let mut printed = PrintedText::default();
         let (run, outcome) = match work {
+            StepWork::OnCopy(copy) => {
+                let (query, world) = *copy;
+                (None, expect_on_copy(&plan, &query, world, begin, pacer))
+            }
             StepWork::InPlace(run) => {
                 let options = Options { without_logs: true, ..Options::default() };
                 let mut runner = run.resume(&plan, &options, &mut printed);
                 runner.pacer = Some(pacer);
                 runner.pace = pace;
                 runner.script.span = step.span.clone();
+
                 let had_background = runner.interpreter().background_is_running().is_some();
                 let outcome = runner.interpreter().step(number, &step);
                 let run = runner.suspend();
-                // A background redis-cli also prints between steps, when no sink collects its output.
+
+                // A background redis-cli also prints between steps, when no sink collects it.
                 if had_background && matches!(step.step, Step::WaitForTool(_)) {
                     printed.0.clone_from(&run.script.output);
                 }
                 (Some(Box::new(run)), outcome)
             }
-            StepWork::OnCopy(copy) => {
-                let (inquiry, world) = *copy;
-                // Use the same timeout for an unresponsive node as a replay would.
-                let (seed, deadline) = (plan.header.seed, Some(begin + DEFAULT_LIMIT));
-                let verdict = query::in_copy(
-                    &plan,
-                    seed,
-                    plan.last_password(),
-                    &inquiry,
-                    world,
-                    deadline,
-                    Some(pacer),
-                )
-                .unwrap_or_else(|cause| Some(Err(cause.to_string())));
-                let unmet = |found| {
-                    let why = Diagnostic::new("this expectation is not met", 0..0, found);
-                    Halt::Failed(Ending::Unexpected, why)
-                };
-                (None, verdict.ok_or(Halt::Cancelled).and_then(|verdict| verdict.map_err(unmet)))
-            }
         };
-        let (step, output) = (step.step, printed.0);
-        FinishedStep { line, step, begin, run, is_cancellable, output, outcome }
+
+        let PrintedText(output) = printed;
+        FinishedStep { line, step: step.step, begin, run, is_cancellable, output, outcome }
     }
+}
+
+/// Checks a read-only expectation on a clone of the world.
+fn expect_on_copy(
+    plan: &Plan,
+    inquiry: &ClientQuery,
+    world: World,
+    begin: Time,
+    pacer: Pacer<'_>,
+) -> RunResult {
+    // Use the same timeout for an unresponsive node as a replay would.
+    let deadline = Some(begin + DEFAULT_LIMIT);
+    let seed = plan.header.seed;
+    let password = plan.last_password();
+
+    let found = match query::in_copy(plan, seed, password, inquiry, world, deadline, Some(pacer)) {
+        Ok(None) => return Err(Halt::Cancelled),
+        Ok(Some(Ok(()))) => return Ok(()),
+        Ok(Some(Err(unexpected_reply))) => unexpected_reply,
+        Err(out_of_memory) => out_of_memory.to_string(),
+    };
+    let failure = Diagnostic::new("this expectation is not met", 0..0, found);
+    Err(Halt::Failed(Ending::Unexpected, failure))
 }
 
 impl LiveSession<'_> {
@@ -184,9 +197,10 @@ impl LiveSession<'_> {
                 "steps in a session run immediately; remove the `at` time",
             ));
         }
-        if let Step::WaitUntil(_, limit @ None)
-        | Step::WaitReply(_, limit @ None)
-        | Step::WaitHeard(_, limit @ None) = &mut step.step
+
+        if let Step::WaitUntil(_, limit) | Step::WaitReply(_, limit) | Step::WaitHeard(_, limit) =
+            &mut step.step
+            && limit.is_none()
         {
             *limit = Some(DEFAULT_WAIT);
             // Add the timeout to the recorded line, so that a replay times out at the same moment.
@@ -194,6 +208,7 @@ impl LiveSession<'_> {
             line.push_str(&within);
             step.text.push_str(&within);
         }
+
         let step = self.with_variables(&plan, step)?;
         Ok(ParsedStep { line, plan, step })
     }
@@ -230,34 +245,49 @@ impl LiveSession<'_> {
     /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
-        let mut took = Span::ZERO;
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
+
+        // A step that ran on a clone of the world has no run to return, and takes no time.
+        let mut took = Span::ZERO;
         if let Some(run) = run {
             took = run.stage.now().elapsed_since(begin);
             self.names.clone_from(&run.script.names);
             self.run = Some(*run);
             self.catch_up();
         }
+
+        // A replay omits the steps that were impossible or were cancelled cleanly.
         let outcome = outcome.map_err(StepError::from_halt);
         let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
         if outcome.is_ok() || is_unmet || self.is_cut_short {
-            self.number += u64::from(!step.is_assertion());
-            let affects_later_steps =
-                is_context(&step) || !AmbiguousWrite::all_in(&line).is_empty();
-            self.done.push(DoneStep { at: begin, line, is_unmet });
-            // After a wait for redis-cli has timed out, the process is still running.
-            if affects_later_steps && !(is_unmet && matches!(step, Step::WaitForTool(_))) {
-                self.context = self.plan.clone();
-            }
+            self.record_step(&step, DoneStep { at: begin, line, is_unmet });
         }
         outcome.map(|()| StepResult { output, took })
+    }
+
+    /// Adds a step to the history, and to the context for parsing if later steps depend on it.
+    fn record_step(&mut self, step: &Step, done: DoneStep) {
+        if !step.is_assertion() {
+            self.number += 1;
+        }
+
+        let affects_later_steps =
+            is_context(step) || !AmbiguousWrite::all_in(&done.line).is_empty();
+        // After a wait for redis-cli has timed out, the process is still running.
+        let is_failed_wait = done.is_unmet && matches!(step, Step::WaitForTool(_));
+        if affects_later_steps && !is_failed_wait {
+            self.context = self.plan.clone();
+        }
+        self.done.push(done);
     }
 
     /// Executes the client actions that were queued during the step, so that later actions cannot
     /// overtake them.
     fn catch_up(&mut self) {
         self.acted = Some((self.now(), Actor::Step));
-        if let Some(last) = self.stage().external.last().filter(|_| !self.is_cut_short) {
+        if !self.is_cut_short
+            && let Some(last) = self.stage().external.last()
+        {
             self.pass(last);
             self.acted = Some((self.now(), Actor::Client));
         }
