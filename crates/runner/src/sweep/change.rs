@@ -141,16 +141,18 @@ pub(super) fn is_in_effect(
     victim: Option<NodeNo>,
 ) -> bool {
     let node_view = view.node(node);
-    if !node_view.is_responsive() || change.is_about_victim() && victim == Some(node) {
+    let is_about_itself = change.is_about_victim() && victim == Some(node);
+    if !node_view.is_responsive() || is_about_itself {
         return true;
     }
-    let about = victim.and_then(|victim| view.node(victim).name());
+
+    let victim_id = victim.and_then(|victim| view.node(victim).name());
     match change {
         NodeChange::Pfail => {
-            about.is_some_and(|about| node_view.suspects(about) || node_view.marks_failed(about))
+            victim_id.is_some_and(|id| node_view.suspects(id) || node_view.marks_failed(id))
         }
-        NodeChange::Fail => about.is_some_and(|about| node_view.marks_failed(about)),
-        NodeChange::Cleared => !about.is_some_and(|about| node_view.marks_failed(about)),
+        NodeChange::Fail => victim_id.is_some_and(|id| node_view.marks_failed(id)),
+        NodeChange::Cleared => !victim_id.is_some_and(|id| node_view.marks_failed(id)),
         NodeChange::Ok => node_view.state_ok(),
         NodeChange::Down => !node_view.state_ok(),
         // Elections and promotions involve a single node, so they are never checked across all
@@ -166,8 +168,6 @@ pub(super) fn knows_all(view: &View, node: NodeNo) -> bool {
 }
 
 fn is_meet(args: &Args) -> bool {
-    let is = |at: usize, word: &str| {
-        args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
-    };
-    is(0, "cluster") && is(1, "meet")
+    let [name, subcommand, ..] = &args[..] else { return false };
+    name.eq_ignore_ascii_case(b"cluster") && subcommand.eq_ignore_ascii_case(b"meet")
 }

@@ -4,7 +4,7 @@
 //! records that the world sends to observers.
 
 use crate::sweep::change::{DeadPaths, Measurable, changes, is_in_effect, knows_all};
-use crate::sweep::event::{Event, MeasuredAction, Who};
+use crate::sweep::event::{Event, MeasuredAction, NodeChange, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, Record, View, Wants};
@@ -21,8 +21,8 @@ pub(super) struct Clocks {
 
 impl Observer for Clocks {
     fn wants(&self) -> Wants {
-        let wants = |action| self.clocks.iter().any(|clock| clock.is_about(action));
-        let (commands, beliefs) = (wants(MeasuredAction::Meet), wants(MeasuredAction::Command));
+        let commands = self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
+        let beliefs = self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Command));
         Wants { commands, beliefs, ..View::BRIEF }
     }
 
@@ -41,11 +41,11 @@ impl Observer for Clocks {
 }
 
 impl Clocks {
-    pub(super) fn new(courses: impl Iterator<Item = TimedInterval>) -> Clocks {
+    pub(super) fn new(intervals: impl Iterator<Item = TimedInterval>) -> Clocks {
         Clocks {
             view: View::default(),
             dead_paths: DeadPaths::default(),
-            clocks: courses.map(Clock::new).collect(),
+            clocks: intervals.map(Clock::new).collect(),
         }
     }
 
@@ -68,16 +68,16 @@ struct Clock {
 }
 
 impl Clock {
-    fn new(course: TimedInterval) -> Clock {
-        let victim = match course.victim {
+    fn new(interval: TimedInterval) -> Clock {
+        let victim = match interval.victim {
             Victim::Node(node) => Some(node),
             Victim::First(_) | Victim::Suspect => None,
         };
         Clock {
-            interval: course,
+            interval,
             victim,
-            from: EventWatch::new(course.from),
-            to: EventWatch::new(course.to),
+            from: EventWatch::new(interval.from),
+            to: EventWatch::new(interval.to),
             begun: None,
             ended: None,
         }
@@ -85,18 +85,22 @@ impl Clock {
 
     /// Sets the victim if `change` identifies one and none is known yet.
     fn look_for_victim(&mut self, change: Measurable, view: &View) {
-        let found = match (self.interval.victim, change) {
-            (Victim::First(action), Measurable::Action(done, Some(node))) if action == done => {
-                Some(node)
+        if self.victim.is_some() {
+            return;
+        }
+
+        match (self.interval.victim, change) {
+            (Victim::First(wanted), Measurable::Action(action, target)) if action == wanted => {
+                self.victim = target;
             }
-            (Victim::Suspect, Measurable::NodeChange(kind, _, Some(about))) => {
-                let is_wanted =
-                    matches!(self.interval.to, Event::Turn(wanted, _) if wanted == kind);
-                view.named(about).filter(|_| is_wanted && self.begun.is_some())
+            (Victim::Suspect, Measurable::NodeChange(kind, _, Some(peer))) => {
+                let is_end_event = matches!(self.interval.to, Event::Turn(end, _) if end == kind);
+                if is_end_event && self.begun.is_some() {
+                    self.victim = view.named(peer);
+                }
             }
-            _ => None,
-        };
-        self.victim = self.victim.or(found);
+            _ => {}
+        }
     }
 
     /// Returns true if the change may start the measurement. If the measure names a victim, an
@@ -108,16 +112,29 @@ impl Clock {
         }
     }
 
+    /// Starts or stops the stopwatch if `change` triggers one of its events.
     fn observe(&mut self, change: Measurable, view: &View, at: Time) {
         self.look_for_victim(change, view);
-        let may_begin =
+
+        // A measurement starts only once, except that each CLUSTER MEET restarts it.
+        let awaits_start =
             self.begun.is_none() || self.from.event == Event::Deed(MeasuredAction::Meet);
-        if may_begin && self.may_start(change) && self.from.sees(change, view, self.victim) {
-            self.begun = Some(at);
-            self.ended = None;
-            self.to = EventWatch::new(self.to.event);
-        } else if self.begun.is_some() && self.ended.is_none() {
-            self.ended = self.to.sees(change, view, self.victim).then_some(at);
+        if awaits_start && self.may_start(change) {
+            let starts = self.from.observe(change, view, self.victim);
+            if starts {
+                self.begun = Some(at);
+                self.ended = None;
+                self.to = EventWatch::new(self.to.event);
+                return;
+            }
+        }
+
+        let is_running = self.begun.is_some() && self.ended.is_none();
+        if is_running {
+            let stops = self.to.observe(change, view, self.victim);
+            if stops {
+                self.ended = Some(at);
+            }
         }
     }
 
@@ -128,6 +145,38 @@ impl Clock {
     fn is_about(&self, action: MeasuredAction) -> bool {
         [self.interval.from, self.interval.to].contains(&Event::Deed(action))
     }
+}
+
+/// Returns true if `change` is the wanted action. A restart or resume only counts for the victim.
+fn is_action(change: Measurable, wanted: MeasuredAction, victim: Option<NodeNo>) -> bool {
+    let Measurable::Action(action, target) = change else { return false };
+    let is_recovery = matches!(action, MeasuredAction::Restart | MeasuredAction::Resume);
+    if is_recovery && target.is_some() && target != victim {
+        return false;
+    }
+    action == wanted
+}
+
+/// Returns the node on which `change` occurred, if it is of the wanted kind. A change of a peer's
+/// flags only counts if that peer is the victim.
+fn changed_node(
+    change: Measurable,
+    wanted: NodeChange,
+    view: &View,
+    victim: Option<NodeNo>,
+) -> Option<NodeNo> {
+    let Measurable::NodeChange(kind, node, peer) = change else { return None };
+    if kind != wanted {
+        return None;
+    }
+
+    if kind.is_about_victim() {
+        let victim_id = view.node(victim?).name()?;
+        if peer != Some(victim_id) {
+            return None;
+        }
+    }
+    Some(node)
 }
 
 /// Detects one event in a stream of changes.
@@ -147,43 +196,31 @@ impl EventWatch {
     }
 
     /// Returns true if `change` triggers the watched event.
-    fn sees(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
+    fn observe(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
-            Event::Deed(action) => match change {
-                Measurable::Action(done, Some(node))
-                    if matches!(done, MeasuredAction::Restart | MeasuredAction::Resume) =>
-                {
-                    action == done && Some(node) == victim
-                }
-                Measurable::Action(done, _) => action == done,
-                _ => false,
-            },
-            Event::Known => self.all(view, |node| knows_all(view, node)),
-            Event::Turn(kind, who) => {
-                let changed_node = match change {
-                    Measurable::NodeChange(taken, node, about) => {
-                        let concerns = !kind.is_about_victim()
-                            || about.is_some()
-                                && about == victim.and_then(|one| view.node(one).name());
-                        (taken == kind && concerns).then_some(node)
-                    }
-                    _ => None,
-                };
-                match who {
-                    Who::First => changed_node.is_some(),
-                    Who::Node(node) => changed_node == Some(node),
-                    Who::Victim => changed_node.is_some() && changed_node == victim,
+            Event::Deed(action) => is_action(change, action, victim),
+            Event::Known => self.holds_on_all(view, |node| knows_all(view, node)),
+            Event::Turn(kind, selector) => {
+                let changed = changed_node(change, kind, view, victim);
+                match selector {
+                    Who::First => changed.is_some(),
+                    Who::Node(node) => changed == Some(node),
+                    Who::Victim => changed.is_some() && changed == victim,
                     Who::Last => {
-                        self.has_started |= changed_node.is_some();
-                        self.has_started
-                            && self.all(view, |node| is_in_effect(view, kind, node, victim))
+                        // Once one node has changed, any change can complete the event, such as
+                        // the exit of the last node that lags behind.
+                        self.has_started |= changed.is_some();
+                        if !self.has_started {
+                            return false;
+                        }
+                        self.holds_on_all(view, |node| is_in_effect(view, kind, node, victim))
                     }
                 }
             }
         }
     }
 
-    fn all(&mut self, view: &View, holds: impl Fn(NodeNo) -> bool) -> bool {
+    fn holds_on_all(&mut self, view: &View, holds: impl Fn(NodeNo) -> bool) -> bool {
         if !holds(self.last_failed) {
             return false;
         }

@@ -86,39 +86,43 @@ impl Count {
     /// Parses a count such as `lost-writes` or `workload shop lost`. Returns `None` if the text is
     /// not a count.
     pub(super) fn parse(text: &str, plan: &Plan) -> Result<Option<Count>, BadMeasure> {
-        if let Some(&(_, total)) = TOTALS.iter().find(|(name, _)| *name == text) {
-            if total == Total::LostWrites && plan.workloads.is_empty() {
-                let message = format!("`{text}`: this scenario has no workload");
-                let hint =
-                    "add a `[[workload]]`; lost writes are only tracked for workloads".to_owned();
-                return Err(BadMeasure { message, hint });
-            }
-            return Ok(Some(Count::Total(total)));
+        if text.split(' ').next() == Some("workload") {
+            return Count::parse_workload_figure(text, plan).map(Some);
         }
-        let mut words = text.split(' ');
-        if words.next() != Some("workload") {
+
+        let Some(&(_, total)) = TOTALS.iter().find(|(name, _)| *name == text) else {
             return Ok(None);
+        };
+        if total == Total::LostWrites && plan.workloads.is_empty() {
+            let message = format!("`{text}`: this scenario has no workload");
+            let hint =
+                "add a `[[workload]]`; lost writes are only tracked for workloads".to_owned();
+            return Err(BadMeasure { message, hint });
         }
-        let (name, figure) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-        let names: Vec<&str> =
+        Ok(Some(Count::Total(total)))
+    }
+
+    /// Parses `workload NAME FIGURE`.
+    fn parse_workload_figure(text: &str, plan: &Plan) -> Result<Count, BadMeasure> {
+        let mut arguments = text.split(' ').skip(1);
+        let name = arguments.next().unwrap_or_default();
+        let figure_name = arguments.next().unwrap_or_default();
+
+        let Some(&(_, figure)) = Figure::ALL.iter().find(|(known, _)| *known == figure_name) else {
+            let figures = Figure::ALL.map(|(known, _)| known).join(", ");
+            let message = format!("`{text}`: expected a workload figure");
+            let hint = format!("for example `workload shop lost`; available figures: {figures}");
+            return Err(BadMeasure { message, hint });
+        };
+
+        let workloads: Vec<&str> =
             plan.workloads.iter().map(|workload| workload.settings.name.as_str()).collect();
-        let is_known = names.contains(&name);
-        let found = Figure::ALL.iter().find(|(known, _)| *known == figure);
-        match found {
-            Some(&(_, figure)) if is_known => Ok(Some(Count::Workload(name.to_owned(), figure))),
-            Some(_) => {
-                let message = format!("`{text}`: unknown workload `{name}`");
-                Err(BadMeasure { message, hint: suggest::hint(name, names).unwrap_or_default() })
-            }
-            None => {
-                let figures = Figure::ALL.map(|(known, _)| known);
-                let hint = format!(
-                    "for example `workload shop lost`; available figures: {}",
-                    figures.join(", ")
-                );
-                Err(BadMeasure { message: format!("`{text}`: expected a workload figure"), hint })
-            }
+        if !workloads.contains(&name) {
+            let message = format!("`{text}`: unknown workload `{name}`");
+            let hint = suggest::hint(name, workloads).unwrap_or_default();
+            return Err(BadMeasure { message, hint });
         }
+        Ok(Count::Workload(name.to_owned(), figure))
     }
 
     pub(super) fn unit(&self) -> Unit {
@@ -141,9 +145,10 @@ impl Count {
         service: &ServedTime,
         stats: &Stats,
     ) -> Option<u64> {
+        let WriteCounts(workloads) = writes;
         match self {
             Count::Total(Total::LostWrites) => {
-                Some(writes.0.iter().map(|summary| summary.losses.len() as u64).sum())
+                Some(workloads.iter().map(|summary| summary.losses.len() as u64).sum())
             }
             Count::Total(Total::Failovers) => Some(service.failovers()),
             Count::Total(Total::SlotSeconds) => service.slot_seconds(stats.time),
@@ -152,11 +157,10 @@ impl Count {
             Count::Total(Total::Bytes) => Some(stats.bytes),
             Count::Total(Total::LostKeys) => data.lost_keys(),
             Count::Total(Total::StrandedKeys) => data.stranded_keys(),
-            Count::Workload(name, figure) => writes
-                .0
-                .iter()
-                .find(|summary| summary.name == *name)
-                .map(|summary| summary.figure(*figure)),
+            Count::Workload(name, figure) => {
+                let summary = workloads.iter().find(|summary| summary.name == *name)?;
+                Some(summary.figure(*figure))
+            }
         }
     }
 }

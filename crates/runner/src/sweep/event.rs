@@ -116,40 +116,49 @@ impl Event {
     /// Parses an event such as `crash`, `fail last` or `ok by 7001`.
     pub(crate) fn parse(text: &str, roster: &Roster) -> Result<Event, BadMeasure> {
         let mut words = text.split_whitespace();
-        let first = words.next().unwrap_or_default();
-        let rest: Vec<&str> = words.collect();
-        if let Some(&(_, change, default)) = NODE_CHANGES.iter().find(|(word, ..)| *word == first) {
-            let who = if rest.is_empty() { default } else { who(text, &rest, roster)? };
-            return change.allows(who).then_some(Event::Turn(change, who)).ok_or_else(|| {
-                let message = format!("`{text}`: invalid node selector for `{first}`");
-                BadMeasure { message, hint: change.choices(first) }
-            });
+        let keyword = words.next().unwrap_or_default();
+        let arguments: Vec<&str> = words.collect();
+
+        // A change of state takes an optional node selector.
+        let node_change = NODE_CHANGES.iter().find(|(word, ..)| *word == keyword);
+        if let Some(&(_, change, default_selector)) = node_change {
+            let selector = if arguments.is_empty() {
+                default_selector
+            } else {
+                parse_selector(text, &arguments, roster)?
+            };
+            if !change.allows(selector) {
+                let message = format!("`{text}`: invalid node selector for `{keyword}`");
+                return Err(BadMeasure { message, hint: change.choices(keyword) });
+            }
+            return Ok(Event::Turn(change, selector));
         }
-        let action = ACTIONS.iter().find(|(word, _)| *word == first);
-        let event = match (action, first) {
-            (Some(&(_, action)), _) => Event::Deed(action),
-            (None, KNOWN) => Event::Known,
-            (None, _) => return Err(BadMeasure::unknown_event(first)),
+
+        // All other events are a single word.
+        let event = match ACTIONS.iter().find(|(word, _)| *word == keyword) {
+            Some(&(_, action)) => Event::Deed(action),
+            None if keyword == KNOWN => Event::Known,
+            None => return Err(BadMeasure::unknown_event(keyword)),
         };
-        if rest.is_empty() {
-            return Ok(event);
+        if !arguments.is_empty() {
+            let message = format!("`{text}`: `{keyword}` takes no arguments");
+            return Err(BadMeasure { message, hint: format!("write just `{keyword}`") });
         }
-        let message = format!("`{text}`: `{first}` takes no arguments");
-        Err(BadMeasure { message, hint: format!("write just `{first}`") })
+        Ok(event)
     }
 }
 
 /// Parses the keyword of an action that stops or pauses a process. Other actions have no victim.
 pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
-    let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
-    let ends = [
-        MeasuredAction::Crash,
-        MeasuredAction::Kill,
-        MeasuredAction::Segfault,
-        MeasuredAction::Stop,
-        MeasuredAction::Pause,
-    ];
-    ends.contains(&action).then_some(action)
+    let &(_, action) = ACTIONS.iter().find(|(known, _)| *known == word)?;
+    match action {
+        MeasuredAction::Crash
+        | MeasuredAction::Kill
+        | MeasuredAction::Segfault
+        | MeasuredAction::Stop
+        | MeasuredAction::Pause => Some(action),
+        _ => None,
+    }
 }
 
 /// Looks up a node by name.
@@ -164,7 +173,7 @@ pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, Ba
 }
 
 /// Parses a node selector: `first`, `last`, `self` or `by NODE`.
-fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
+fn parse_selector(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
     match words {
         ["first"] => Ok(Who::First),
         ["last"] => Ok(Who::Last),

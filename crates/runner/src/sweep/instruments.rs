@@ -24,24 +24,23 @@ pub struct Instruments {
 impl Instruments {
     /// Creates the observers that `measures` need.
     pub fn new(measures: &[Measure]) -> Instruments {
-        let interval = |measure: &Measure| match measure.quantity {
-            Quantity::Time(course) => Some(course),
-            Quantity::Count(_) => None,
-        };
-        let count = |measure: &Measure| match &measure.quantity {
-            Quantity::Time(_) => None,
-            Quantity::Count(count) => Some(count.needs_service()),
-        };
-        let tracks_slots = measures.iter().filter_map(count).max();
+        let mut intervals = Vec::new();
+        let mut counts = Vec::new();
+        for measure in measures {
+            match &measure.quantity {
+                Quantity::Time(interval) => intervals.push(*interval),
+                Quantity::Count(count) => counts.push(count),
+            }
+        }
+
+        let tracks_slots = counts.iter().any(|count| count.needs_service());
+        let counts_keys = counts
+            .iter()
+            .any(|count| matches!(count, Count::Total(Total::LostKeys | Total::StrandedKeys)));
         Instruments {
-            clocks: Clocks::new(measures.iter().filter_map(interval)),
-            service: tracks_slots.map(ServedTime::new),
-            counts_keys: measures.iter().any(|measure| {
-                matches!(
-                    measure.quantity,
-                    Quantity::Count(Count::Total(Total::LostKeys | Total::StrandedKeys))
-                )
-            }),
+            clocks: Clocks::new(intervals.into_iter()),
+            service: if counts.is_empty() { None } else { Some(ServedTime::new(tracks_slots)) },
+            counts_keys,
             data: DataRecord::default(),
         }
     }
@@ -53,20 +52,30 @@ impl Instruments {
         writes: &WriteCounts,
         stats: &Stats,
     ) -> Vec<Option<u64>> {
+        // There is one stopwatch for each timed measure, in the same order.
         let mut times = self.clocks.read().into_iter();
-        let count = |count: &Count| count.read(writes, &self.data, self.service.as_ref()?, stats);
-        let value = |measure: &Measure| match &measure.quantity {
-            Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
-            Quantity::Count(counter) => count(counter),
-        };
-        measures.iter().map(value).collect()
+        let service = self.service.as_ref();
+
+        let mut values = Vec::with_capacity(measures.len());
+        for measure in measures {
+            let value = match &measure.quantity {
+                Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
+                Quantity::Count(count) => {
+                    service.and_then(|service| count.read(writes, &self.data, service, stats))
+                }
+            };
+            values.push(value);
+        }
+        values
     }
 }
 
 impl Observer for Instruments {
     fn wants(&self) -> Wants {
-        let counts = self.service.as_ref().map(Observer::wants);
-        counts.into_iter().fold(self.clocks.wants(), Wants::or)
+        match &self.service {
+            Some(service) => self.clocks.wants().or(service.wants()),
+            None => self.clocks.wants(),
+        }
     }
 
     fn wants_data_record(&self) -> bool {

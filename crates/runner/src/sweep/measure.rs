@@ -124,15 +124,18 @@ impl Measure {
     /// Fails in the same cases as [`Measure::parse`], or if no step performs the action after
     /// `each` on any node.
     pub fn parse_all(text: &str, plan: &Plan) -> Result<Vec<Measure>, BadMeasure> {
-        let Some(rest) = text.trim_start().strip_prefix("each ") else {
+        let Some(interval) = text.trim_start().strip_prefix("each ") else {
             return Ok(vec![Measure::parse(text, plan)?]);
         };
-        let rest = rest.trim_start();
-        let (word, to) = rest.split_once("->").unwrap_or((rest, ""));
-        let action = event::action_with_victim(word.trim()).ok_or_else(|| BadMeasure {
-            message: format!("`{}`: expected a process fault after `each`", text.trim()),
-            hint: "for example `each kill -> fail last`".to_owned(),
-        })?;
+
+        let (from, to) = interval.split_once("->").unwrap_or((interval, ""));
+        let Some(action) = event::action_with_victim(from.trim()) else {
+            return Err(BadMeasure {
+                message: format!("`{}`: expected a process fault after `each`", text.trim()),
+                hint: "for example `each kill -> fail last`".to_owned(),
+            });
+        };
+
         let victims = MeasuredScript { plan }.victims(action);
         if victims.is_empty() {
             let (problem, hint) = missing_action_error(action);
@@ -142,10 +145,13 @@ impl Measure {
             );
             return Err(BadMeasure { message, hint: hint.to_owned() });
         }
-        let one = |node| {
-            Measure::parse(&format!("{} {} -> {}", word.trim(), plan.name(node), to.trim()), plan)
-        };
-        victims.into_iter().map(one).collect()
+
+        let mut measures = Vec::new();
+        for victim in victims {
+            let expanded = format!("{} {} -> {}", from.trim(), plan.name(victim), to.trim());
+            measures.push(Measure::parse(&expanded, plan)?);
+        }
+        Ok(measures)
     }
 
     /// Returns all predefined measures that can occur in a scenario.
@@ -164,10 +170,24 @@ impl Measure {
     }
 }
 
+/// Returns the victim of an interval whose start event names no node.
+fn implied_victim(start: Event, plan: &Plan) -> Victim {
+    use MeasuredAction::{Crash, Kill, Pause, Restart, Resume, Segfault, Stop};
+    match start {
+        Event::Deed(fault @ (Crash | Kill | Segfault | Stop | Pause)) => Victim::First(fault),
+        // A recovery concerns the victim of the fault that it ends.
+        Event::Deed(Resume) => Victim::First(Pause),
+        Event::Deed(Restart) => Victim::First(Crash),
+        _ if MeasuredScript { plan }.contains(Crash) => Victim::First(Crash),
+        _ => Victim::Suspect,
+    }
+}
+
 impl TimedInterval {
     fn parse(from: &str, to: &str, plan: &Plan) -> Result<TimedInterval, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
-        // The start event may name its victim, as in `kill 7000`.
+
+        // The start event may name its victim by port or address, as in `kill 7000`.
         if let Some((word, node)) = from.split_once(' ')
             && event::action_with_victim(word).is_some()
             && node.starts_with(|c: char| c.is_ascii_digit() || c == '[')
@@ -176,44 +196,37 @@ impl TimedInterval {
             let from = Event::parse(word, &plan.roster)?;
             return Ok(TimedInterval { from, to, victim: Victim::Node(node) });
         }
+
         let from = Event::parse(from, &plan.roster)?;
-        let victim = match from {
-            Event::Deed(
-                action @ (MeasuredAction::Kill
-                | MeasuredAction::Segfault
-                | MeasuredAction::Stop
-                | MeasuredAction::Pause),
-            ) => Victim::First(action),
-            Event::Deed(MeasuredAction::Resume) => Victim::First(MeasuredAction::Pause),
-            Event::Deed(MeasuredAction::Crash | MeasuredAction::Restart) => {
-                Victim::First(MeasuredAction::Crash)
-            }
-            _ if MeasuredScript { plan }.contains(MeasuredAction::Crash) => {
-                Victim::First(MeasuredAction::Crash)
-            }
-            _ => Victim::Suspect,
-        };
-        Ok(TimedInterval { from, to, victim })
+        Ok(TimedInterval { from, to, victim: implied_victim(from, plan) })
     }
 
+    /// Fails if the script lacks an action that one of the two events depends on.
     fn check_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
         let script = MeasuredScript { plan };
         for event in [self.from, self.to] {
-            let needed = match (event, self.victim) {
-                (Event::Deed(action), _) => Some(action),
-                (Event::Turn(change, who), Victim::First(action))
-                    if change.is_about_victim() || who == Who::Victim =>
-                {
-                    Some(action)
-                }
-                _ => None,
-            };
-            if let Some(action) = needed.filter(|action| !script.contains(*action)) {
+            if let Some(action) = self.required_action(event)
+                && !script.contains(action)
+            {
                 let (problem, hint) = missing_action_error(action);
                 let message = format!("`{name}`: {problem} in this scenario");
                 return Err(BadMeasure { message, hint: hint.to_owned() });
             }
         }
         Ok(())
+    }
+
+    fn required_action(&self, event: Event) -> Option<MeasuredAction> {
+        match event {
+            Event::Deed(action) => Some(action),
+            Event::Turn(change, selector) => {
+                let needs_victim = change.is_about_victim() || selector == Who::Victim;
+                match self.victim {
+                    Victim::First(action) if needs_victim => Some(action),
+                    _ => None,
+                }
+            }
+            Event::Known => None,
+        }
     }
 }

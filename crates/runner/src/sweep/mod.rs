@@ -114,19 +114,26 @@ impl Sweep<'_> {
             next_check = stage.now() + CANCEL_CHECK;
             if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
-        Some(self.run_paced(seed, true, Some(&mut pacer)))
-            .filter(|run| run.ending != Ending::Unheard)
+
+        let run = self.run_paced(seed, true, Some(&mut pacer));
+        if run.ending == Ending::CANCELLED { None } else { Some(run) }
     }
 
-    fn run_paced(&self, seed: Seed, ends_at_rest: bool, pacer: Option<Pacer<'_>>) -> Run {
-        let is_time = |measure: &Measure| measure.unit() == Unit::Time;
-        let ends_at_rest = ends_at_rest && self.measures.iter().all(is_time);
+    fn run_paced(&self, seed: Seed, may_end_early: bool, pacer: Option<Pacer<'_>>) -> Run {
+        // Counts cover the whole run, so they rule out an early end.
+        let has_counts = self.measures.iter().any(|measure| measure.unit() != Unit::Time);
+        let options = Options {
+            seed: Some(seed),
+            without_logs: true,
+            ends_at_rest: may_end_early && !has_counts,
+            ..Options::default()
+        };
+
         let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
-        let options =
-            Options { seed: Some(seed), without_logs: true, ends_at_rest, ..Options::default() };
-        let mut writes = WriteCounts::default();
         let observer = Box::new(Rc::clone(&instruments));
+        let mut writes = WriteCounts::default();
         let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
+
         let summary = finished.summary;
         instruments.borrow_mut().data = finished.world.data_record();
         let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
@@ -156,12 +163,16 @@ impl Sweep<'_> {
         should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
-        let run = |index| {
-            let seed = should_continue().then(|| self.seeds.at(index));
-            let run = seed.and_then(|seed| self.run_unless_cancelled(seed, should_continue));
-            Ok::<_, NoThreads>(run.inspect(|_| done()))
-        };
-        let runs = in_parallel(self.seeds.count(), threads, &run)?;
+        let runs = in_parallel::<Run, NoThreads>(self.seeds.count(), threads, &|index| {
+            if !should_continue() {
+                return Ok(None);
+            }
+            let run = self.run_unless_cancelled(self.seeds.at(index), should_continue);
+            if run.is_some() {
+                done();
+            }
+            Ok(run)
+        })?;
         Ok(Results { measures: self.measures.to_vec(), runs })
     }
 }

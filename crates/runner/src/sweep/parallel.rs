@@ -25,24 +25,31 @@ pub fn in_parallel<T: Send, E: Send + From<NoThreads>>(
         .num_threads(threads.get().min(count).max(1))
         .build()
         .map_err(|cause| NoThreads { threads, cause })?;
+
     // The threads claim the indices in order and execute every index that they claim, so all runs
     // before an error or a cancellation have a result.
-    let (next, is_stopped) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let claim_index =
-        || (!is_stopped.load(Ordering::Relaxed)).then(|| next.fetch_add(1, Ordering::Relaxed));
-    let worker = |_: rayon::BroadcastContext<'_>| {
-        let indices = std::iter::from_fn(claim_index).take_while(|index| *index < count);
-        let results = indices.map(|index| {
+    let next_index = AtomicUsize::new(0);
+    let is_stopped = AtomicBool::new(false);
+    let results_by_thread = pool.broadcast(|_| {
+        let mut results = Vec::new();
+        while !is_stopped.load(Ordering::Relaxed) {
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
+            if index >= count {
+                break;
+            }
             let result = run(index);
-            if !matches!(result, Ok(Some(_))) {
+            if matches!(result, Ok(None) | Err(_)) {
                 is_stopped.store(true, Ordering::Relaxed);
             }
-            (index, result)
-        });
-        results.collect::<Vec<_>>()
-    };
-    let mut results: Vec<_> = pool.broadcast(worker).into_iter().flatten().collect();
+            results.push((index, result));
+        }
+        results
+    });
+
+    let mut results: Vec<_> = results_by_thread.into_iter().flatten().collect();
     results.sort_unstable_by_key(|(index, _)| *index);
+
+    // Stop at the first cancellation or error.
     results.into_iter().map_while(|(_, result)| result.transpose()).collect()
 }
 

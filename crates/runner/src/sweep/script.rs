@@ -69,7 +69,7 @@ impl MeasuredScript<'_> {
     /// Returns the nodes that steps explicitly target with this action, in script order.
     pub(super) fn victims(&self, action: MeasuredAction) -> Vec<NodeNo> {
         let mut victims = Vec::new();
-        for step in self.plan.steps.iter().filter(|step| does(step, action)) {
+        for step in self.plan.steps.iter().filter(|step| performs(step, action)) {
             let nodes = match &step.step {
                 Step::Process(_, nodes) => nodes.clone(),
                 Step::RestartAt(node, _) => vec![*node],
@@ -88,13 +88,13 @@ impl MeasuredScript<'_> {
     pub(super) fn contains(&self, action: MeasuredAction) -> bool {
         let steps = &self.plan.steps;
         if action == MeasuredAction::Restart {
-            let crash = steps.iter().position(|step| does(step, MeasuredAction::Crash));
+            let crash = steps.iter().position(|step| performs(step, MeasuredAction::Crash));
             return crash.is_some_and(|at| steps[at..].iter().any(starts));
         }
         if action == MeasuredAction::Heal && self.lowers_total_loss() {
             return true;
         }
-        steps.iter().any(|step| does(step, action) || does_on_expiry(step, action))
+        steps.iter().any(|step| performs(step, action) || performs_on_expiry(step, action))
     }
 
     /// Returns true if one step drops every packet on a path, and another drops fewer.
@@ -111,17 +111,17 @@ impl MeasuredScript<'_> {
 }
 
 /// Returns true if a step has a duration, and performs the action when the duration is over.
-fn does_on_expiry(step: &PlannedStep, action: MeasuredAction) -> bool {
+fn performs_on_expiry(step: &PlannedStep, action: MeasuredAction) -> bool {
     if step.lasts.is_none() {
         return false;
     }
     match action {
         MeasuredAction::Heal => step.step.faults().iter().any(|fault| {
-            is(fault, MeasuredAction::Partition)
+            fault_is(fault, MeasuredAction::Partition)
                 || matches!(fault, Fault::Trap(_, Interception::Hold))
         }),
-        MeasuredAction::Resume => does(step, MeasuredAction::Pause),
-        MeasuredAction::Restart => does(step, MeasuredAction::Crash),
+        MeasuredAction::Resume => performs(step, MeasuredAction::Pause),
+        MeasuredAction::Restart => performs(step, MeasuredAction::Crash),
         _ => false,
     }
 }
@@ -131,35 +131,42 @@ fn starts(step: &PlannedStep) -> bool {
     matches!(
         step.step,
         Step::Process(Start | Restart, _) | Step::RestartAt(..) | Step::Command(Command::Server(_))
-    ) || does_on_expiry(step, MeasuredAction::Restart)
+    ) || performs_on_expiry(step, MeasuredAction::Restart)
 }
 
-fn does(step: &PlannedStep, deed: MeasuredAction) -> bool {
-    match (&step.step, deed) {
-        (Step::Process(ProcessAction::PowerOff, _), MeasuredAction::Crash) => true,
-        (Step::Disturb(faults), _) => faults.iter().any(|fault| is(fault, deed)),
-        (Step::Pattern(_), _) => matches!(deed, MeasuredAction::Partition | MeasuredAction::Heal),
-        (_, MeasuredAction::Crash) => {
-            does(step, MeasuredAction::Kill) || does(step, MeasuredAction::Segfault)
-        }
-        (Step::Process(action, _), MeasuredAction::Kill) => *action == ProcessAction::Kill,
-        (Step::Process(action, _), MeasuredAction::Segfault) => *action == ProcessAction::Segfault,
-        (Step::Process(action, _), MeasuredAction::Stop) => {
-            matches!(action, ProcessAction::Stop | ProcessAction::Restart | ProcessAction::Reboot)
-        }
-        (Step::RestartAt(..) | Step::Pods(_), MeasuredAction::Stop) => true,
-        (Step::Process(action, _), MeasuredAction::Pause) => *action == ProcessAction::Pause,
-        (Step::Process(action, _), MeasuredAction::Resume) => *action == ProcessAction::Resume,
-        (Step::Command(_), MeasuredAction::Segfault) => mentions(step, &["segfault"]),
-        (Step::Command(_) | Step::Send(_), MeasuredAction::Meet) => {
-            mentions(step, &["meet", "create", "add-node"])
-        }
-        (Step::Command(_) | Step::Send(_), MeasuredAction::Command) => mentions(step, &CHANGES),
+/// Returns true if a step appears to perform the action when it starts.
+fn performs(step: &PlannedStep, action: MeasuredAction) -> bool {
+    match &step.step {
+        Step::Process(process_action, _) => process_action_is(*process_action, action),
+        Step::Disturb(faults) => faults.iter().any(|fault| fault_is(fault, action)),
+        Step::Pattern(_) => matches!(action, MeasuredAction::Partition | MeasuredAction::Heal),
+        Step::RestartAt(..) | Step::Pods(_) => action == MeasuredAction::Stop,
+        Step::Command(_) | Step::Send(_) => match action {
+            MeasuredAction::Crash | MeasuredAction::Segfault => {
+                matches!(step.step, Step::Command(_)) && mentions(step, &["segfault"])
+            }
+            MeasuredAction::Meet => mentions(step, &["meet", "create", "add-node"]),
+            MeasuredAction::Command => mentions(step, &CHANGES),
+            _ => false,
+        },
         _ => false,
     }
 }
 
-fn is(fault: &Fault, action: MeasuredAction) -> bool {
+fn process_action_is(actual: ProcessAction, wanted: MeasuredAction) -> bool {
+    use ProcessAction::{Kill, Pause, PowerOff, Reboot, Restart, Resume, Segfault, Stop};
+    match wanted {
+        MeasuredAction::Crash => matches!(actual, Kill | Segfault | PowerOff),
+        MeasuredAction::Stop => matches!(actual, Stop | Restart | Reboot),
+        MeasuredAction::Kill => actual == Kill,
+        MeasuredAction::Segfault => actual == Segfault,
+        MeasuredAction::Pause => actual == Pause,
+        MeasuredAction::Resume => actual == Resume,
+        _ => false,
+    }
+}
+
+fn fault_is(fault: &Fault, action: MeasuredAction) -> bool {
     match (fault, action) {
         (Fault::Arm(..), MeasuredAction::Crash) => true,
         (Fault::Arm(_, armed), MeasuredAction::Kill) => armed.blow == DeathKind::Kill,
