@@ -73,6 +73,7 @@ impl PreparedFigure {
     pub fn value(&self, run: &Run) -> Option<u64> {
         match run.values.first() {
             Some(value) => *value,
+            // A figure without a measure counts the completed runs.
             None => (run.ending == Ending::Done).then_some(1),
         }
     }
@@ -82,14 +83,16 @@ impl PreparedFigure {
     pub fn sentence(&self, runs: &[Option<u64>]) -> String {
         let mut values: Vec<u64> = runs.iter().copied().flatten().collect();
         values.sort_unstable();
-        let seconds = self.measures.first().map_or(1e6, |measure| match measure.unit() {
+
+        let units_per_second = self.measures.first().map_or(1e6, |measure| match measure.unit() {
             Unit::Time => 1e6,
             // All other measures that are displayed as times are in milliseconds.
             _ => 1e3,
         });
-        let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
+        let time = spread(&values, |value| format!("{:.1}", value as f64 / units_per_second), " s");
         let number = spread(&values, count, "");
         let often = often(values.len(), runs.len());
+
         self.template
             .replace("{time}", &time)
             .replace("{number}", &number)
@@ -99,14 +102,16 @@ impl PreparedFigure {
 
 /// Formats the range and median of `values`, which must be sorted.
 fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
-    let [Some(min), Some(median), Some(max)] = [0, 50, 100].map(|at| nearest_rank(values, at))
+    let [Some(min), Some(median), Some(max)] =
+        [0, 50, 100].map(|percentile| nearest_rank(values, percentile))
     else {
         return "–".to_owned();
     };
     let [low, middle, high] = [min, median, max].map(text);
-    match low == high {
-        true => format!("{low}{unit}"),
-        false => format!("{low} to {high}{unit} (median {middle})"),
+    if low == high {
+        format!("{low}{unit}")
+    } else {
+        format!("{low} to {high}{unit} (median {middle})")
     }
 }
 

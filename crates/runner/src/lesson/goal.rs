@@ -54,6 +54,7 @@ pub fn judge_with(
 /// Returns the first of the learner's steps that the goal forbids, even within a sequence or loop.
 #[must_use]
 pub fn forbidden_step(goal: &Goal, plan: &Plan) -> Option<String> {
+    // Each step that the lesson provides is exempt once.
     let mut setup: Vec<&String> = goal.given.iter().collect();
     for step in plan.steps.iter().flat_map(PlannedStep::lines) {
         if let Some(index) = setup.iter().position(|given| **given == step) {
@@ -69,18 +70,17 @@ pub fn forbidden_step(goal: &Goal, plan: &Plan) -> Option<String> {
 /// steps failed.
 fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
-    let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
-    let step = step.map_or("", |step| step.text.as_str());
-    match step
-        .strip_prefix("expect ")
-        .filter(|_| goal.steps.iter().any(|required| required == step))
-    {
-        Some(condition) => {
-            format!("the goal is `{condition}`, but {}.", failure.finding())
-        }
-        None if step.is_empty() => format!("{message}: {label}."),
-        None => format!("your step `{step}` failed: {message}, {label}."),
+    let failed_step = plan.steps.iter().find(|step| step.span.contains(&span.start));
+    let step = failed_step.map_or("", |step| step.text.as_str());
+    if step.is_empty() {
+        return format!("{message}: {label}.");
     }
+
+    let is_goal_step = goal.steps.iter().any(|required| required == step);
+    if is_goal_step && let Some(condition) = step.strip_prefix("expect ") {
+        return format!("the goal is `{condition}`, but {}.", failure.finding());
+    }
+    format!("your step `{step}` failed: {message}, {label}.")
 }
 
 #[cfg(test)]
