@@ -61,20 +61,25 @@ struct KeyLossJson {
     cause: Option<&'static str>,
 }
 
-impl DataJson {
-    #[must_use]
-    pub fn new(data: &DataRecord, plan: &Plan) -> DataJson {
-        let loss = |KeyLoss { event, keys, .. }: &KeyLoss| KeyLossJson {
+impl KeyLossJson {
+    fn new(KeyLoss { event, keys, .. }: &KeyLoss, plan: &Plan) -> KeyLossJson {
+        KeyLossJson {
             at_us: event.map(|event| event.at.0),
             keys: keys.len(),
             slots: slot_ranges(keys),
             node: event.map(|event| plan.name(event.node)),
             master: event.and_then(|event| event.master).map(|master| plan.name(master)),
             cause: event.map(|event| cause_name(event.cause)),
-        };
+        }
+    }
+}
+
+impl DataJson {
+    #[must_use]
+    pub fn new(data: &DataRecord, plan: &Plan) -> DataJson {
         DataJson {
             lost_keys: data.lost_keys(),
-            losses: data.losses.iter().map(loss).collect(),
+            losses: data.losses.iter().map(|loss| KeyLossJson::new(loss, plan)).collect(),
             stranded_keys: data.stranded_keys(),
             stranded_slots: slot_ranges(&data.stranded),
             stranded_on: data.stranded_on.keys().map(|&node| plan.name(node)).collect(),

@@ -21,24 +21,41 @@ pub struct ViolationReport<'a> {
 
 impl fmt::Display for ViolationReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_violations(f)?;
+        self.write_harm(f)?;
+        self.write_coverage(f)
+    }
+}
+
+impl ViolationReport<'_> {
+    fn write_violations(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationReport { report, plan } = self;
         for violation in report.violations() {
             let invariant = violation.invariant;
             writeln!(f, "{invariant} is violated {}", describe_violation(violation, plan))?;
             writeln!(f, "    invariant: {}", invariant.description())?;
-            if let Some(property) = violation.property().filter(|&it| it != invariant) {
+            if let Some(property) = violation.property()
+                && property != invariant
+            {
                 writeln!(f, "    part of {property}: {}", property.description())?;
             }
         }
+
         if report.is_clean() && report.harm().is_down {
             writeln!(f, "some slots are not served, although no invariant was violated")?;
         } else if report.is_clean() {
             writeln!(f, "no invariant was violated")?;
         }
+        Ok(())
+    }
+
+    fn write_harm(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ViolationReport { report, plan } = self;
         let Harm { lost_keys, lost_writes, is_down, downtime, .. } = report.harm();
         if lost_writes > 0 {
             writeln!(f, "acknowledged writes lost: {lost_writes}, in {lost_keys} of the keys")?;
         }
+
         if downtime > Span::ZERO {
             let end = if is_down { ", and still are not" } else { "" };
             writeln!(f, "some slots were not served for {}{end}", duration(downtime))?;
@@ -46,12 +63,21 @@ impl fmt::Display for ViolationReport<'_> {
         for detail in service_text::details(&report.service(), &Names::in_full(&plan.roster)) {
             write!(f, "{}", Width::default().hanging("- ", &detail))?;
         }
-        data_loss::write_lines(f, &report.data, plan)?;
-        for exemption in report.exemptions() {
+
+        data_loss::write_lines(f, &report.data, plan)
+    }
+
+    /// Writes the exemptions that applied, and the invariants that the run never tested.
+    fn write_coverage(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for exemption in self.report.exemptions() {
             writeln!(f, "exemption {}: {}", exemption.name(), exemption.description())?;
         }
-        let untested = Invariant::ALL.into_iter().filter(|&it| report.count(it) == 0);
-        let untested: Vec<&str> = untested.map(Invariant::display_name).collect();
+
+        let untested: Vec<&str> = Invariant::ALL
+            .into_iter()
+            .filter(|&invariant| self.report.count(invariant) == 0)
+            .map(Invariant::display_name)
+            .collect();
         if !untested.is_empty() {
             writeln!(f, "not tested: {}", untested.join(", "))?;
         }

@@ -155,8 +155,10 @@ impl<'a, W: Write> JsonLines<'a, W> {
 
     fn print(&mut self, record: &Record) -> io::Result<()> {
         let mut what = kind(&record.what, self.plan);
-        if let RecordKind::End(end) = &mut what {
-            end.stats.bus.take_if(|_| !self.has_bus_counters);
+        if !self.has_bus_counters
+            && let RecordKind::End(end) = &mut what
+        {
+            end.stats.bus = None;
         }
         let line = JsonRecord { v: VERSION, at_us: record.at.0, clock: clock(record.wall), what };
         write_json_line(&mut self.out, &line)
@@ -239,13 +241,17 @@ fn end<'a>(summary: &'a Summary, plan: &'a Plan) -> EndRecord<'a> {
 }
 
 fn counters(stats: &Stats) -> Counters {
-    let by_type = MessageType::ALL.iter().zip(stats.sent).filter(|(_, count)| *count > 0);
+    let mut packets_by_type = serde_json::Map::new();
+    for (kind, count) in MessageType::ALL.iter().zip(stats.sent) {
+        if count > 0 {
+            packets_by_type.insert(kind.counter_name().to_owned(), count.into());
+        }
+    }
+
     let bus = BusCounters {
         ticks: stats.ticks,
         packets: stats.packets(),
-        packets_by_type: by_type
-            .map(|(kind, count)| (kind.counter_name().to_owned(), count.into()))
-            .collect(),
+        packets_by_type,
         delivered: stats.delivered,
         lost: stats.lost,
         bytes: stats.bytes,

@@ -64,24 +64,30 @@ pub struct LearnerView<'a, S> {
 
 impl<S: Sink> Sink for LearnerView<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        match is_shown(self.plan, &record.what) {
-            true => self.sink.record(record),
-            false => ControlFlow::Continue(()),
+        if !is_shown(self.plan, &record.what) {
+            return ControlFlow::Continue(());
         }
+        self.sink.record(record)
     }
 }
 
-fn is_shown(plan: &Plan, what: &RecordEvent) -> bool {
-    let stops = |name: &str| {
-        plan.steps.iter().any(|step| matches!(&step.step, Step::StopWorkload(it) if it == name))
-    };
-    match what {
+fn is_shown(plan: &Plan, event: &RecordEvent) -> bool {
+    match event {
         RecordEvent::Begin { .. } => false,
-        RecordEvent::Note(text) => {
-            !plan.lesson.iter().any(|lesson| lesson.predict.lines().any(|line| line == *text))
-        }
-        RecordEvent::Step(text, _) => text.strip_prefix("stop workload ").is_none_or(stops),
-        RecordEvent::Workload(outcome) => stops(&outcome.summary.name),
+        RecordEvent::Note(text) => !is_part_of_question(plan, text),
+        RecordEvent::Step(text, _) => match text.strip_prefix("stop workload ") {
+            Some(name) => script_stops_workload(plan, name),
+            None => true,
+        },
+        RecordEvent::Workload(outcome) => script_stops_workload(plan, &outcome.summary.name),
         _ => true,
     }
+}
+
+fn is_part_of_question(plan: &Plan, note: &str) -> bool {
+    plan.lesson.as_ref().is_some_and(|lesson| lesson.predict.lines().any(|line| line == note))
+}
+
+fn script_stops_workload(plan: &Plan, workload: &str) -> bool {
+    plan.steps.iter().any(|step| matches!(&step.step, Step::StopWorkload(name) if name == workload))
 }

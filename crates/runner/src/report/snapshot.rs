@@ -158,7 +158,8 @@ impl<'p> Selection<'p> {
             if !phrase.words.is_empty()
                 && line.windows(phrase.words.len()).any(|window| window == phrase.words)
             {
-                (phrase.is_used, is_selected) = (true, true);
+                phrase.is_used = true;
+                is_selected = true;
             }
         }
         is_selected
@@ -174,9 +175,30 @@ impl<'p> Selection<'p> {
         unused.collect()
     }
 
+    /// Treats the most recent redis-cli as the background job if it has not exited.
     fn note_background(&mut self) {
-        self.is_background_selected =
-            self.is_running_selected.take().unwrap_or(self.is_background_selected);
+        if let Some(is_selected) = self.is_running_selected.take() {
+            self.is_background_selected = is_selected;
+        }
+    }
+
+    fn begin_command(&mut self, record: &Record, line: &str) {
+        self.is_selected = self.selects(line);
+        self.note_background();
+        if line.contains("redis-cli") {
+            self.is_running_selected = Some(self.is_selected);
+        }
+
+        // A phrase can still select individual lines of the input.
+        self.session = if self.is_selected {
+            None
+        } else {
+            Some(PartialSession {
+                command: Some(record.clone()),
+                prompt: String::new(),
+                is_line_selected: false,
+            })
+        };
     }
 
     fn output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
@@ -221,31 +243,33 @@ impl Sink for Selection<'_> {
         self.sink.pipe_input(output)
     }
 
+    /// Forwards the commands and steps that a phrase selects, together with their output.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if self.phrases.is_empty() {
             return self.sink.record(record);
         }
+
         let is_kept = match &record.what {
+            // An interactive session is filtered line by line.
+            RecordEvent::Typed(line) => return self.typed(record, line),
+            RecordEvent::Output(Job::Foreground, _, text) => return self.printed(record, text),
+
+            // These records are matched against the phrases.
             RecordEvent::Command(line) => {
-                self.is_selected = self.selects(line);
-                self.note_background();
-                self.is_running_selected = line.contains("redis-cli").then_some(self.is_selected);
-                self.session = (!self.is_selected).then(|| PartialSession {
-                    command: Some(record.clone()),
-                    prompt: String::new(),
-                    is_line_selected: false,
-                });
+                self.begin_command(record, line);
                 self.is_selected
             }
             RecordEvent::Step(line, _) => {
                 self.is_selected = self.selects(line);
                 // A delayed redis-cli is reported as a step, not as a command.
-                self.is_delayed_selected |= self.is_selected && line.contains("redis-cli");
+                if self.is_selected && line.contains("redis-cli") {
+                    self.is_delayed_selected = true;
+                }
                 self.is_selected
             }
             RecordEvent::Pod(event) => self.selects(&event.text),
-            RecordEvent::Typed(line) => return self.typed(record, line),
-            RecordEvent::Output(Job::Foreground, _, text) => return self.printed(record, text),
+
+            // These belong to an earlier command or step.
             RecordEvent::Output(Job::Background, ..) => {
                 self.note_background();
                 self.is_background_selected
@@ -256,6 +280,7 @@ impl Sink for Selection<'_> {
                 self.is_selected
             }
             RecordEvent::Log { .. } | RecordEvent::Workload(_) => self.is_selected,
+
             RecordEvent::Exited(..)
             | RecordEvent::Lost(_)
             | RecordEvent::Met(_)

@@ -57,7 +57,8 @@ pub struct RealStatsTable<'a>(pub StatsTable<'a>);
 impl fmt::Display for RealStatsTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let StatsTable { summary: Summary { stats, fingerprint: hash, .. }, wall_time } = self.0;
-        let (virtual_us, wall_us) = (u128::from(stats.time.0), wall_time.as_micros().max(1));
+        let virtual_us = u128::from(stats.time.0);
+        let wall_us = wall_time.as_micros().max(1);
         write_rows(
             f,
             &[

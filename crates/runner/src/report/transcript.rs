@@ -6,14 +6,13 @@
 //! several nodes are interleaved. Control characters are escaped throughout ([`Visible`]).
 
 use std::io::{self, Write};
-use std::iter;
 use std::ops::ControlFlow;
 
 use anstyle::Style;
 
 use crate::report::width::Width;
 use crate::report::{keep_error, workload};
-use crate::runner::record::{Job, Record, RecordEvent, Sink, StepDuration};
+use crate::runner::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
 use sim_scenario::units::human;
 use sim_scenario::visible::Visible;
 use sim_store::text::log::LogDate;
@@ -79,62 +78,32 @@ impl<W: Write> Transcript<W> {
 
     fn print(&mut self, record: &Record) -> io::Result<()> {
         match &record.what {
+            // Commands and their output appear as they would in a terminal.
+            RecordEvent::Command(text) => self.print_command(text),
+            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), Last::Typed),
+            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
+            RecordEvent::Output(Job::Background | Job::Beside(_), _, text) => {
+                self.print_background_output(text)
+            }
+            RecordEvent::Exited(..) => self.end_line(),
+            RecordEvent::Log { line, node } => self.print_log_line(line, node.as_deref()),
+
+            // Other events appear as shell comments.
             RecordEvent::Begin { title, servers, seed, .. } => {
                 if !title.is_empty() {
                     self.comment(title, Last::Line)?;
                 }
                 self.comment(&format!("{servers}, seed {}", seed.0), Last::Line)
             }
-            RecordEvent::Note(text) => {
-                if self.last != Last::Note {
-                    self.end_block()?;
-                }
-                self.comment(text, Last::Note)
+            RecordEvent::Note(text) => self.print_note(text),
+            RecordEvent::Step(text, took) => {
+                self.print_step(record.wall, &format!("{text}{}", duration_suffix(took)))
             }
-            RecordEvent::Command(text) => {
-                if self.last != Last::Note {
-                    self.end_block()?;
-                }
-                writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Visible(text))?;
-                self.last = Last::Typed;
-                Ok(())
-            }
-            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
-            RecordEvent::Output(Job::Background | Job::Beside(_), _, text) => {
-                // Separate background output from the unrelated command or step above it.
-                if !matches!(self.last, Last::Typed | Last::Background | Last::Open) {
-                    self.end_block()?;
-                }
-                self.raw(text, Last::Background)
-            }
-            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), Last::Typed),
-            RecordEvent::Exited(..) => self.end_line(),
+            RecordEvent::Pod(event) => self.print_step(record.wall, &event.text),
             RecordEvent::Aborted { requests, last } => {
                 self.end_line()?;
                 let text = format!("aborted after request {requests}: {last}");
                 self.timed(record.wall, &text, Last::Line)
-            }
-            RecordEvent::Step(text, took) => {
-                if !matches!(self.last, Last::Note | Last::Step) {
-                    self.end_block()?;
-                }
-                let text = format!("{text}{}", parenthesis(took));
-                self.timed(record.wall, &text, Last::Step)
-            }
-            RecordEvent::Pod(event) => {
-                if !matches!(self.last, Last::Note | Last::Step) {
-                    self.end_block()?;
-                }
-                self.timed(record.wall, &event.text, Last::Step)
-            }
-            RecordEvent::Log { line, node } => {
-                self.end_line()?;
-                if let Some(node) = node {
-                    write!(self.out, "{node} | ")?;
-                }
-                writeln!(self.out, "{}", Visible(&line.to_string()))?;
-                self.last = Last::Line;
-                Ok(())
             }
             RecordEvent::Workload(outcome) => {
                 for line in workload::lines(outcome) {
@@ -142,8 +111,50 @@ impl<W: Write> Transcript<W> {
                 }
                 Ok(())
             }
+
             RecordEvent::Lost(_) | RecordEvent::Met(_) | RecordEvent::End(_) => Ok(()),
         }
+    }
+
+    fn print_command(&mut self, text: &str) -> io::Result<()> {
+        if self.last != Last::Note {
+            self.end_block()?;
+        }
+        writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Visible(text))?;
+        self.last = Last::Typed;
+        Ok(())
+    }
+
+    fn print_background_output(&mut self, text: &str) -> io::Result<()> {
+        // Separate background output from the unrelated command or step above it.
+        if !matches!(self.last, Last::Typed | Last::Background | Last::Open) {
+            self.end_block()?;
+        }
+        self.raw(text, Last::Background)
+    }
+
+    fn print_log_line(&mut self, line: &LogLine, node: Option<&str>) -> io::Result<()> {
+        self.end_line()?;
+        if let Some(node) = node {
+            write!(self.out, "{node} | ")?;
+        }
+        writeln!(self.out, "{}", Visible(&line.to_string()))?;
+        self.last = Last::Line;
+        Ok(())
+    }
+
+    fn print_note(&mut self, text: &str) -> io::Result<()> {
+        if self.last != Last::Note {
+            self.end_block()?;
+        }
+        self.comment(text, Last::Note)
+    }
+
+    fn print_step(&mut self, wall: Wall, text: &str) -> io::Result<()> {
+        if !matches!(self.last, Last::Note | Last::Step) {
+            self.end_block()?;
+        }
+        self.timed(wall, text, Last::Step)
     }
 
     fn comment(&mut self, text: &str, kind: Last) -> io::Result<()> {
@@ -164,9 +175,11 @@ impl<W: Write> Transcript<W> {
             Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).lines(&text),
             None => vec![text],
         };
-        let blank = " ".repeat(before.len());
-        for (line, before) in lines.iter().zip(iter::once(before).chain(iter::repeat(&*blank))) {
-            let line = format!("{COMMENT_PREFIX}{before}{line}");
+
+        let indent = " ".repeat(before.len());
+        for (index, line) in lines.iter().enumerate() {
+            let prefix = if index == 0 { before } else { &indent };
+            let line = format!("{COMMENT_PREFIX}{prefix}{line}");
             writeln!(self.out, "{COMMENT}{}{COMMENT:#}", line.trim_end())?;
         }
         self.last = kind;
@@ -214,7 +227,7 @@ fn time_of_day(wall: Wall) -> String {
 
 /// Formats a step's suffix, such as ` (3.157s)` or ` (already true)`. It is empty for instantaneous
 /// steps.
-fn parenthesis(took: &StepDuration) -> String {
+fn duration_suffix(took: &StepDuration) -> String {
     match &took.already {
         Some(already) => format!(" ({already})"),
         None if took.time == Span::ZERO => String::new(),

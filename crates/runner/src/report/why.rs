@@ -9,12 +9,13 @@ use serde::Serialize;
 use crate::report::json::VERSION;
 use crate::report::shell;
 use crate::report::table::{Column, padded_row};
+use crate::report::timeline::SHOWN_SPREAD;
 use crate::report::width::Width;
 use crate::report::write_json_line;
 use crate::story::why::{Answer, Prompt, Reason};
 use sim_scenario::durations::offset;
 use sim_scenario::visible::Visible;
-use sim_store::time::{Span, Time};
+use sim_store::time::Time;
 
 /// The width of the time column.
 const INDENT: usize = 9;
@@ -82,8 +83,15 @@ impl PromptsReport<'_> {
     /// Writes one line of JSON per question.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         for Prompt { at, what, question } in self.prompts {
-            let (kind, at_us, zero_us) = ("question", at.0, self.zero.0);
-            write_json_line(out, &PromptLine { v: VERSION, kind, at_us, zero_us, what, question })?;
+            let line = PromptLine {
+                v: VERSION,
+                kind: "question",
+                at_us: at.0,
+                zero_us: self.zero.0,
+                what,
+                question,
+            };
+            write_json_line(out, &line)?;
         }
         Ok(())
     }
@@ -137,11 +145,12 @@ fn capitalise(text: &str) -> String {
         "masters",
         "failure",
     ];
-    let first = text.split(' ').next().unwrap_or_default();
-    match WORDS.contains(&first) {
-        true => format!("{}{}", text[..1].to_uppercase(), &text[1..]),
-        false => text.to_owned(),
+
+    let first_word = text.split(' ').next().unwrap_or_default();
+    if !WORDS.contains(&first_word) {
+        return text.to_owned();
     }
+    format!("{}{}", text[..1].to_uppercase(), &text[1..])
 }
 
 impl WhyReport<'_> {
@@ -156,26 +165,28 @@ impl WhyReport<'_> {
     }
 
     fn headline(&self) -> String {
-        let Answer { claim, because, from, to, zero, is_moment, .. } = self.answer;
-        let time = |at: Time| offset(at, *zero);
-        let when = match (from, to) {
-            (Some(from), _) if *is_moment => format!(" at {}", time(*from)),
-            (Some(from), Some(to)) => format!(" from {} to {}", time(*from), time(*to)),
-            (Some(from), None) => format!(" from {} onwards", time(*from)),
-            (None, Some(to)) => format!(" until {}", time(*to)),
+        let Answer { claim, because, from, reasons, notes, .. } = self.answer;
+        let mut sentence = format!("{claim}{}", self.period());
+        if let Some(because) = because {
+            sentence += &format!(", because {because}");
+        } else if from.is_none() && reasons.is_empty() && notes.is_empty() {
+            sentence += "; this was so from the start";
+        }
+        sentence.push('.');
+        capitalise(&sentence)
+    }
+
+    /// Returns the clause that states when the claim held, with a leading space.
+    fn period(&self) -> String {
+        let from = self.answer.from.map(|time| offset(time, self.answer.zero));
+        let to = self.answer.to.map(|time| offset(time, self.answer.zero));
+        match (from, to) {
+            (Some(from), _) if self.answer.is_moment => format!(" at {from}"),
+            (Some(from), Some(to)) => format!(" from {from} to {to}"),
+            (Some(from), None) => format!(" from {from} onwards"),
+            (None, Some(to)) => format!(" until {to}"),
             (None, None) => String::new(),
-        };
-        let because = match because {
-            Some(because) => format!(", because {because}"),
-            None if self.answer.reasons.is_empty()
-                && self.answer.notes.is_empty()
-                && from.is_none() =>
-            {
-                "; this was so from the start".to_owned()
-            }
-            None => String::new(),
-        };
-        capitalise(&format!("{claim}{when}{because}."))
+        }
     }
 
     /// Writes the answer as text, 80 columns wide.
@@ -192,13 +203,12 @@ impl WhyReport<'_> {
         for note in self.notes() {
             write!(out, "{}", width.hanging("- ", &Visible(&note).to_string()))?;
         }
+
         for reason in &self.answer.reasons {
+            let timestamp = offset(reason.at, self.answer.zero);
             let text = Visible(&self.line(reason)).to_string();
-            for (at, part) in width.minus(INDENT).lines(&text).into_iter().enumerate() {
-                let time = match at {
-                    0 => offset(reason.at, self.answer.zero),
-                    _ => String::new(),
-                };
+            for (index, part) in width.minus(INDENT).lines(&text).iter().enumerate() {
+                let time = if index == 0 { timestamp.as_str() } else { "" };
                 writeln!(out, "{time:>7}  {part}")?;
             }
         }
@@ -210,6 +220,8 @@ impl WhyReport<'_> {
     pub fn summary(&self, label: &str, width: Width) -> String {
         const EVENTS_AT_EACH_END: usize = 2;
         let mut text = width.hanging(label, &Visible(&self.sentence()).to_string());
+
+        // The middle of the chain is replaced by one line, if that saves any lines.
         let reasons = &self.answer.reasons;
         let middle = EVENTS_AT_EACH_END..reasons.len().saturating_sub(EVENTS_AT_EACH_END);
         for (index, reason) in reasons.iter().enumerate() {
@@ -224,12 +236,16 @@ impl WhyReport<'_> {
     }
 
     fn line(&self, reason: &Reason) -> String {
-        let by = match reason.until.since(reason.at) >= Span::millis(10) {
-            true => format!(" (last at {})", offset(reason.until, self.answer.zero)),
-            false => String::new(),
-        };
-        let end = if reason.text.starts_with("redis-cli") { "" } else { "." };
-        capitalise(&format!("{}{by}{end}", reason.text))
+        let mut text = reason.text.clone();
+        if reason.until.since(reason.at) >= SHOWN_SPREAD {
+            text += &format!(" (last at {})", offset(reason.until, self.answer.zero));
+        }
+
+        let is_command = reason.text.starts_with("redis-cli");
+        if !is_command {
+            text.push('.');
+        }
+        capitalise(&text)
     }
 
     /// Writes the answer as one line of JSON.
@@ -257,10 +273,12 @@ impl WhyReport<'_> {
     pub fn dot(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut graph: DiGraph<String, &str> = DiGraph::new();
         let reasons = &self.answer.reasons;
-        let label = |reason: &Reason| {
-            format!("{}\n{}", offset(reason.at, self.answer.zero), self.line(reason))
-        };
-        let nodes: Vec<_> = reasons.iter().map(|reason| graph.add_node(label(reason))).collect();
+        let mut nodes = Vec::new();
+        for reason in reasons {
+            let label = format!("{}\n{}", offset(reason.at, self.answer.zero), self.line(reason));
+            nodes.push(graph.add_node(label));
+        }
+
         for (reason, &node) in reasons.iter().zip(&nodes) {
             for cause in reason.after.iter().filter_map(|&cause| nodes.get(cause)) {
                 graph.add_edge(*cause, node, "");

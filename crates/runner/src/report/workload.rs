@@ -20,9 +20,10 @@ pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
         summary.acknowledged,
         summary.kept,
         summary.losses.len(),
-        some(summary.unknown, "in slots without a master"),
+        clause_if_any(summary.unknown, "in slots without a master"),
     ));
     lines.push(format!("{} applied without acknowledgement", summary.applied));
+
     if summary.reads > 0 {
         let Summary { reads, failed_reads, stale_reads, .. } = summary;
         lines.push(format!("{reads} reads: {stale_reads} stale, {failed_reads} failed"));
@@ -33,6 +34,7 @@ pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
             summary.noticed_lost, summary.noticed_applied
         ));
     }
+
     if summary.failovers > 0 {
         let failovers = if summary.failovers == 1 { "failover" } else { "failovers" };
         lines.push(format!("{} {failovers} meanwhile", summary.failovers));
@@ -42,32 +44,40 @@ pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
-fn some(count: u64, what: &str) -> String {
+/// Returns a clause such as `, 3 given up`, or nothing if the count is zero.
+fn clause_if_any(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {count} {what}") }
 }
 
 fn writes_line(summary: &Summary) -> String {
-    format!("{} writes{}", summary.writes, some(summary.redirections, "redirections followed"))
+    format!(
+        "{} writes{}",
+        summary.writes,
+        clause_if_any(summary.redirections, "redirections followed")
+    )
 }
 
 fn refused(summary: &Summary) -> Option<String> {
     let total = summary.figure(Figure::Refused);
+    if total == 0 {
+        return None;
+    }
     let codes: Vec<String> =
         summary.refused.iter().map(|(code, count)| format!("{count} {code}")).collect();
-    (total > 0).then(|| format!("{total} refused: {}", codes.join(", ")))
+    Some(format!("{total} refused: {}", codes.join(", ")))
 }
 
 fn unanswered(summary: &Summary) -> Option<String> {
     let Summary { unanswered, unreachable, given_up, too_few_replicas, .. } = *summary;
-    let sum = unanswered + unreachable + given_up + too_few_replicas;
-    (sum > 0).then(|| {
-        format!(
-            "{unanswered} unanswered{}{}{}",
-            some(unreachable, "with no node reachable"),
-            some(given_up, "given up"),
-            some(too_few_replicas, "on too few replicas"),
-        )
-    })
+    if unanswered + unreachable + given_up + too_few_replicas == 0 {
+        return None;
+    }
+    Some(format!(
+        "{unanswered} unanswered{}{}{}",
+        clause_if_any(unreachable, "with no node reachable"),
+        clause_if_any(given_up, "given up"),
+        clause_if_any(too_few_replicas, "on too few replicas")
+    ))
 }
 
 /// Lists the events that caused write loss, largest loss first.
@@ -114,13 +124,18 @@ fn outages(summary: &Summary) -> Vec<String> {
     if outages.is_empty() {
         return Vec::new();
     }
+
     let longest = human(summary.longest_outage());
     let seconds = summary.slot_seconds();
     let mut lines = vec![format!(
         "{}, the longest {longest}: {seconds} slot-seconds without a write",
         plural(outages.len(), "outage")
     )];
-    for outage in outages.iter().take(LISTED_MAX).filter(|_| outages.len() <= LISTED_MAX) {
+    if outages.len() > LISTED_MAX {
+        return lines;
+    }
+
+    for outage in outages {
         let lasted = human(outage.to.since(outage.from));
         let begin = human(Span(outage.from.0));
         let end = if outage.recovered { "" } else { ", ongoing" };

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Loss, Summary};
 use sim_scenario::plan::Plan;
 
@@ -80,42 +79,46 @@ pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan)
         value: loss.value,
         acknowledged_at_us: loss.acknowledged.map(|(at, _)| at.0),
         acknowledged_by: loss.acknowledged.map(|(_, by)| plan.name(by)),
-        cause: why(*cause, plan),
+        cause: cause_record(*cause, plan),
         event: loss.event,
     }
 }
 
-fn why(cause: Cause, plan: &Plan) -> LossCauseRecord {
-    let name = |node: NodeNo| Some(plan.name(node));
-    let word = cause.word();
-    let none = LossCauseRecord { cause: word, master: None, heir: None, epoch: None, node: None };
+fn cause_record(cause: Cause, plan: &Plan) -> LossCauseRecord {
+    let mut record =
+        LossCauseRecord { cause: cause.word(), master: None, heir: None, epoch: None, node: None };
     match cause {
-        Cause::Failover { heir, master, epoch } => LossCauseRecord {
-            master: master.and_then(name),
-            heir: name(heir),
-            epoch: Some(epoch),
-            ..none
-        },
+        Cause::Failover { heir, master, epoch } => {
+            record.master = master.map(|master| plan.name(master));
+            record.heir = Some(plan.name(heir));
+            record.epoch = Some(epoch);
+        }
         Cause::Merge { master, heir, epoch, .. } => {
-            LossCauseRecord { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
+            record.master = Some(plan.name(master));
+            record.heir = Some(plan.name(heir));
+            record.epoch = Some(epoch);
         }
         Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => {
-            LossCauseRecord { node: name(node), ..none }
+            record.node = Some(plan.name(node));
         }
     }
+    record
 }
 
-/// Builds the summary record of a workload.
-pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
-    let happened = |event: &Event| LossEventRecord {
+fn event_record(event: &Event, plan: &Plan) -> LossEventRecord {
+    LossEventRecord {
         happened_at_us: event.at.0,
-        cause: why(event.cause, plan),
+        cause: cause_record(event.cause, plan),
         lost: event.lost,
         over: match event.cause {
             Cause::Merge { over, .. } => Some(over),
             _ => None,
         },
-    };
+    }
+}
+
+/// Builds the summary record of a workload.
+pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
     let outages = summary.outages.iter().map(|outage| WriteOutageRecord {
         first_slot: outage.first,
         last_slot: outage.last,
@@ -135,7 +138,7 @@ pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
         failed_reads: summary.failed_reads,
         redirections: summary.redirections,
         refreshes: summary.refreshes,
-        events: summary.events.iter().map(happened).collect(),
+        events: summary.events.iter().map(|event| event_record(event, plan)).collect(),
         outages: outages.collect(),
     }
 }

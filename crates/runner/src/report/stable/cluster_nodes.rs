@@ -23,24 +23,18 @@ struct ListingColumns<'a> {
 
 impl<'a> ListingColumns<'a> {
     fn parse(line: &'a str) -> Option<ListingColumns<'a>> {
+        // The entry starts at the first node ID, because redis-cli may print a prefix.
         let id = line.split([' ', '"', ':']).find(|word| word.parse::<NodeId>().is_ok())?;
         let (prefix, entry) = line.split_at(line.find(id)?);
+
         let columns: Vec<&str> = entry.splitn(8, ' ').collect();
         let [_, address, flags, master, _ping_sent, _pong_received, epoch, tail] = columns[..]
         else {
             return None;
         };
         let link = ["connected", "disconnected"].into_iter().find(|link| tail.starts_with(link))?;
-        Some(ListingColumns {
-            prefix,
-            id,
-            address,
-            flags,
-            master,
-            epoch,
-            link,
-            rest: &tail[link.len()..],
-        })
+        let rest = &tail[link.len()..];
+        Some(ListingColumns { prefix, id, address, flags, master, epoch, link, rest })
     }
 
     fn has_flag(&self, flag: &str) -> bool {

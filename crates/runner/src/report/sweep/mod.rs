@@ -14,7 +14,7 @@ use crate::report::json::VERSION;
 use crate::report::table::{Column, table};
 use crate::report::write_json_line;
 use crate::runner::record::Ending;
-use crate::sweep::{Distribution, Measure, Results, Seeds, Unit};
+use crate::sweep::{Distribution, Measure, Results, Run, Seeds, Unit};
 use sim_scenario::durations::seconds;
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
@@ -47,8 +47,8 @@ impl SweepReport<'_> {
         writeln!(out, "{}, {}", runs_of(self.seeds), units(&self.results.measures))?;
         writeln!(out)?;
         let mut rows = vec![head("")];
-        for (at, measure) in self.results.measures.iter().enumerate() {
-            rows.push(row(&measure.name, self.results, at));
+        for (index, measure) in self.results.measures.iter().enumerate() {
+            rows.push(row(&measure.name, self.results, index));
         }
         write_table(&rows, out)?;
         self.failures(out)
@@ -60,6 +60,7 @@ impl SweepReport<'_> {
         plot::svg(self.title, &[(String::new(), self.results)], out)
     }
 
+    /// Lists the failed seeds, grouped by how their runs ended.
     fn failures(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut endings: Vec<Ending> = Vec::new();
         for run in self.results.failures() {
@@ -67,9 +68,11 @@ impl SweepReport<'_> {
                 endings.push(run.ending);
             }
         }
-        if !endings.is_empty() {
-            writeln!(out)?;
+        if endings.is_empty() {
+            return Ok(());
         }
+
+        writeln!(out)?;
         for ending in endings {
             let seeds: Vec<Seed> = self
                 .results
@@ -108,10 +111,10 @@ fn head(title: &str) -> Vec<String> {
     [title].into_iter().chain(names).chain(["n"]).map(str::to_owned).collect()
 }
 
-/// Returns the table row for the measure at index `at`.
-fn row(name: &str, results: &Results, at: usize) -> Vec<String> {
-    let values = results.distribution(at);
-    let unit = results.measures[at].unit();
+/// Returns the table row for the measure at `index`.
+fn row(name: &str, results: &Results, index: usize) -> Vec<String> {
+    let values = results.distribution(index);
+    let unit = results.measures[index].unit();
 
     let mut cells = vec![name.to_owned()];
     for (_, per_cent) in STATISTICS {
@@ -128,10 +131,11 @@ fn row(name: &str, results: &Results, at: usize) -> Vec<String> {
 
 /// Returns the units label for the table heading.
 fn units(measures: &[Measure]) -> &'static str {
-    match measures.iter().all(|measure| measure.unit() == Unit::Time) {
-        true => "in seconds",
-        false => "times in seconds",
-    }
+    if are_all_times(measures) { "in seconds" } else { "times in seconds" }
+}
+
+fn are_all_times(measures: &[Measure]) -> bool {
+    measures.iter().all(|measure| measure.unit() == Unit::Time)
 }
 
 /// Writes the CSV header, which starts with the key of the varied setting, if any.
@@ -142,14 +146,16 @@ fn csv_head(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io:
 
 /// Writes the CSV rows, each of which starts with the value of the varied setting, if any.
 fn csv_rows(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
-    let all: Vec<Distribution> =
-        (0..results.measures.len()).map(|at| results.distribution(at)).collect();
-    let counts = all.iter().map(|one| Some(one.count() as u64));
+    // The summary rows leave the columns for the seed and the ending empty.
+    let samples: Vec<Distribution> =
+        (0..results.measures.len()).map(|index| results.distribution(index)).collect();
+    let counts = samples.iter().map(|sample| Some(sample.count() as u64));
     csv_row(out, varied, ["n", "", ""], counts)?;
     for (name, per_cent) in STATISTICS {
-        let values = all.iter().map(|one| one.percentile(per_cent).map(Span::as_micros));
+        let values = samples.iter().map(|sample| sample.percentile(per_cent).map(Span::as_micros));
         csv_row(out, varied, [name, "", ""], values)?;
     }
+
     for run in &results.runs {
         let labels = ["run", &run.seed.0.to_string(), run.ending.word()];
         csv_row(out, varied, labels, run.values.iter().copied())?;
@@ -159,27 +165,11 @@ fn csv_rows(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io:
 
 /// Writes one JSON object per measure, then one per run.
 fn json_lines(results: &Results, out: &mut dyn Write) -> io::Result<()> {
-    for (at, measure) in results.measures.iter().enumerate() {
-        let (all, unit) = (results.distribution(at), measure.unit());
-        let statistic = |&(name, per_cent): &(&str, usize)| {
-            let name = if unit == Unit::Time { format!("{name}_us") } else { name.to_owned() };
-            (name, Json::from(all.percentile(per_cent).map(Span::as_micros)))
-        };
-        let statistics = STATISTICS.iter().map(statistic).collect();
-        let (name, n, of) = (&measure.name, all.count(), results.runs.len());
-        let unit = (unit != Unit::Time).then(|| unit.name());
-        line(out, SweepLineKind::Measure { name, n, of, unit, statistics })?;
+    for index in 0..results.measures.len() {
+        line(out, SweepLineKind::measure(results, index))?;
     }
-    let is_time = |measure: &Measure| measure.unit() == Unit::Time;
-    let are_all_times = results.measures.iter().all(is_time);
     for run in &results.runs {
-        let values = run.values.iter().zip(&results.measures);
-        let us = values.map(|(value, measure)| value.filter(|_| is_time(measure))).collect();
-        let values = (!are_all_times).then_some(run.values.as_slice());
-        let failure = run.failure.as_ref().map(|failure| failure.message.as_str());
-        let ending = run.ending.word();
-        let (seed, seed_text) = (run.seed.0, run.seed.0.to_string());
-        line(out, SweepLineKind::Run { seed, seed_text, ending, failure, us, values })?;
+        line(out, SweepLineKind::run(run, &results.measures))?;
     }
     Ok(())
 }
@@ -236,7 +226,8 @@ impl<'a> SweepLineKind<'a> {
         results: &Results,
         vary: Option<(&'a str, &'a str)>,
     ) -> SweepLineKind<'a> {
-        let (first_seed, last_seed) = (seeds.first().0, seeds.last().0);
+        let Seed(first_seed) = seeds.first();
+        let Seed(last_seed) = seeds.last();
         SweepLineKind::Sweep {
             title,
             first_seed,
@@ -246,6 +237,46 @@ impl<'a> SweepLineKind<'a> {
             runs: results.runs.len(),
             failed: results.failures().count(),
             vary,
+        }
+    }
+
+    /// Creates the line with the statistics of the measure at `index`.
+    fn measure(results: &'a Results, index: usize) -> SweepLineKind<'a> {
+        let measure = &results.measures[index];
+        let distribution = results.distribution(index);
+
+        // A time has its unit in the keys, as in `median_us`. Other measures have a `unit` field.
+        let is_time = measure.unit() == Unit::Time;
+        let mut statistics = serde_json::Map::new();
+        for (name, per_cent) in STATISTICS {
+            let key = if is_time { format!("{name}_us") } else { name.to_owned() };
+            let value = distribution.percentile(per_cent).map(Span::as_micros);
+            statistics.insert(key, Json::from(value));
+        }
+
+        SweepLineKind::Measure {
+            name: &measure.name,
+            n: distribution.count(),
+            of: results.runs.len(),
+            unit: if is_time { None } else { Some(measure.unit().name()) },
+            statistics,
+        }
+    }
+
+    /// Creates the line of one run. `us` only holds times, so `values` is added for other measures.
+    fn run(run: &'a Run, measures: &[Measure]) -> SweepLineKind<'a> {
+        let mut times = Vec::new();
+        for (&value, measure) in run.values.iter().zip(measures) {
+            times.push(if measure.unit() == Unit::Time { value } else { None });
+        }
+
+        SweepLineKind::Run {
+            seed: run.seed.0,
+            seed_text: run.seed.0.to_string(),
+            ending: run.ending.word(),
+            failure: run.failure.as_ref().map(|failure| failure.message.as_str()),
+            us: times,
+            values: if are_all_times(measures) { None } else { Some(&run.values) },
         }
     }
 }
@@ -267,7 +298,8 @@ fn csv_row(
 
 /// Describes a seed range, such as `100 runs, seeds 0 to 99`.
 fn runs_of(seeds: Seeds) -> String {
-    let (first, last) = (seeds.first().0, seeds.last().0);
+    let Seed(first) = seeds.first();
+    let Seed(last) = seeds.last();
     match seeds.count() {
         1 => format!("1 run, seed {first}"),
         count => format!("{count} runs, seeds {first} to {last}"),

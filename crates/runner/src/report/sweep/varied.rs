@@ -34,27 +34,29 @@ impl VariedReport<'_> {
         }
         let units = units(&first.measures);
         writeln!(out, "For each {}: {}, {units}", self.key, runs_of(self.seeds))?;
+
         // One table with blank rows keeps the columns of all measures aligned.
         let mut rows = Vec::new();
-        for (at, measure) in first.measures.iter().enumerate() {
-            let head = head(&measure.name);
-            rows.extend([vec![String::new(); head.len()], head]);
-            rows.extend(self.cases.iter().map(|(value, results)| row(value, results, at)));
+        for (index, measure) in first.measures.iter().enumerate() {
+            let header = head(&measure.name);
+            rows.push(vec![String::new(); header.len()]);
+            rows.push(header);
+            rows.extend(self.cases.iter().map(|(value, results)| row(value, results, index)));
         }
         write_table(&rows, out)?;
 
-        let failed = |results: &Results| results.failures().count();
-        let failed = self.cases.iter().map(|(value, results)| (value, failed(results)));
-        // If there are no measures, the failure counts are the only result, so show them even when
-        // they are zero.
-        let is_all = first.measures.is_empty();
-        let failed: Vec<_> = failed.filter(|(_, failed)| is_all || *failed > 0).collect();
-        if !failed.is_empty() {
-            writeln!(out)?;
+        // Without measures, the failure counts are the only result, so they appear even if zero.
+        let mut failures = Vec::new();
+        for (value, results) in self.cases {
+            let failed = results.failures().count();
+            if failed > 0 || first.measures.is_empty() {
+                failures.push(format!("{value}: {failed} of {} runs failed", self.seeds.count()));
+            }
         }
-        failed.iter().try_for_each(|(value, failed)| {
-            writeln!(out, "{value}: {failed} of {} runs failed", self.seeds.count())
-        })
+        if !failures.is_empty() {
+            writeln!(out, "\n{}", failures.join("\n"))?;
+        }
+        Ok(())
     }
 
     /// Writes CSV, with the setting's value in the first column.

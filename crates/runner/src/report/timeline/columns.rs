@@ -23,9 +23,13 @@ pub(super) struct TimelineColumn {
 
 /// Returns as many columns as will fit in `room`, leaving space for the descriptions.
 pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
-    let fits = |columns: &Vec<TimelineColumn>| total_width(columns) + TEXT_MIN <= room.columns();
-    let mut fewer = (1..=SINGLE_MAX).rev().map(|single| with_single(single, timeline, lines));
-    fewer.find(fits).unwrap_or_else(|| with_single(0, timeline, lines))
+    for single_max in (1..=SINGLE_MAX).rev() {
+        let columns = lay_out(single_max, timeline, lines);
+        if total_width(&columns) + TEXT_MIN <= room.columns() {
+            return columns;
+        }
+    }
+    lay_out(0, timeline, lines)
 }
 
 /// Returns the total width of the columns, including separators.
@@ -35,43 +39,50 @@ pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
 
 /// Lays out the columns. At most `single_max` nodes get their own column. In a larger cluster, only
 /// the shards that appear in `lines` are eligible.
-fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
-    let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
+fn lay_out(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
+    let node_count: usize = timeline.shards.iter().map(shard_size).sum();
 
-    let mut room = single_max;
-    let mut is_shown = |shard: &Shard| {
-        let size = 1 + shard.replicas.len();
-        let takes_part = lines.iter().any(|line| line.involves(shard));
-        let fits = size <= room && (takes_part || nodes <= single_max);
-        room -= if fits { size } else { 0 };
-        fits
-    };
-    let (shown, rest): (Vec<&Shard>, Vec<&Shard>) =
-        timeline.shards.iter().partition(|shard| is_shown(shard));
-    let single = |node: NodeNo, is_replica| TimelineColumn {
-        title: timeline.names.of_node(node).to_owned(),
-        is_replica,
-        nodes: vec![node],
-        width: WIDTH_MIN,
-    };
-    let mut columns: Vec<TimelineColumn> = Vec::new();
-    for shard in shown {
-        columns.push(single(shard.master, false));
-        columns.extend(shard.replicas.iter().map(|&replica| single(replica, true)));
+    // A shard gets columns for all of its nodes or for none.
+    let mut columns = Vec::new();
+    let mut other_masters = Vec::new();
+    let mut other_replicas = Vec::new();
+    for shard in &timeline.shards {
+        let is_eligible = node_count <= single_max || lines.iter().any(|line| line.involves(shard));
+        if is_eligible && columns.len() + shard_size(shard) <= single_max {
+            columns.extend(shard_columns(timeline, shard));
+        } else {
+            other_masters.push(shard.master);
+            other_replicas.extend(&shard.replicas);
+        }
     }
-    let masters: Vec<NodeNo> = rest.iter().map(|shard| shard.master).collect();
-    let replicas: Vec<NodeNo> = rest.iter().flat_map(|shard| shard.replicas.clone()).collect();
-    for (nodes, letter, is_replica) in [(masters, 'M', false), (replicas, 'r', true)] {
+
+    // The remaining nodes share one column per role.
+    for (nodes, letter, is_replica) in [(other_masters, 'M', false), (other_replicas, 'r', true)] {
         if !nodes.is_empty() {
             let title = format!("+{}{letter}", nodes.len());
             columns.push(TimelineColumn { title, is_replica, nodes, width: WIDTH_MIN });
         }
     }
+
     for column in &mut columns {
-        let widths = lines.iter().map(|line| column.text(line).0.len());
-        column.width = widths.chain([column.title.len(), WIDTH_MIN]).max().unwrap_or(WIDTH_MIN);
+        column.widen_to_fit(lines);
     }
     columns
+}
+
+fn shard_size(shard: &Shard) -> usize {
+    1 + shard.replicas.len()
+}
+
+/// Returns a column for the master, followed by one for each replica.
+fn shard_columns(timeline: &Timeline, shard: &Shard) -> impl Iterator<Item = TimelineColumn> {
+    let nodes = std::iter::once(&shard.master).chain(&shard.replicas);
+    nodes.enumerate().map(|(index, &node)| TimelineColumn {
+        title: timeline.names.of_node(node).to_owned(),
+        is_replica: index > 0,
+        nodes: vec![node],
+        width: WIDTH_MIN,
+    })
 }
 
 impl TimelineColumn {
@@ -84,16 +95,25 @@ impl TimelineColumn {
     /// A shared column shows the most significant state among its nodes. If only some of the
     /// running nodes are in that state, the cell includes their count.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
+        const GONE: Cell = Cell::Sign(NodeSymbol::Gone);
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
-        let most = cells.clone().max().unwrap_or(Cell::Sign(NodeSymbol::Gone));
-        let is_alike = |cell: &Cell| text(*cell) == text(most);
-        let count = cells.clone().filter(is_alike).count();
-        let all = cells.filter(|cell| *cell != Cell::Sign(NodeSymbol::Gone)).count();
-        let text = match count == all || all == 0 {
-            true => text(most),
-            false => format!("{count} {}", text(most)),
-        };
-        (text, style(most))
+        let most_significant = cells.clone().max().unwrap_or(GONE);
+
+        let mut label = text(most_significant);
+        let matching = cells.clone().filter(|&cell| text(cell) == label).count();
+        let running = cells.filter(|&cell| cell != GONE).count();
+        if running > 0 && matching != running {
+            label = format!("{matching} {label}");
+        }
+        (label, style(most_significant))
+    }
+
+    fn widen_to_fit(&mut self, lines: &[&Line]) {
+        self.width = self.width.max(self.title.len());
+        for line in lines {
+            let (text, _) = self.text(line);
+            self.width = self.width.max(text.len());
+        }
     }
 }
 
@@ -107,13 +127,12 @@ fn text(cell: Cell) -> String {
 /// Returns the style of a cell. Cells use background colours because coloured text is unreadable in
 /// some terminal themes. No information is conveyed by colour alone.
 fn style(cell: Cell) -> Style {
-    let fill = |text: AnsiColor, background: AnsiColor| text.on(background);
     match cell {
         Cell::Sign(NodeSymbol::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
-            fill(AnsiColor::Black, AnsiColor::Yellow)
+            AnsiColor::Black.on(AnsiColor::Yellow)
         }
         Cell::Sign(NodeSymbol::HasFailed) | Cell::Word(Activity::Fail) => {
-            fill(AnsiColor::BrightWhite, AnsiColor::Red)
+            AnsiColor::BrightWhite.on(AnsiColor::Red)
         }
         Cell::Word(
             Activity::Waits
@@ -122,7 +141,7 @@ fn style(cell: Cell) -> Style {
             | Activity::No
             | Activity::Wins
             | Activity::Lost,
-        ) => fill(AnsiColor::BrightWhite, AnsiColor::Blue),
+        ) => AnsiColor::BrightWhite.on(AnsiColor::Blue),
         Cell::Sign(NodeSymbol::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
         _ => Style::new(),
     }

@@ -6,13 +6,14 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::data_loss::DataJson;
-use crate::report::json::VERSION;
+use crate::report::json::{VERSION, clock};
 use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
 use crate::story::Causes;
-use crate::story::timeline::{Cell, NodeSymbol};
+use crate::story::timeline::{Cell, Line, NodeSymbol};
+use sim_store::time::Span;
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
@@ -61,7 +62,7 @@ struct OutageRecord {
 }
 
 /// Returns the JSON name of a node's status.
-fn word(sign: NodeSymbol) -> &'static str {
+fn status_name(sign: NodeSymbol) -> &'static str {
     match sign {
         NodeSymbol::Gone => "gone",
         NodeSymbol::Well => "well",
@@ -74,56 +75,80 @@ fn word(sign: NodeSymbol) -> &'static str {
 impl TimelineReport<'_> {
     /// Writes the timeline as JSON Lines.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        let (plan, timeline) = (self.story.plan, self.timeline);
-        let outages = timeline.outages.iter().map(|outage| OutageRecord {
-            slots: outage.slots.runs().map(|(a, b)| (a.number(), b.number())).collect(),
-            for_us: outage.time.as_micros(),
-            lasts: outage.lasts,
-        });
+        write_json_line(out, &self.json_header())?;
+
+        // Real servers do not expose the causes of events.
+        let lines = self.lines();
+        let mut causes = Vec::new();
+        if !self.story.is_real() {
+            let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
+            causes = Causes::of(self.story).links(&row_events);
+        }
+
+        let mut causes = causes.into_iter();
+        for line in lines {
+            write_json_line(out, &self.json_row(line, causes.next()))?;
+        }
+        Ok(())
+    }
+
+    fn json_header(&self) -> Object<'_> {
+        let mut not_served = Vec::new();
+        for outage in &self.timeline.outages {
+            let ranges = outage.slots.runs().map(|(first, last)| (first.number(), last.number()));
+            not_served.push(OutageRecord {
+                slots: ranges.collect(),
+                for_us: outage.time.as_micros(),
+                lasts: outage.lasts,
+            });
+        }
+
+        let plan = self.story.plan;
         let is_real = self.story.is_real();
-        let first = Object::Timeline {
+        let zero_us = self.timeline.zero.0;
+        Object::Timeline {
             v: VERSION,
             title: &plan.header.title,
             seed: plan.header.seed.0,
             seed_text: plan.header.seed.0.to_string(),
             servers: is_real.then(|| self.story.servers()),
             fingerprint: is_real.then(|| fingerprint(self.story.summary.fingerprint)),
-            zero_us: timeline.zero.0,
-            zero_clock: crate::report::json::clock(
-                plan.header.start + sim_store::time::Span(timeline.zero.0),
-            ),
+            zero_us,
+            zero_clock: clock(plan.header.start + Span(zero_us)),
             nodes: plan.roster.names(),
             data: Box::new(DataJson::new(&self.story.data, plan)),
-            not_served: outages.collect(),
+            not_served,
             service: Box::new(ServiceJson::new(&self.story.service, plan)),
-        };
-        write_json_line(out, &first)?;
-        let lines = self.lines();
-        let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
-        let links = (!is_real).then(|| Causes::of(self.story).links(&row_events));
-        let mut links = links.into_iter().flatten();
-        for line in lines {
-            let (mut does, mut believes) = (BTreeMap::new(), BTreeMap::new());
-            for (node, cell) in plan.roster.all().zip(&line.cells) {
-                match *cell {
-                    Cell::Word(word) => drop(does.insert(plan.name(node), word.text())),
-                    Cell::Sign(sign) => drop(believes.insert(plan.name(node), word(sign))),
+        }
+    }
+
+    fn json_row<'l>(&self, line: &'l Line, causes: Option<Vec<usize>>) -> Object<'l> {
+        // Each node's cell shows either an activity or a status.
+        let plan = self.story.plan;
+        let mut activities = BTreeMap::new();
+        let mut statuses = BTreeMap::new();
+        for (node, cell) in plan.roster.all().zip(&line.cells) {
+            match *cell {
+                Cell::Word(activity) => {
+                    activities.insert(plan.name(node), activity.text());
+                }
+                Cell::Sign(status) => {
+                    statuses.insert(plan.name(node), status_name(status));
                 }
             }
-            let object = Object::Turn {
-                v: VERSION,
-                at_us: line.at.0,
-                until_us: line.until.0,
-                what: line.plot.kind(),
-                text: &line.text,
-                because: links.next(),
-                log: line.plot.log(),
-                does,
-                believes,
-                slots_served: line.served,
-            };
-            write_json_line(out, &object)?;
         }
-        Ok(())
+
+        Object::Turn {
+            v: VERSION,
+            at_us: line.at.0,
+            until_us: line.until.0,
+            what: line.plot.kind(),
+            text: &line.text,
+            because: causes,
+            log: line.plot.log(),
+            does: activities,
+            believes: statuses,
+            slots_served: line.served,
+        }
     }
 }

@@ -21,11 +21,14 @@ use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time, Wall};
 
 /// The width of the time column.
-const TIME: usize = 9;
+const TIME_WIDTH: usize = 9;
 /// The width of the "slots served" column.
-const SHARE: usize = 6;
+const SHARE_WIDTH: usize = 6;
 /// Rows that are at least this far apart are separated by a blank line.
 const BLANK_LINE_GAP: Span = Span::secs(10);
+
+/// A row whose events span at least this long also shows the time of the last one.
+pub(super) const SHOWN_SPREAD: Span = Span::millis(10);
 
 /// A printable timeline, optionally limited to a time range.
 #[derive(Debug)]
@@ -56,46 +59,64 @@ impl TimelineReport<'_> {
     /// Writes the timeline as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         for line in self.heading().lines() {
-            let bullet = if line.starts_with("- ") { "- " } else { "" };
-            write!(out, "{}", width.hanging(bullet, &line[bullet.len()..]))?;
+            match line.strip_prefix("- ") {
+                Some(item) => write!(out, "{}", width.hanging("- ", item))?,
+                None => write!(out, "{}", width.paragraph(line))?,
+            }
         }
+        writeln!(out)?;
+
         let lines = self.lines();
         if lines.is_empty() {
-            return write!(out, "\n{}", width.paragraph(self.nothing()));
+            return write!(out, "{}", width.paragraph(self.empty_message()));
         }
-        let columns = columns(self.timeline, &lines, width.minus(TIME + SHARE));
-        writeln!(out)?;
+        self.print_table(width, out, &lines)?;
+
+        for workload in &self.story.workloads {
+            write!(out, "{}", width.paragraph(&workload_summary(workload)))?;
+        }
+        if let Some(clients) = &self.story.clients
+            && let Some(summary) = &clients.summary
+        {
+            write!(out, "{}", width.paragraph(summary))?;
+        }
+        Ok(())
+    }
+
+    fn print_table(&self, width: Width, out: &mut dyn Write, lines: &[&Line]) -> io::Result<()> {
+        let columns = columns(self.timeline, lines, width.minus(TIME_WIDTH + SHARE_WIDTH));
         print_head(out, &columns)?;
-        let mut last: Option<Time> = None;
-        for line in &lines {
-            if last.is_some_and(|last| line.at.since(last) >= BLANK_LINE_GAP) {
+
+        let mut previous_end: Option<Time> = None;
+        for line in lines {
+            if previous_end.is_some_and(|end| line.at.since(end) >= BLANK_LINE_GAP) {
                 writeln!(out)?;
             }
             self.print_line(width, out, &columns, line)?;
-            last = Some(line.until);
+            previous_end = Some(line.until);
         }
-        write!(out, "{}", legend(width, &columns, &lines))?;
-        let workloads = self.story.workloads.iter();
-        workloads
-            .map(workload_summary)
-            .chain(self.story.clients.as_ref().and_then(|clients| clients.summary.clone()))
-            .try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
+
+        write!(out, "{}", legend(width, &columns, lines))
     }
 
     /// Returns the text above the table: title, availability summary and time origin.
     fn heading(&self) -> String {
         let Timeline { names, zero, .. } = self.timeline;
         let header = &self.story.plan.header;
-        let title = match header.title.as_str() {
-            "" => String::new(),
-            title => format!("{}\n", Visible(title)),
-        };
-        let (clock, seed) = (clock(header.start + Span(zero.0)), header.seed.0);
-        let mut heading = title + &self.story.outcome(names).join("\n");
+
+        let mut heading = String::new();
+        if !header.title.is_empty() {
+            heading += &format!("{}\n", Visible(&header.title));
+        }
+        heading += &self.story.outcome(names).join("\n");
         for detail in service_text::details(&self.story.service, names) {
             heading += &format!("\n- {detail}");
         }
-        heading += &format!("\nSeconds since {clock} UTC. Seed {seed}{}.", self.timeout());
+
+        let origin = clock(header.start + Span(zero.0));
+        let seed = header.seed.0;
+        heading += &format!("\nSeconds since {origin} UTC. Seed {seed}{}.", self.timeout());
+
         if self.story.is_real() {
             heading += &format!(
                 "\nRun on {}, fingerprint {}. Events come from the logs and from polling \
@@ -110,22 +131,30 @@ impl TimelineReport<'_> {
         heading
     }
 
-    fn nothing(&self) -> &'static str {
-        match self.timeline.lines.is_empty() {
-            true => "No faults were injected, and the cluster's state did not change.",
-            false => "No events in this time range.",
+    fn empty_message(&self) -> &'static str {
+        if self.timeline.lines.is_empty() {
+            "No faults were injected, and the cluster's state did not change."
+        } else {
+            "No events in this time range."
         }
     }
 
     /// Formats the node timeout for the heading. Returns an empty string if the nodes have
     /// different timeouts.
     fn timeout(&self) -> String {
-        let mut timeouts = self.story.plan.nodes.iter().map(|node| node.config.node_timeout);
-        let first = timeouts.next().filter(|first| timeouts.all(|other| other == *first));
-        let first = first.and_then(|first| u64::try_from(first.0).ok());
-        first.map_or(String::new(), |ms| format!(", node timeout {}", duration(Span::millis(ms))))
+        let Some((first, others)) = self.story.plan.nodes.split_first() else {
+            return String::new();
+        };
+        let timeout = first.config.node_timeout;
+        if others.iter().any(|node| node.config.node_timeout != timeout) {
+            return String::new();
+        }
+
+        let Ok(millis) = u64::try_from(timeout.0) else { return String::new() };
+        format!(", node timeout {}", duration(Span::millis(millis)))
     }
 
+    /// Prints one row: its time, a cell per column, the share of served slots, and its description.
     fn print_line(
         &self,
         width: Width,
@@ -134,36 +163,47 @@ impl TimelineReport<'_> {
         line: &Line,
     ) -> io::Result<()> {
         let zero = self.timeline.zero;
-        let until = (line.until.since(line.at) >= Span::millis(10)).then_some(line.until);
-        let until =
-            until.map_or(String::new(), |until| format!(" (last at {})", seconds(until, zero)));
-        let text = Visible(&format!("{}{until}", line.text)).to_string();
-        let room = width.minus(TIME + total_width(columns) + SHARE);
-        for (at, part) in room.lines(&text).into_iter().enumerate() {
-            let first = at == 0;
-            let time = if first { seconds(line.at, zero) } else { String::new() };
+        let mut description = line.text.clone();
+        if line.until.since(line.at) >= SHOWN_SPREAD {
+            description += &format!(" (last at {})", seconds(line.until, zero));
+        }
+        let description_width = width.minus(TIME_WIDTH + total_width(columns) + SHARE_WIDTH);
+        let wrapped = description_width.lines(&Visible(&description).to_string());
+
+        // On continuation lines, the other columns are blank but keep their colours.
+        for (index, text) in wrapped.iter().enumerate() {
+            let is_first = index == 0;
+            let time = if is_first { seconds(line.at, zero) } else { String::new() };
+            let served = if is_first { share(line.served) } else { String::new() };
+
             write!(out, "{time:>7}  ")?;
             for column in columns {
-                let (text, style) = column.text(line);
-                let text = if first { text } else { String::new() };
-                write!(out, "{style}{text:<width$}{style:#}", width = column.width + 1)?;
+                let (cell, style) = column.text(line);
+                let cell = if is_first { cell.as_str() } else { "" };
+                write!(out, "{style}{cell:<width$}{style:#}", width = column.width + 1)?;
             }
-            let share = if first { share(line.served) } else { String::new() };
-            writeln!(out, "{share:>4}  {part}")?;
+            writeln!(out, "{served:>4}  {text}")?;
         }
+
         // Log lines are not wrapped, so that they can be searched for.
-        line.plot.log().iter().try_for_each(|text| writeln!(out, "{:TIME$}| {}", "", Visible(text)))
+        for text in line.plot.log() {
+            writeln!(out, "{:TIME_WIDTH$}| {}", "", Visible(text))?;
+        }
+        Ok(())
     }
 }
 
 fn print_head(out: &mut dyn Write, columns: &[TimelineColumn]) -> io::Result<()> {
-    let (mut names, mut roles) = (" ".repeat(TIME), " ".repeat(TIME));
+    let mut names = " ".repeat(TIME_WIDTH);
+    let mut roles = " ".repeat(TIME_WIDTH);
     for column in columns {
         let width = column.width + 1;
-        let role = match (column.is_shared(), column.is_replica) {
-            (true, _) => "",
-            (false, true) => "r",
-            (false, false) => "M",
+        let role = if column.is_shared() {
+            ""
+        } else if column.is_replica {
+            "r"
+        } else {
+            "M"
         };
         names += &format!("{:<width$}", column.title);
         roles += &format!("{role:<width$}");
@@ -174,41 +214,51 @@ fn print_head(out: &mut dyn Write, columns: &[TimelineColumn]) -> io::Result<()>
 
 /// Returns the legend for the symbols that appear in `lines`, preceded by a blank line.
 fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
-    let occurs = |sign: NodeSymbol| lines.iter().any(|line| line.cells.contains(&Cell::Sign(sign)));
-    let has_replicas = columns.iter().any(|column| column.is_replica);
-    let signs = [
-        (has_replicas, "M master"),
-        (has_replicas, "r its replica"),
-        (occurs(NodeSymbol::Suspects), "? flags a master as PFAIL"),
-        (occurs(NodeSymbol::HasFailed), "F has marked one as FAIL"),
-        (occurs(NodeSymbol::Refuses), "! refuses clients (state fail)"),
+    const SYMBOLS: [(NodeSymbol, &str); 3] = [
+        (NodeSymbol::Suspects, "? flags a master as PFAIL"),
+        (NodeSymbol::HasFailed, "F has marked one as FAIL"),
+        (NodeSymbol::Refuses, "! refuses clients (state fail)"),
     ];
-    let signs: Vec<&str> =
-        signs.into_iter().filter_map(|(occurs, text)| occurs.then_some(text)).collect();
-    let mut legend = if signs.is_empty() { String::new() } else { width.items(signs) };
+
+    let mut items = Vec::new();
+    if columns.iter().any(|column| column.is_replica) {
+        items.extend(["M master", "r its replica"]);
+    }
+    for (symbol, explanation) in SYMBOLS {
+        if lines.iter().any(|line| line.cells.contains(&Cell::Sign(symbol))) {
+            items.push(explanation);
+        }
+    }
+    let mut legend = if items.is_empty() { String::new() } else { width.items(items) };
+
     if let Some(column) = columns.iter().find(|column| column.is_shared()) {
+        let title = &column.title;
+        let count = column.nodes.len();
         let role = if column.is_replica { "replicas" } else { "masters" };
-        let (title, others) = (&column.title, column.nodes.len());
         let text =
-            format!("{title} the {others} other {role}; \"2 ?\" means that two of them show ?");
+            format!("{title} the {count} other {role}; \"2 ?\" means that two of them show ?");
         legend += &width.paragraph(&text);
     }
+
     if legend.is_empty() { legend } else { format!("\n{legend}") }
 }
 
 /// Summarises the outcome of a workload's writes.
-fn workload_summary(clients: &workload::Summary) -> String {
-    let refused: u64 = clients.refused.values().sum();
-    let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
-    let silence =
-        longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
-    format!(
-        "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.{silence}",
-        Visible(&clients.name),
-        count(clients.acknowledged),
-        count(clients.losses.len() as u64),
+fn workload_summary(workload: &workload::Summary) -> String {
+    let refused: u64 = workload.refused.values().sum();
+    let mut text = format!(
+        "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.",
+        Visible(&workload.name),
+        count(workload.acknowledged),
+        count(workload.losses.len() as u64),
         count(refused)
-    )
+    );
+
+    let outages = workload.outages.iter().map(|outage| outage.to.since(outage.from));
+    if let Some(longest) = outages.max() {
+        text += &format!(" Longest write outage: {}.", duration(longest));
+    }
+    text
 }
 
 /// Formats the served slots as a percentage. Partial coverage is never rounded to 0% or 100%.

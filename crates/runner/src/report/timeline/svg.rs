@@ -24,7 +24,13 @@ const EVENTS_MAX: usize = 20;
 const MARGIN: u64 = 16;
 /// The width of the time axis. The state is sampled once per pixel.
 const PLOT_WIDTH: u64 = 720;
+const LANES_TOP: u64 = 96;
 const LANE_HEIGHT: u64 = 22;
+/// The distance from the top of a lane to the baseline of its text.
+const LANE_BASELINE: u64 = 14;
+/// The distances from the bottom of the last lane to the legend and to the first caption.
+const LEGEND_OFFSET: u64 = 36;
+const CAPTIONS_OFFSET: u64 = 72;
 const SHARD_GAP: u64 = 10;
 const LINE_HEIGHT: u64 = 19;
 const MARKER_WIDTH: u64 = 20;
@@ -72,9 +78,28 @@ impl Fill {
     }
 }
 
-/// The state of a lane at one instant: its fill, its label, and a shorter label for narrow
-/// segments.
-type LaneState = (Fill, String, &'static str);
+/// The state of a lane at one instant.
+#[derive(PartialEq, Eq)]
+struct LaneState {
+    fill: Fill,
+    label: String,
+    /// The label for segments that are too narrow for the full one.
+    short_label: &'static str,
+}
+
+impl LaneState {
+    fn new(fill: Fill, label: impl Into<String>, short_label: &'static str) -> LaneState {
+        LaneState { fill, label: label.into(), short_label }
+    }
+}
+
+/// A part of a lane during which its state does not change.
+struct LaneSegment {
+    /// The distance from the start of the time axis, in pixels.
+    start: u64,
+    width: u64,
+    state: LaneState,
+}
 
 enum LaneSubject<'t> {
     Shard(&'t Shard),
@@ -84,8 +109,7 @@ enum LaneSubject<'t> {
 struct Lane<'t> {
     subject: LaneSubject<'t>,
     label: String,
-    /// The segments of the lane, each with its starting x coordinate and its state.
-    segments: Vec<(u64, LaneState)>,
+    segments: Vec<LaneSegment>,
 }
 
 /// Maps virtual time to pixels.
@@ -115,32 +139,31 @@ impl TimelineReport<'_> {
         let length = to.0.saturating_sub(from.0).max(1);
         let axis = TimeAxis { from, length, left: MARGIN + label_width + 2 * MARGIN };
         self.sample(&mut lanes, axis);
-        let is_shown = |moment: &Moment| moment.name.is_some() && (from..=to).contains(&moment.at);
-        let events: Vec<Moment> = moments(self.story).into_iter().filter(is_shown).collect();
+
+        let mut events = moments(self.story);
+        events.retain(|moment| moment.name.is_some() && (from..=to).contains(&moment.at));
         let numbered = &events[..events.len().min(EVENTS_MAX)];
 
+        // The body is buffered, because the opening tag needs the final height.
         let mut body = Vec::new();
-        let header = &self.story.plan.header;
-        text(&mut body, MARGIN, 28, "title", &header.title)?;
-        let servers = self.story.servers();
-        let subtitle = format!("{servers}, seed {}{}", header.seed.0, self.timeout());
-        text(&mut body, MARGIN, 47, "faint", &subtitle)?;
-        let top = 96;
-        let bottom = draw_lanes(&mut body, &lanes, axis, top)?;
-        draw_markers(&mut body, numbered, axis, top, bottom)?;
+        self.draw_title(&mut body)?;
+        let bottom = draw_lanes(&mut body, &lanes, axis, LANES_TOP)?;
+        draw_markers(&mut body, numbered, axis, LANES_TOP, bottom)?;
         self.draw_ticks(&mut body, axis, bottom)?;
-        draw_legend(&mut body, &lanes, bottom + 36)?;
-        let height = self.draw_captions(&mut body, numbered, events.len(), bottom + 72)?;
+        draw_legend(&mut body, &lanes, bottom + LEGEND_OFFSET)?;
+        let height =
+            self.draw_captions(&mut body, numbered, events.len(), bottom + CAPTIONS_OFFSET)?;
 
         let width = axis.left + PLOT_WIDTH + 2 * MARGIN;
-        let size = format!(r#"width="{width}" height="{height}""#);
-        writeln!(
-            out,
-            r#"<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {width} {height}">"#
-        )?;
-        writeln!(out, "<style>{STYLE}</style>\n<rect {size} rx=\"6\" fill=\"#fff\"/>")?;
-        out.write_all(&body)?;
-        writeln!(out, "</svg>")
+        write_document(out, width, height, &body)
+    }
+
+    fn draw_title(&self, out: &mut dyn Write) -> io::Result<()> {
+        let header = &self.story.plan.header;
+        let servers = self.story.servers();
+        let subtitle = format!("{servers}, seed {}{}", header.seed.0, self.timeout());
+        text(out, MARGIN, 28, "title", &header.title)?;
+        text(out, MARGIN, 47, "faint", &subtitle)
     }
 
     /// Returns the requested time range. The default covers all events, plus a margin.
@@ -149,26 +172,28 @@ impl TimelineReport<'_> {
         let last = self.timeline.lines.iter().map(|line| line.until).max();
         let last = self.to.or(last).unwrap_or(self.story.ended);
         let margin = last.0.saturating_sub(self.from.unwrap_or(zero).0) / 12;
-        let from = self
-            .from
-            .unwrap_or(Time(zero.0.saturating_sub(margin)).max(self.story.began.min(zero)));
-        (from, self.to.unwrap_or((last + Span(margin)).min(self.story.ended)))
+
+        // The margins do not extend beyond the run.
+        let earliest = self.story.began.min(zero);
+        let default_from = Time(zero.0.saturating_sub(margin)).max(earliest);
+        let default_to = (last + Span(margin)).min(self.story.ended);
+        (self.from.unwrap_or(default_from), self.to.unwrap_or(default_to))
     }
 
+    /// Returns an empty lane for each shard, followed by one for each of its nodes.
     fn lanes(&self) -> Vec<Lane<'_>> {
         let mut playback = Playback::of(self.story);
         playback.go_to(self.timeline.zero);
-        let lane = |subject, label| Lane { subject, label, segments: Vec::new() };
+
         let mut lanes = Vec::new();
         for shard in &self.timeline.shards {
             let owned = playback.own_slots(shard.master);
             let label = if owned.is_empty() { "no slots".to_owned() } else { the_slots(&owned) };
-            lanes.push(lane(LaneSubject::Shard(shard), label));
+            lanes.push(Lane { subject: LaneSubject::Shard(shard), label, segments: Vec::new() });
+
             for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                lanes.push(lane(
-                    LaneSubject::Node(node),
-                    self.timeline.names.of_node(node).to_owned(),
-                ));
+                let label = self.timeline.names.of_node(node).to_owned();
+                lanes.push(Lane { subject: LaneSubject::Node(node), label, segments: Vec::new() });
             }
         }
         lanes
@@ -183,16 +208,19 @@ impl TimelineReport<'_> {
                     LaneSubject::Shard(shard) => shard_state(playback.service(shard)),
                     LaneSubject::Node(node) => node_state(&playback, node, &self.timeline.names),
                 };
-                if lane.segments.last().is_none_or(|(_, last)| *last != state) {
-                    lane.segments.push((pixel, state));
+                match lane.segments.last_mut() {
+                    Some(last) if last.state == state => last.width += 1,
+                    _ => lane.segments.push(LaneSegment { start: pixel, width: 1, state }),
                 }
             }
         }
     }
 
     fn draw_ticks(&self, out: &mut dyn Write, axis: TimeAxis, y: u64) -> io::Result<()> {
+        // Take the smallest round step, from a millisecond up, that fits fewer than ten times.
         let steps = (3..16).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
         let step = steps.into_iter().find(|step| axis.length / step < 10).unwrap_or(axis.length);
+
         let zero = self.timeline.zero;
         let first = axis.from.0.saturating_sub(zero.0).div_ceil(step);
         let ticks = (first..).map(|count| zero + Span(count * step));
@@ -212,23 +240,40 @@ impl TimelineReport<'_> {
         out: &mut dyn Write,
         numbered: &[Moment],
         total: usize,
-        mut y: u64,
+        top: u64,
     ) -> io::Result<u64> {
+        const MARKER_X: u64 = MARGIN + 8;
+        const TIME_X: u64 = MARGIN + 24;
+        const TEXT_X: u64 = MARGIN + 96;
+
+        let mut y = top;
         for (event, number) in numbered.iter().zip(1..) {
-            marker(out, MARGIN + 8, y - 4, number)?;
+            marker(out, MARKER_X, y - 4, number)?;
             let time = format!("{} s", seconds(event.at, self.timeline.zero));
-            text(out, MARGIN + 24, y, "faint", &time)?;
+            text(out, TIME_X, y, "faint", &time)?;
             for line in Width::of_terminal(100).lines(&event.text) {
-                text(out, MARGIN + 96, y, "", &line)?;
+                text(out, TEXT_X, y, "", &line)?;
                 y += LINE_HEIGHT;
             }
         }
+
         if total > numbered.len() {
-            text(out, MARGIN + 96, y, "faint", &format!("and {} more", total - numbered.len()))?;
+            text(out, TEXT_X, y, "faint", &format!("and {} more", total - numbered.len()))?;
             y += LINE_HEIGHT;
         }
         Ok(y)
     }
+}
+
+fn write_document(out: &mut dyn Write, width: u64, height: u64, body: &[u8]) -> io::Result<()> {
+    let size = format!(r#"width="{width}" height="{height}""#);
+    writeln!(
+        out,
+        r#"<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {width} {height}">"#
+    )?;
+    writeln!(out, "<style>{STYLE}</style>\n<rect {size} rx=\"6\" fill=\"#fff\"/>")?;
+    out.write_all(body)?;
+    writeln!(out, "</svg>")
 }
 
 fn shard_state(service: ShardService) -> LaneState {
@@ -239,34 +284,39 @@ fn shard_state(service: ShardService) -> LaneState {
         ShardService::Refused => (Fill::UNSERVED, "refused"),
         ShardService::NoAnswer => (Fill::UNSERVED, "no reply"),
     };
-    (fill, label.to_owned(), "")
+    LaneState::new(fill, label, "")
 }
 
 fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState {
-    if let Some(how) = playback.down_reason(node) {
-        return (Fill::DOWN, how.to_owned(), "down");
+    if let Some(reason) = playback.down_reason(node) {
+        return LaneState::new(Fill::DOWN, reason, "down");
     }
-    match playback.candidacy(node) {
-        Some(ElectionProgress::Waits(_)) => {
-            return (Fill::ELECTION, "election delay".to_owned(), "election");
-        }
-        Some(ElectionProgress::Asks { .. }) => {
-            return (Fill::ELECTION, "requests votes".to_owned(), "election");
-        }
-        None => {}
+    if let Some(progress) = playback.candidacy(node) {
+        let label = match progress {
+            ElectionProgress::Waits(_) => "election delay",
+            ElectionProgress::Asks { .. } => "requests votes",
+        };
+        return LaneState::new(Fill::ELECTION, label, "election");
     }
+
     let role = if playback.node(node).role() == NodeRole::Master { "master" } else { "replica" };
-    let failure_flags = playback.unhealthy_peers(node);
-    let Some(&worst) = failure_flags.values().max() else { return (Fill::OK, role.to_owned(), "") };
-    let peers = failure_flags
-        .iter()
-        .filter(|(_, failure_flag)| **failure_flag == worst)
-        .map(|(peer, _)| *peer);
-    let peers = names.list(&peers.collect::<Vec<_>>());
+    let unhealthy = playback.unhealthy_peers(node);
+    let Some(&worst) = unhealthy.values().max() else { return LaneState::new(Fill::OK, role, "") };
+
+    // Only the peers in the worst state are named.
+    let worst_peers: Vec<NodeNo> =
+        unhealthy.iter().filter(|&(_, &health)| health == worst).map(|(&peer, _)| peer).collect();
+    let peers = names.list(&worst_peers);
     match worst {
-        PeerHealth::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),
-        PeerHealth::Suspected => (Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL"),
-        PeerHealth::Failed => (Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL"),
+        PeerHealth::Silent => {
+            LaneState::new(Fill::SILENT, format!("{role}, no pong from {peers}"), role)
+        }
+        PeerHealth::Suspected => {
+            LaneState::new(Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL")
+        }
+        PeerHealth::Failed => {
+            LaneState::new(Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL")
+        }
     }
 }
 
@@ -283,23 +333,32 @@ fn draw_lanes(
         if is_shard && y > top {
             y += SHARD_GAP;
         }
-        text(out, MARGIN, y + 14, if is_shard { "bold" } else { "" }, &lane.label)?;
-        let ends = lane.segments.iter().skip(1).map(|(start, _)| *start).chain([PLOT_WIDTH]);
-        for ((start, (fill, long, short)), end) in lane.segments.iter().zip(ends) {
-            let (x, room, height) = (axis.left + start, end - start, LANE_HEIGHT - 2);
-            let colour = fill.colour;
-            writeln!(
-                out,
-                r#"<rect x="{x}" y="{y}" width="{room}" height="{height}" fill="{colour}"/>"#
-            )?;
-            if let Some(label) = [long.as_str(), short].into_iter().find(|it| width(it) + 6 <= room)
-            {
-                text(out, x + 4, y + 14, if fill.is_dark { "light" } else { "" }, label)?;
-            }
+
+        let class = if is_shard { "bold" } else { "" };
+        text(out, MARGIN, y + LANE_BASELINE, class, &lane.label)?;
+        for segment in &lane.segments {
+            draw_segment(out, segment, axis.left + segment.start, y)?;
         }
         y += LANE_HEIGHT;
     }
     Ok(y)
+}
+
+/// Draws a segment, with the first of its labels that fits.
+fn draw_segment(out: &mut dyn Write, segment: &LaneSegment, x: u64, y: u64) -> io::Result<()> {
+    const LABEL_PADDING: u64 = 6;
+
+    let LaneState { fill, label, short_label } = &segment.state;
+    let size = format!(r#"width="{}" height="{}""#, segment.width, LANE_HEIGHT - 2);
+    writeln!(out, r#"<rect x="{x}" y="{y}" {size} fill="{}"/>"#, fill.colour)?;
+
+    let class = if fill.is_dark { "light" } else { "" };
+    for label in [label.as_str(), short_label] {
+        if width(label) + LABEL_PADDING <= segment.width {
+            return text(out, x + 4, y + LANE_BASELINE, class, label);
+        }
+    }
+    Ok(())
 }
 
 /// Draws a numbered marker above the lanes for each event. Markers that would overlap are moved
@@ -313,10 +372,14 @@ fn draw_markers(
 ) -> io::Result<()> {
     let mut leftmost = 0;
     for (event, number) in events.iter().zip(1..) {
+        // Stay clear of the previous marker, and leave room for the remaining ones.
         let x = axis.x(event.at);
-        let rightmost = axis.left + PLOT_WIDTH - (events.len() as u64 - number) * MARKER_WIDTH;
+        let remaining = events.len() as u64 - number;
+        let rightmost = axis.left + PLOT_WIDTH - remaining * MARKER_WIDTH;
         let centre = x.max(leftmost).min(rightmost);
         leftmost = centre + MARKER_WIDTH;
+
+        // A dashed line leads from the marker to the event's time, and down across the lanes.
         let points = format!("{centre},{} {x},{} {x},{bottom}", top - 18, top - 4);
         writeln!(out, r#"<polyline points="{points}" stroke-dasharray="2 2"/>"#)?;
         marker(out, centre, top - 26, number)?;
@@ -325,9 +388,13 @@ fn draw_markers(
 }
 
 fn draw_legend(out: &mut dyn Write, lanes: &[Lane<'_>], y: u64) -> io::Result<()> {
-    let states = || lanes.iter().flat_map(|lane| &lane.segments);
     let mut x = MARGIN;
-    for fill in Fill::ALL.iter().filter(|fill| states().any(|(_, state)| state.0 == **fill)) {
+    for fill in Fill::ALL {
+        let mut segments = lanes.iter().flat_map(|lane| &lane.segments);
+        if !segments.any(|segment| segment.state.fill == fill) {
+            continue;
+        }
+
         writeln!(out, r#"<rect x="{x}" y="{y}" width="12" height="12" fill="{}"/>"#, fill.colour)?;
         text(out, x + 16, y + 10, "faint", fill.legend)?;
         x += 32 + width(fill.legend);
