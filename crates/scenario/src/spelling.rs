@@ -17,104 +17,129 @@ pub(super) fn as_toml(text: &str) -> String {
         return text.to_owned();
     }
 
-    let mut typed = String::with_capacity(text.len());
+    // Blank out the line that opens a Markdown code block.
+    let mut toml = String::with_capacity(text.len());
     if is_fenced {
         let begin = text.len() - text.trim_start().len();
         let end = text[begin..].find('\n').map_or(text.len(), |end| begin + end);
-        typed.extend(std::iter::repeat_n(' ', end));
+        push_spaces(&mut toml, end);
     }
-    let mut rest = &text[typed.len()..];
-    while let Some(c) = rest.chars().next() {
-        let behind = &rest[c.len_utf8()..];
-        let before = typed.chars().next_back();
-        let taken = match c {
-            '`' if is_fenced && rest.starts_with(FENCE) => {
-                typed.push_str("   ");
-                0
-            }
-            '#' => rest.find('\n').unwrap_or(rest.len()),
-            '"' | '\'' => string(rest, c),
-            _ if DOUBLE_QUOTES.contains(&c) => quoted(rest, &DOUBLE_QUOTES, &mut typed),
-            _ if SINGLE_QUOTES.contains(&c) => quoted(rest, &SINGLE_QUOTES, &mut typed),
-            '\n' | '\r' | '\t' | ' ' => c.len_utf8(),
-            '\u{85}' | '\u{2028}' | '\u{2029}' => {
-                typed.push('\n');
-                typed.extend(std::iter::repeat_n(' ', c.len_utf8() - 1));
-                0
-            }
-            // An invisible character inside a word is kept, because the intended word is unknown.
-            _ if c.is_whitespace() || is_invisible(c) && !is_inside_word(before, behind) => {
-                typed.extend(std::iter::repeat_n(' ', c.len_utf8()));
-                0
-            }
-            _ => c.len_utf8(),
-        };
-        typed.push_str(&rest[..taken]);
-        rest = &text[typed.len()..];
+
+    // Every replacement keeps the byte length, so the output length is also the input position.
+    while toml.len() < text.len() {
+        let rest = &text[toml.len()..];
+        if is_fenced && rest.starts_with(FENCE) {
+            push_spaces(&mut toml, FENCE.len());
+        } else {
+            push_token(&mut toml, rest);
+        }
     }
-    typed
+    toml
 }
 
-fn is_inside_word(before: Option<char>, after: &str) -> bool {
+/// Normalises the comment, string or character at the start of `text`, and appends it to `toml`.
+/// The byte length is preserved.
+fn push_token(toml: &mut String, text: &str) {
+    let Some(c) = text.chars().next() else { return };
+    let after = &text[c.len_utf8()..];
+    match c {
+        // Comments, TOML strings and ordinary whitespace are copied.
+        '#' => toml.push_str(&text[..text.find('\n').unwrap_or(text.len())]),
+        '"' | '\'' => toml.push_str(&text[..string_length(text, c)]),
+        '\n' | '\r' | '\t' | ' ' => toml.push(c),
+
+        // These are Unicode line breaks.
+        '\u{85}' | '\u{2028}' | '\u{2029}' => {
+            toml.push('\n');
+            push_spaces(toml, c.len_utf8() - 1);
+        }
+        _ if DOUBLE_QUOTES.contains(&c) => push_quoted(toml, c, after, &DOUBLE_QUOTES),
+        _ if SINGLE_QUOTES.contains(&c) => push_quoted(toml, c, after, &SINGLE_QUOTES),
+        _ if c.is_whitespace() => push_spaces(toml, c.len_utf8()),
+        // An invisible character inside a word is kept, because the intended word is unknown.
+        _ if is_invisible(c) && !is_inside_word(toml, after) => push_spaces(toml, c.len_utf8()),
+        _ => toml.push(c),
+    }
+}
+
+fn push_spaces(toml: &mut String, count: usize) {
+    toml.extend(std::iter::repeat_n(' ', count));
+}
+
+fn is_inside_word(before: &str, after: &str) -> bool {
     let is_in_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
-    before.is_some_and(is_in_word) && after.starts_with(is_in_word)
+    before.ends_with(is_in_word) && after.starts_with(is_in_word)
 }
 
 /// Returns the length of a TOML string including its quotes. An unterminated string extends to the
 /// end of the line.
-fn string(text: &str, quote: char) -> usize {
+fn string_length(text: &str, quote: char) -> usize {
     let triple: String = [quote; 3].into_iter().collect();
-    let (opening, ends_with_line) = match text.starts_with(&triple) {
-        true => (triple.as_str(), false),
-        false => (&triple[..1], true),
-    };
-    let mut at = opening.len();
-    while let Some(c) = text[at..].chars().next() {
-        if text[at..].starts_with(opening) {
+    let is_multiline = text.starts_with(&triple);
+
+    let mut offset = if is_multiline { triple.len() } else { 1 };
+    while let Some(c) = text[offset..].chars().next() {
+        if is_multiline && text[offset..].starts_with(&triple) {
             // Up to two extra quotes before the closing delimiter are part of the string.
-            let quotes = text[at..].chars().take_while(|&c| c == quote).count();
-            return at + if ends_with_line { 1 } else { quotes.min(5) };
+            let quotes = text[offset..].chars().take_while(|&c| c == quote).count();
+            return offset + quotes.min(triple.len() + 2);
         }
-        if c == '\n' && ends_with_line {
+        if !is_multiline && c == quote {
+            return offset + 1;
+        }
+        if !is_multiline && c == '\n' {
             break;
         }
-        at += c.len_utf8();
+
+        offset += c.len_utf8();
         if c == '\\' && quote == '"' {
-            at += text[at..].chars().next().map_or(0, char::len_utf8);
+            let escaped = text[offset..].chars().next();
+            offset += escaped.map_or(0, char::len_utf8);
         }
     }
-    at
+    offset
 }
 
-/// Converts a string in typographic quotes to a TOML string. Returns 0 on success, or the number of
-/// bytes to copy unchanged on failure.
-fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
-    let opening = text.chars().next().map_or(0, char::len_utf8);
-    let line = text.lines().next().unwrap_or_default();
-    let closes = |&(at, c): &(usize, char)| {
-        let behind = line[at + c.len_utf8()..].trim_start();
-        quotes.contains(&c) && (behind.is_empty() || behind.starts_with([',', ']', '}', '#', '=']))
-    };
-    let Some((end, closing)) = line.char_indices().skip(1).find(closes) else { return opening };
-    let inner = &line[opening..end];
-    let Some(quote) = plain_quote(quotes, inner) else { return opening };
-    // Typographic quotes are several bytes long. Add spaces outside the ASCII quotes to preserve
-    // the byte offsets.
-    typed.extend(std::iter::repeat_n(' ', opening - 1));
-    typed.extend([quote]);
-    typed.push_str(inner);
-    typed.extend([quote]);
-    typed.extend(std::iter::repeat_n(' ', closing.len_utf8() - 1));
-    0
+/// Appends a string in typographic quotes as a TOML string. `after` is the text that follows the
+/// opening quote. If the string cannot be converted, appends only that quote.
+fn push_quoted(toml: &mut String, opening: char, after: &str, quotes: &[char]) {
+    if let Some((inner, closing)) = split_at_closing_quote(after, quotes)
+        && let Some(quote) = plain_quote(quotes, inner)
+    {
+        // Typographic quotes are several bytes long. Add spaces outside the ASCII quotes to
+        // preserve the byte offsets.
+        push_spaces(toml, opening.len_utf8() - 1);
+        toml.push(quote);
+        toml.push_str(inner);
+        toml.push(quote);
+        push_spaces(toml, closing.len() - 1);
+    } else {
+        toml.push(opening);
+    }
+}
+
+/// Finds the first quote on the line that could end a TOML key or value. Returns the text before it
+/// and the quote.
+fn split_at_closing_quote<'t>(text: &'t str, quotes: &[char]) -> Option<(&'t str, &'t str)> {
+    let line = text.lines().next()?;
+    for (offset, quote) in line.match_indices(quotes) {
+        let after = line[offset + quote.len()..].trim_start();
+        if after.is_empty() || after.starts_with([',', ']', '}', '#', '=']) {
+            return Some((&line[..offset], quote));
+        }
+    }
+    None
 }
 
 /// Chooses the ASCII quote to put around `inner`, preferring the same style (single or double) as
 /// `quotes`. The style cannot change if `inner` contains a backslash, because only double quotes
 /// support escapes.
 pub(super) fn plain_quote(quotes: &[char], inner: &str) -> Option<char> {
-    let (like, other) = if quotes == SINGLE_QUOTES { ('\'', '"') } else { ('"', '\'') };
-    let fits = |quote: &char| !inner.contains(*quote) && (*quote == like || !inner.contains('\\'));
-    [like, other].into_iter().find(fits)
+    let (preferred, other) = if quotes == SINGLE_QUOTES { ('\'', '"') } else { ('"', '\'') };
+    if !inner.contains(preferred) {
+        return Some(preferred);
+    }
+    if inner.contains([other, '\\']) { None } else { Some(other) }
 }
 
 #[cfg(test)]

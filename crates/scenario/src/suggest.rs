@@ -10,6 +10,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     // Allow one edit per three letters. Beyond that, it is probably a different word.
     let letters = word.chars().count();
     let max_distance = (letters / 3).clamp(1, 3);
+
     let mut near: Vec<(usize, &str)> = candidates
         .into_iter()
         // The length difference is a lower bound on the edit distance, and much cheaper to compute.
@@ -20,6 +21,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         })
         .collect();
     near.sort_by_key(|&(distance, _)| distance);
+
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
         // Do not guess if a number is equally close to several candidates. For example, given 7000
@@ -41,17 +43,19 @@ fn typo_distance(word: &str, candidate: &str, max_distance: usize) -> Option<usi
     (distance <= max_distance && !differ_in_meaning(word, candidate)).then_some(distance)
 }
 
-fn differ_in_meaning(one: &str, other: &str) -> bool {
+fn differ_in_meaning(word: &str, candidate: &str) -> bool {
     /// Redis terms that look like other words but should never be treated as typos.
     const TERMS: [&str; 12] = [
         "fail", "fail?", "pfail", "ping", "pong", "sent", "send", "set", "get", "slave", "save",
         "reset",
     ];
-    let has_prefix = |long: &str, short: &str| {
-        long.strip_suffix(short).is_some_and(|prefix| PREFIXES.contains(&prefix))
-    };
-    let is_term = one != other && TERMS.contains(&one);
-    is_term || has_prefix(one, other) || has_prefix(other, one)
+    let is_term = word != candidate && TERMS.contains(&word);
+    is_term || adds_prefix(word, candidate) || adds_prefix(candidate, word)
+}
+
+/// Returns true if `word` is one of the [`PREFIXES`] followed by `stem`.
+fn adds_prefix(word: &str, stem: &str) -> bool {
+    word.strip_suffix(stem).is_some_and(|prefix| PREFIXES.contains(&prefix))
 }
 
 /// Joins items as in prose, such as `a, b or c`.
@@ -92,8 +96,10 @@ pub fn hint<'a>(
         return Some(format!("did you mean `{near}`?"));
     }
     let all: Vec<&str> = candidates.into_iter().collect();
-    let listed = 1..=LISTED_MAX;
-    listed.contains(&all.len()).then(|| format!("use one of: {}", all.join(", ")))
+    if all.is_empty() || all.len() > LISTED_MAX {
+        return None;
+    }
+    Some(format!("use one of: {}", all.join(", ")))
 }
 
 #[cfg(test)]

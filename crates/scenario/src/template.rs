@@ -42,24 +42,24 @@ pub fn resolve(
     if text == "round" {
         return Some(PlaceholderValue::Round);
     }
-    match text.rsplit_once('.') {
-        None => named(text).map(|named| match named {
+    let Some((name, attribute)) = text.rsplit_once('.') else {
+        return Some(match named(text)? {
             BoundValue::Node(node) => PlaceholderValue::Name(node),
             BoundValue::Number(number) => PlaceholderValue::Number(number),
             BoundValue::Id(id) => PlaceholderValue::SavedId(id),
-        }),
-        Some((name, what)) => {
-            let node = match named(name) {
-                Some(BoundValue::Node(node)) => node,
-                Some(BoundValue::Number(_) | BoundValue::Id(_)) => return None,
-                None => roster.find(name).ok()?,
-            };
-            match what {
-                "id" => Some(PlaceholderValue::Id(node)),
-                "port" => Some(PlaceholderValue::Port(node)),
-                _ => None,
-            }
-        }
+        });
+    };
+
+    // Only nodes have attributes, as in `{victim.id}` and `{7000.port}`.
+    let node = match named(name) {
+        Some(BoundValue::Node(node)) => node,
+        Some(BoundValue::Number(_) | BoundValue::Id(_)) => return None,
+        None => roster.find(name).ok()?,
+    };
+    match attribute {
+        "id" => Some(PlaceholderValue::Id(node)),
+        "port" => Some(PlaceholderValue::Port(node)),
+        _ => None,
     }
 }
 
@@ -77,28 +77,32 @@ pub enum TemplatePiece<'t> {
 /// Splits `text` into literal text and pairs of braces.
 pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     let mut pieces = Vec::new();
-    let mut at = 0;
-    while let Some(open) = text[at..].find('{').map(|open| at + open) {
-        pieces.push(TemplatePiece::Plain(&text[at..open]));
-        if let Some(inner) = inside(&text[open..], "{{{", "}}}") {
-            at = open + inner.len() + 6;
-            pieces.extend([
-                TemplatePiece::Plain("{"),
-                TemplatePiece::Pair(open + 2, inner),
-                TemplatePiece::Plain("}"),
-            ]);
-        } else if let Some(inner) = inside(&text[open..], "{{", "}}") {
-            at = open + inner.len() + 4;
-            pieces.push(TemplatePiece::Doubled(inner));
-        } else if let Some(inner) = inside(&text[open..], "{", "}") {
-            at = open + inner.len() + 2;
-            pieces.push(TemplatePiece::Pair(open, inner));
-        } else {
-            at = open + 1;
+    let mut offset = 0;
+    while let Some(distance) = text[offset..].find('{') {
+        let open = offset + distance;
+        pieces.push(TemplatePiece::Plain(&text[offset..open]));
+
+        let rest = &text[open..];
+        if let Some(inner) = inside(rest, "{{{", "}}}") {
+            // A placeholder inside literal braces, such as a hash tag.
             pieces.push(TemplatePiece::Plain("{"));
+            pieces.push(TemplatePiece::Pair(open + "{{".len(), inner));
+            pieces.push(TemplatePiece::Plain("}"));
+            offset = open + inner.len() + "{{{}}}".len();
+        } else if let Some(inner) = inside(rest, "{{", "}}") {
+            pieces.push(TemplatePiece::Doubled(inner));
+            offset = open + inner.len() + "{{}}".len();
+        } else if let Some(inner) = inside(rest, "{", "}") {
+            pieces.push(TemplatePiece::Pair(open, inner));
+            offset = open + inner.len() + "{}".len();
+        } else {
+            // An unmatched brace is literal.
+            pieces.push(TemplatePiece::Plain("{"));
+            offset = open + 1;
         }
     }
-    pieces.push(TemplatePiece::Plain(&text[at..]));
+
+    pieces.push(TemplatePiece::Plain(&text[offset..]));
     pieces
 }
 

@@ -24,22 +24,24 @@ pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     (with_newlines(text), error)
 }
 
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>) {
-    let (pairs, rest) = bytes.as_chunks();
+/// Decodes UTF-16. Invalid input is replaced, and its first occurrence is reported.
+fn utf_16(bytes: &[u8], code_unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>) {
+    let (pairs, odd_byte) = bytes.as_chunks();
     let mut text = String::with_capacity(pairs.len());
-    let mut broken = None;
-    for c in char::decode_utf16(pairs.iter().map(|&pair| unit(pair))) {
-        if c.is_err() {
-            broken.get_or_insert(text.len());
+    let mut first_invalid = None;
+    for decoded in char::decode_utf16(pairs.iter().map(|&pair| code_unit(pair))) {
+        if decoded.is_err() {
+            first_invalid.get_or_insert(text.len());
         }
-        text.push(c.unwrap_or(char::REPLACEMENT_CHARACTER));
+        text.push(decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
     }
-    if !rest.is_empty() {
-        broken.get_or_insert(text.len());
+    if !odd_byte.is_empty() {
+        first_invalid.get_or_insert(text.len());
         text.push(char::REPLACEMENT_CHARACTER);
     }
-    let error = broken.map(|at| {
-        let span = at..at + char::REPLACEMENT_CHARACTER.len_utf8();
+
+    let error = first_invalid.map(|offset| {
+        let span = offset..offset + char::REPLACEMENT_CHARACTER.len_utf8();
         Diagnostic::new("the file is not valid UTF-16", span, "invalid character")
             .hint("save the file as UTF-8")
     });
@@ -74,9 +76,10 @@ fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
 
 fn not_utf_8(byte: u8, c: char, at: usize) -> Diagnostic {
     let label = format!("invalid byte {byte:#04x}");
-    let code_page = match c.is_control() {
-        true => "the file may be binary or use a legacy encoding".to_owned(),
-        false => format!("the file may use a legacy encoding (in Windows-1252 this byte is `{c}`)"),
+    let code_page = if c.is_control() {
+        "the file may be binary or use a legacy encoding".to_owned()
+    } else {
+        format!("the file may use a legacy encoding (in Windows-1252 this byte is `{c}`)")
     };
     Diagnostic::new("the file is not valid UTF-8", at..at + c.len_utf8(), label)
         .hint(format!("{code_page}; save it as UTF-8"))

@@ -82,6 +82,7 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
             format!("use a single duration, such as `{low}`"),
         );
     }
+
     let (number, unit) = split_unit(text);
     if number.is_empty() {
         return bad_hint("not a duration", "write a number and a unit, such as `250ms`");
@@ -91,6 +92,7 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
         let hint = scaled(number, 1_000_000).map(|_| format!("did you mean `{number}s`?"));
         return Err(InvalidValue { problem: MISSING_UNIT.to_owned(), hint: hint.ok() });
     }
+
     let Some(&(_, scale)) = UNITS.iter().find(|(names, _)| names.contains(&unit)) else {
         return bad_hint(format!("unknown time unit `{unit}`"), "use one of: us, ms, s, m, h");
     };
@@ -236,24 +238,30 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
     if let Some(offset) = text.strip_prefix('+') {
         return duration(offset).map(|span| Time::ZERO + span);
     }
-    if text.contains('-') {
+
+    let is_date = text.contains('-');
+    if is_date {
         let wall = date(text)?;
         return match wall.0.checked_sub(start.0) {
             Some(us) => Ok(Time(us)),
             None => bad("before the start of the scenario"),
         };
     }
-    if !text.contains(':') {
+
+    let is_time_of_day = text.contains(':');
+    if !is_time_of_day {
         if duration(text).is_ok() {
             let hint = format!("write `+{text}` for an offset from the start");
             return bad_hint("this is a duration", hint);
         }
         return bad_hint("invalid time", "write `+90s`, `05:17:41` or `2021-05-27T05:17:41Z`");
     }
+
+    // A time of day that is earlier than the start wraps around to the next day.
     let Ok(time) = text.parse::<civil::Time>() else { return bad("invalid time of day") };
-    let of_day = (time.duration_since(civil::Time::midnight()).as_micros()) as u64;
-    let start_of_day = start.0 % DAY;
-    Ok(Time((of_day + DAY - start_of_day) % DAY))
+    let since_midnight = time.duration_since(civil::Time::midnight()).as_micros() as u64;
+    let start_since_midnight = start.0 % DAY;
+    Ok(Time((since_midnight + DAY - start_since_midnight) % DAY))
 }
 
 /// Parses a date, which is in UTC unless it has an offset.
@@ -261,24 +269,27 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
 /// # Errors
 /// Fails if the date is invalid or outside the supported range.
 pub fn date(text: &str) -> Result<Wall, InvalidValue> {
-    let stamp = if let Ok(stamp) = text.parse::<jiff::Timestamp>() {
-        Some(stamp)
-    } else {
-        let civil = text.parse::<civil::DateTime>().ok();
-        civil.and_then(|civil| TimeZone::UTC.to_timestamp(civil).ok())
-    };
-    let out_of_range = || bad("must be between 1970-01-02 and 2099-12-31");
-    let Some(stamp) = stamp else {
+    const OUT_OF_RANGE: &str = "must be between 1970-01-02 and 2099-12-31";
+    let Some(timestamp) = timestamp(text) else {
         // The last hours of the year 9999 are a valid civil date, but overflow `jiff::Timestamp`.
         return match text.trim_end_matches('Z').parse::<civil::DateTime>() {
-            Ok(_) => out_of_range(),
+            Ok(_) => bad(OUT_OF_RANGE),
             Err(_) => bad_hint("invalid date", "write a date such as `2021-05-27T04:44:38.997Z`"),
         };
     };
-    match u64::try_from(stamp.as_microsecond()).map(Wall) {
+
+    match u64::try_from(timestamp.as_microsecond()).map(Wall) {
         Ok(wall) if is_supported_date(wall) => Ok(wall),
-        _ => out_of_range(),
+        _ => bad(OUT_OF_RANGE),
     }
+}
+
+fn timestamp(text: &str) -> Option<jiff::Timestamp> {
+    if let Ok(with_offset) = text.parse() {
+        return Some(with_offset);
+    }
+    let without_offset: civil::DateTime = text.parse().ok()?;
+    TimeZone::UTC.to_timestamp(without_offset).ok()
 }
 
 /// Parses a unicast IP address.
@@ -289,10 +300,10 @@ pub fn address(text: &str) -> Result<IpAddr, InvalidValue> {
     const EXAMPLES: &str = "use an address such as 127.0.0.1 or 10.0.0.7";
     let Ok(ip) = text.parse::<IpAddr>() else { return bad_hint("invalid IP address", EXAMPLES) };
     let is_broadcast = ip == IpAddr::V4(Ipv4Addr::BROADCAST);
-    match ip.is_unspecified() || ip.is_multicast() || is_broadcast {
-        true => bad_hint("not a unicast address", EXAMPLES),
-        false => Ok(ip),
+    if ip.is_unspecified() || ip.is_multicast() || is_broadcast {
+        return bad_hint("not a unicast address", EXAMPLES);
     }
+    Ok(ip)
 }
 
 /// Returns true if the bus protocol can represent this date. A timestamp of 0 means "never", and
@@ -316,11 +327,14 @@ fn split_unit(text: &str) -> (&str, &str) {
     text.split_at(end)
 }
 
+/// Returns true if `text` consists of one or more ASCII digits.
+pub(crate) fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 fn is_decimal(number: &str) -> bool {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    [whole, fraction]
-        .iter()
-        .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
+    is_digits(whole) && is_digits(fraction)
 }
 
 /// Multiplies a decimal number by `scale`, and fails if the result is not an integer.
@@ -329,25 +343,32 @@ fn scaled(number: &str, scale: u64) -> Result<u64, InvalidValue> {
         return bad(format!("`{number}` is not a number"));
     }
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let fraction = fraction.trim_end_matches('0');
-    let parts = u32::try_from(fraction.len()).ok().and_then(|digits| 10_u64.checked_pow(digits));
-    let part = match (fraction, parts) {
-        ("", _) => 0,
-        (_, None) => return bad("finer than a microsecond"),
-        (_, Some(parts)) => {
-            // Both factors are below 10^19, so the product fits in 128 bits.
-            let part = u128::from(fraction.parse::<u64>().unwrap_or(0)) * u128::from(scale);
-            if part % u128::from(parts) != 0 {
-                return bad("finer than a microsecond");
-            }
-            (part / u128::from(parts)) as u64
-        }
+    let Some(fraction) = scaled_fraction(fraction, scale) else {
+        return bad("finer than a microsecond");
     };
+
     let whole = whole.parse::<u64>().ok().and_then(|whole| whole.checked_mul(scale));
-    match whole.and_then(|whole| whole.checked_add(part)) {
+    match whole.and_then(|whole| whole.checked_add(fraction)) {
         Some(total) => Ok(total),
         None => bad("too large"),
     }
+}
+
+/// Multiplies `0.DIGITS` by `scale`. Returns `None` if the result is not an integer.
+fn scaled_fraction(digits: &str, scale: u64) -> Option<u64> {
+    let digits = digits.trim_end_matches('0');
+    if digits.is_empty() {
+        return Some(0);
+    }
+
+    let places = u32::try_from(digits.len()).ok()?;
+    let denominator = u128::from(10_u64.checked_pow(places)?);
+    // Both factors fit in 64 bits, so the product fits in 128.
+    let numerator = u128::from(digits.parse::<u64>().ok()?) * u128::from(scale);
+    if !numerator.is_multiple_of(denominator) {
+        return None;
+    }
+    Some((numerator / denominator) as u64)
 }
 
 #[cfg(test)]
