@@ -69,14 +69,14 @@ impl<'a> Cursor<'a> {
     /// Returns true if the next word is `text` and is not quoted.
     #[must_use]
     pub fn peek_is(&self, text: &str) -> bool {
-        self.peek().is_some_and(|word| word.text == text && !word.quoted)
+        self.peek().is_some_and(|word| word.is_keyword(text))
     }
 
     /// Consumes the next word if it is `text` and is not quoted.
     pub fn take_if(&mut self, text: &str) -> Option<&'a Word> {
-        let word = self.peek().filter(|word| word.text == text && !word.quoted);
-        self.next += usize::from(word.is_some());
-        word
+        let word = self.peek().filter(|word| word.is_keyword(text))?;
+        self.next += 1;
+        Some(word)
     }
 
     /// Consumes the next word.
@@ -153,8 +153,20 @@ impl<'a> Cursor<'a> {
         what: &str,
         read: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> Result<T, Diagnostic> {
-        let word = self.take(what)?;
-        read(&word.text).map_err(|error| bad_value(what, &word.text, word.span.clone(), error))
+        self.take(what)?.parse_with(what, read)
+    }
+
+    /// Consumes an optional `KEYWORD VALUE`, and parses the value with `read`.
+    pub(crate) fn value_after<T>(
+        &mut self,
+        keyword: &str,
+        expected: &str,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
+    ) -> Result<Option<T>, Diagnostic> {
+        if self.take_if(keyword).is_none() {
+            return Ok(None);
+        }
+        self.value(expected, read).map(Some)
     }
 
     /// Returns the raw text from `word` to the end of the line.
@@ -207,17 +219,20 @@ impl<'a> Cursor<'a> {
 
 /// Returns the error for a word that is not one of `choices`.
 pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
-    let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
-    // Omit the hint if the label already lists all choices, unless the word looks like a typo of
-    // one of them.
-    let is_redundant = names.iter().all(|name| what.contains(&format!("`{name}")))
-        && suggest::nearest(&word.text, names.iter().copied()).is_none();
-    Diagnostic::new(
-        format!("unexpected `{}`", word.text),
-        word.span.clone(),
-        format!("expected {what}"),
-    )
-    .maybe_hint(suggest::hint(&word.text, names).filter(|_| !is_redundant))
+    unknown_name(word, what, choices.iter().map(|(name, _)| *name).collect())
+}
+
+/// Returns the error for a word that is not one of `names`.
+pub(crate) fn unknown_name(word: &Word, expected: &str, names: Vec<&str>) -> Diagnostic {
+    let message = format!("unexpected `{}`", word.text);
+    let error = Diagnostic::new(message, word.span.clone(), format!("expected {expected}"));
+
+    // If the label already lists all choices, a hint is only useful for a typo.
+    let label_lists_all = names.iter().all(|name| expected.contains(&format!("`{name}")));
+    if label_lists_all && suggest::nearest(&word.text, names.iter().copied()).is_none() {
+        return error;
+    }
+    error.maybe_hint(suggest::hint(&word.text, names))
 }
 
 /// Converts a value error to a diagnostic. `what` describes the expected value.
@@ -231,39 +246,37 @@ pub fn bad_value(what: &str, text: &str, span: ByteSpan, error: InvalidValue) ->
 /// # Errors
 /// Fails if the node is unknown or ambiguous.
 pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
-    roster.find(&word.text).map_err(|why| {
-        let names = roster.names();
-        let hint = match word.text.starts_with('{') {
-            true if word.text.contains("..") => {
-                Some("ranges only work in commands; list the nodes individually".into())
-            }
-            true => {
-                Some("define the name in an earlier step, such as `let victim = any master`".into())
-            }
-            false if word.text.trim_matches(',').contains(',') => {
-                Some("only a single node is allowed here".into())
-            }
-            false if ["then", "wait", "start", "restart", "resume"].contains(&&*word.text) => {
-                Some("separate steps with a comma, as in `kill 7002, restart`".into())
-            }
-            false if word.text == "clients" => Some(
-                "`clients` can be one side of a path in `cut`, `heal`, `delay`, `drop 10%` and `flap`, \
-                 or part of a group in `partition`"
-                    .into(),
-            ),
-            false => Some(suggest::node_hint(&word.text, &names)),
-        };
-        let (message, label) = match why {
-            NodeLookupError::Unknown => {
-                (format!("unknown node `{}`", word.text), "not defined in this scenario")
-            }
-            NodeLookupError::Ambiguous => {
-                let part = if word.text.contains(['.', ':']) { "the address" } else { "port" };
-(format!("more than one node has {part} {}", word.text), "expected `ADDRESS:PORT`")
-            }
-        };
-        Diagnostic::new(message, word.span.clone(), label)
-            .maybe_hint(hint)
-            .about(Topic::UnknownNode)
-    })
+    let name = &word.text;
+    let error = match roster.find(name) {
+        Ok(node) => return Ok(node),
+        Err(NodeLookupError::Unknown) => {
+            let message = format!("unknown node `{name}`");
+            Diagnostic::new(message, word.span.clone(), "not defined in this scenario")
+        }
+        Err(NodeLookupError::Ambiguous) => {
+            let part = if name.contains(['.', ':']) { "the address" } else { "port" };
+            let message = format!("more than one node has {part} {name}");
+            Diagnostic::new(message, word.span.clone(), "expected `ADDRESS:PORT`")
+        }
+    };
+    Err(error.hint(unresolved_node_hint(name, roster)).about(Topic::UnknownNode))
+}
+
+/// Returns the hint for a word that does not identify a node.
+fn unresolved_node_hint(word: &str, roster: &Roster) -> String {
+    let hint = if word.starts_with('{') && word.contains("..") {
+        "ranges only work in commands; list the nodes individually"
+    } else if word.starts_with('{') {
+        "define the name in an earlier step, such as `let victim = any master`"
+    } else if word.trim_matches(',').contains(',') {
+        "only a single node is allowed here"
+    } else if matches!(word, "then" | "wait" | "start" | "restart" | "resume") {
+        "separate steps with a comma, as in `kill 7002, restart`"
+    } else if word == "clients" {
+        "`clients` can be one side of a path in `cut`, `heal`, `delay`, `drop 10%` and `flap`, \
+         or part of a group in `partition`"
+    } else {
+        return suggest::node_hint(word, &roster.names());
+    };
+    hint.to_owned()
 }

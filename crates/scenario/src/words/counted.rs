@@ -37,15 +37,16 @@ impl ArgTemplate {
     /// Returns the argument's text and the offsets of its unescaped `{n}` placeholders.
     #[must_use]
     pub fn spelled(&self) -> (String, Vec<usize>) {
-        let (mut text, mut numbers) = (String::new(), Vec::new());
-        for (number, part) in self.parts.iter().enumerate() {
-            if number > 0 {
-                numbers.push(text.len());
+        let mut text = String::new();
+        let mut offsets = Vec::new();
+        for (index, part) in self.parts.iter().enumerate() {
+            if index > 0 {
+                offsets.push(text.len());
                 text.push_str(NUMBER);
             }
             text.push_str(part);
         }
-        (text, numbers)
+        (text, offsets)
     }
 
     /// Expands the argument for repetition `n`, counted from 0.

@@ -29,10 +29,12 @@ impl Cursor<'_> {
     /// # Errors
     /// Fails if a node, zone or host is unknown.
     pub fn node_or_group(&mut self) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
-        let kind = GroupKind::ALL.iter().find(|(word, _)| self.take_if(word).is_some());
+        let kind = GroupKind::ALL.iter().find(|(word, _)| self.peek_is(word));
         let Some(&(_, kind)) = kind else {
             return self.comma_separated();
         };
+        self.next += 1;
+
         let word = self.take(&format!("a {} name", kind.word()))?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
@@ -96,7 +98,11 @@ impl Cursor<'_> {
         before: &[(NodeNo, ByteSpan)],
         now: &[(NodeNo, ByteSpan)],
     ) -> Result<(), Diagnostic> {
-        for (node, again) in now.iter().filter(|_| !self.is_example()) {
+        if self.is_example() {
+            return Ok(());
+        }
+
+        for (node, again) in now {
             if let Some((_, first)) = before.iter().find(|(other, _)| other == node) {
                 let message = format!("node {} is listed twice", self.roster.name(*node));
                 return Err(Diagnostic::new(message, again.clone(), "listed again here")

@@ -6,6 +6,8 @@ use std::str::CharIndices;
 use crate::diagnostic::Diagnostic;
 use crate::source::{ByteSpan, Source};
 use crate::template::Expanded;
+use crate::units::InvalidValue;
+use crate::words::bad_value;
 
 /// The text of a step, with the source position of each byte.
 #[derive(Debug, Clone)]
@@ -36,6 +38,27 @@ pub struct Word {
     pub meant: Vec<usize>,
 }
 
+impl Word {
+    /// Creates an empty word at offset `at`. Its span is set once its end is known.
+    fn starting_at(at: usize) -> Word {
+        Word { text: String::new(), span: 0..0, at, quoted: false, meant: Vec::new() }
+    }
+
+    /// Returns true if the word is `keyword` and is not quoted.
+    pub(crate) fn is_keyword(&self, keyword: &str) -> bool {
+        self.text == keyword && !self.quoted
+    }
+
+    /// Parses the word with `read`. `expected` describes the value in errors.
+    pub(crate) fn parse_with<T>(
+        &self,
+        expected: &str,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
+    ) -> Result<T, Diagnostic> {
+        read(&self.text).map_err(|error| bad_value(expected, &self.text, self.span.clone(), error))
+    }
+}
+
 /// The rules for backslashes inside double quotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Escapes {
@@ -55,10 +78,10 @@ impl Line {
     /// Creates a line from the TOML string at `span`.
     #[must_use]
     pub fn new(text: String, span: ByteSpan, source: &Source) -> Line {
-        let places = places(&text, source.text(&span), span.start);
         // If the text cannot be mapped to the source, fall back to the span of the whole string.
-        let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
-        Line { text, span, offsets: places, literal_braces: Vec::new(), is_example: false }
+        let offsets = source_offsets(&text, source.text(&span), span.start)
+            .unwrap_or_else(|| vec![span.start; text.len() + 1]);
+        Line { text, span, offsets, literal_braces: Vec::new(), is_example: false }
     }
 
     /// Creates a line from the TOML string at `span`, after its placeholders have been expanded.
@@ -78,7 +101,8 @@ impl Line {
     /// Maps a range of the text to its source span.
     #[must_use]
     pub fn source_span(&self, range: ByteSpan) -> ByteSpan {
-        let (start, end) = (self.offsets[range.start], self.offsets[range.end]);
+        let start = self.offsets[range.start];
+        let end = self.offsets[range.end];
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
     }
 
@@ -93,8 +117,11 @@ impl Line {
     pub fn replace(&mut self, range: ByteSpan, with: &str) {
         let offset = self.offsets[range.start];
         self.offsets.splice(range.clone(), std::iter::repeat_n(offset, with.len()));
-        let by = |at: usize| if at < range.end { at } else { at - range.len() + with.len() };
-        self.literal_braces = self.literal_braces.iter().map(|&at| by(at)).collect();
+        for brace in &mut self.literal_braces {
+            if *brace >= range.end {
+                *brace = *brace - range.len() + with.len();
+            }
+        }
         self.text.replace_range(range, with);
     }
 
@@ -110,6 +137,12 @@ impl Line {
             literal_braces: meant.collect(),
             is_example: self.is_example,
         }
+    }
+
+    /// Like [`Line::part`], but without trailing whitespace.
+    pub(crate) fn trimmed_part(&self, range: ByteSpan) -> Line {
+        let length = self.text[range.clone()].trim_end().len();
+        self.part(range.start..range.start + length)
     }
 
     /// Creates a line of synthetic text that maps to offset `at` in this line.
@@ -158,37 +191,41 @@ impl Line {
         self.split(Escapes::Shell)
     }
 
+    /// Splits the line at unquoted whitespace, and resolves quotes and escapes.
     fn split(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
         let mut words: Vec<Word> = Vec::new();
         let mut current: Option<Word> = None;
         let mut chars = self.text.char_indices().peekable();
-        while let Some((at, c)) = chars.next() {
+        while let Some((offset, c)) = chars.next() {
             if c.is_whitespace() {
                 if let Some(word) = current.take() {
-                    words.push(self.end_word(word, at));
+                    words.push(self.end_word(word, offset));
                 }
                 continue;
             }
-            let word = current.get_or_insert_with(|| Word {
-                text: String::new(),
-                span: 0..0,
-                at,
-                quoted: false,
-                meant: Vec::new(),
-            });
+
+            let word = current.get_or_insert_with(|| Word::starting_at(offset));
             match c {
                 '"' | '\'' => {
                     word.quoted = true;
-                    if !self.unquote(c, escapes, &mut chars, word) {
-                        let span = self.source_span(at..self.text.len());
+                    let is_closed = self.unquote(c, escapes, &mut chars, word);
+                    if !is_closed {
+                        let span = self.source_span(offset..self.text.len());
                         return Err(Diagnostic::new("unclosed quote", span, "opened here"));
                     }
                 }
-                '\\' => word.text.extend(chars.next().map(|(_, c)| c)),
-                other => self.push(word, at, other),
+                '\\' => {
+                    if let Some((_, escaped)) = chars.next() {
+                        word.text.push(escaped);
+                    }
+                }
+                _ => self.push(word, offset, c),
             }
         }
-        words.extend(current.take().map(|word| self.end_word(word, self.text.len())));
+
+        if let Some(word) = current {
+            words.push(self.end_word(word, self.text.len()));
+        }
         Ok(words)
     }
 
@@ -208,6 +245,7 @@ impl Line {
             match c {
                 c if c == quote => return true,
                 '\\' if quote == '"' && escapes == Escapes::Shell => {
+                    // A shell keeps the backslash unless a special character follows it.
                     let escaped = chars.next_if(|(_, c)| matches!(c, '$' | '`' | '"' | '\\'));
                     word.text.push(escaped.map_or('\\', |(_, c)| c));
                 }
@@ -235,26 +273,32 @@ impl Line {
 
 /// Returns the source offset of each byte of a TOML string's value, or `None` if `text` cannot be
 /// aligned with `raw`.
-fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
+fn source_offsets(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
-    let escapes = quote.starts_with('"');
-    let mut at = quote.len();
-    if quote.len() == 3 {
-        at += raw[at..].chars().take_while(|c| matches!(c, '\r' | '\n')).take(1).count();
+    let has_escapes = quote.starts_with('"');
+    let is_multiline = quote.len() == 3;
+
+    // TOML drops a line break that directly follows the opening quotes.
+    let mut raw_offset = quote.len();
+    if is_multiline && raw[raw_offset..].starts_with(['\r', '\n']) {
+        raw_offset += 1;
     }
-    let mut places = Vec::with_capacity(text.len() + 1);
+
+    let mut offsets = Vec::with_capacity(text.len() + 1);
     for c in text.chars() {
-        let rest = raw.get(at..)?;
-        let spelled = match rest.strip_prefix('\\') {
-            Some(escape) if escapes => 1 + escape_len(escape)?,
+        let rest = raw.get(raw_offset..)?;
+        let raw_length = match rest.strip_prefix('\\') {
+            Some(escape) if has_escapes => 1 + escape_len(escape)?,
             _ if rest.starts_with(c) => c.len_utf8(),
             _ => return None,
         };
-        places.extend(std::iter::repeat_n(start + at, c.len_utf8()));
-        at += spelled;
+        offsets.extend(std::iter::repeat_n(start + raw_offset, c.len_utf8()));
+        raw_offset += raw_length;
     }
-    places.push(start + at);
-    Some(places)
+
+    // The last entry marks the end of the text.
+    offsets.push(start + raw_offset);
+    Some(offsets)
 }
 
 /// Returns the length of an escape sequence, excluding its backslash.

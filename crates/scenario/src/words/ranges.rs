@@ -1,6 +1,7 @@
 //! Shell-style brace expansion of number ranges, such as `{0..99}` and `{0..16383..5}`.
 
 use crate::diagnostic::Diagnostic;
+use crate::units::is_digits;
 use crate::words::Word;
 use sim_store::slot::SLOTS;
 
@@ -15,54 +16,74 @@ const EXAMPLES: &str =
 pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
     let mut expanded = Vec::new();
     for word in words {
-        match range(word)? {
-            Some((low, high, step)) => {
-                let numbers = (low..=high).step_by(step);
-                let number = |number: u16| Word { text: number.to_string(), ..word.clone() };
-                expanded.extend(numbers.map(number));
-            }
-            None => expanded.push(word.clone()),
-        }
+        let Some(range) = parse_range(word)? else {
+            expanded.push(word.clone());
+            continue;
+        };
+        let numbers = (range.low..=range.high).step_by(range.step.into());
+        expanded.extend(numbers.map(|number| Word { text: number.to_string(), ..word.clone() }));
     }
     Ok(expanded)
 }
 
-/// Parses `{LOW..HIGH}` or `{LOW..HIGH..STEP}`.
-fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
-    let Some(inner) = find_range(word).filter(|_| !word.quoted) else { return Ok(None) };
-    let wrong = |label: String| {
-        let message = format!("invalid range `{{{inner}}}`");
-        Err(Diagnostic::new(message, word.span.clone(), label).hint(EXAMPLES))
-    };
-    if inner.len() + 2 < word.text.len() {
-        let message = format!("invalid range `{{{inner}}}`");
+/// An inclusive range of numbers.
+struct NumberRange {
+    low: u16,
+    high: u16,
+    step: u16,
+}
+
+impl NumberRange {
+    /// Parses `LOW..HIGH` or `LOW..HIGH..STEP`. The error is a label for a diagnostic.
+    fn parse(text: &str) -> Result<NumberRange, String> {
+        let numbers: Vec<u16> = text.split("..").filter_map(|number| number.parse().ok()).collect();
+        match numbers[..] {
+            [_, _, 0] => Err("the step must not be 0".to_owned()),
+            [low, high, ..] if low > high => {
+                Err(format!("the start is greater than the end ({high})"))
+            }
+            [low, high] if high < SLOTS => Ok(NumberRange { low, high, step: 1 }),
+            [low, high, step] if high < SLOTS => Ok(NumberRange { low, high, step }),
+            _ => Err(format!("the maximum is {}", SLOTS - 1)),
+        }
+    }
+}
+
+/// Parses a word such as `{1..4}`. Returns `None` if the word contains no range to expand.
+fn parse_range(word: &Word) -> Result<Option<NumberRange>, Diagnostic> {
+    if word.quoted {
+        return Ok(None);
+    }
+    let Some(inner) = find_range(word) else { return Ok(None) };
+
+    let message = format!("invalid range `{{{inner}}}`");
+    let is_whole_word = inner.len() + "{}".len() == word.text.len();
+    if !is_whole_word {
         let error = Diagnostic::new(message, word.span.clone(), "a range must be a separate word");
         return Err(error.hint("write each argument out, or quote the word to keep its braces"));
     }
-    let numbers: Vec<u16> =
-        inner.split("..").filter_map(|number| number.parse::<u16>().ok()).collect();
-    match numbers[..] {
-        [low, high] if low <= high && high < SLOTS => Ok(Some((low, high, 1))),
-        [low, high, step] if low <= high && high < SLOTS && step > 0 => {
-            Ok(Some((low, high, usize::from(step))))
-        }
-        [_, _, 0] => wrong("the step must not be 0".to_owned()),
-        [low, high, ..] if low > high => {
-            wrong(format!("the start is greater than the end ({high})"))
-        }
-        _ => wrong(format!("the maximum is {}", SLOTS - 1)),
+
+    match NumberRange::parse(inner) {
+        Ok(range) => Ok(Some(range)),
+        Err(label) => Err(Diagnostic::new(message, word.span.clone(), label).hint(EXAMPLES)),
     }
 }
 
 /// Finds the first brace range, such as `{1..4}`, and returns the text inside the braces.
 fn find_range(word: &Word) -> Option<&str> {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    let opens = word.text.match_indices('{').filter(|(at, _)| !word.meant.contains(at));
-    let insides = opens.filter_map(|(at, _)| Some(word.text[at + 1..].split_once('}')?.0));
-    insides.into_iter().find(|inside| {
-        let parts: Vec<&str> = inside.split("..").collect();
-        matches!(parts.len(), 2 | 3) && parts.iter().all(|part| is_number(part))
-    })
+    for (offset, _) in word.text.match_indices('{') {
+        let is_literal = word.meant.contains(&offset);
+        if is_literal {
+            continue;
+        }
+
+        let (inner, _) = word.text[offset + 1..].split_once('}')?;
+        let parts: Vec<&str> = inner.split("..").collect();
+        if matches!(parts.len(), 2 | 3) && parts.into_iter().all(is_digits) {
+            return Some(inner);
+        }
+    }
+    None
 }
 
 #[cfg(test)]
