@@ -9,8 +9,8 @@ use crate::condition::fields::CLUSTER_INFO;
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::Roster;
 use crate::suggest;
-use crate::units;
-use crate::words::{Cursor, Word, bad_value, unknown};
+use crate::units::{self, InvalidValue};
+use crate::words::{Cursor, Word, unknown_name};
 use sim_engine::network::NodeNo;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -53,6 +53,15 @@ pub enum Condition {
 }
 
 impl Condition {
+    fn negated(self) -> Condition {
+        Condition::Not(Box::new(self))
+    }
+
+    /// Builds `a or b`, which is stored as `not (not a and not b)`.
+    pub(crate) fn any_of(alternatives: Vec<Condition>) -> Condition {
+        Condition::All(alternatives.into_iter().map(Condition::negated).collect()).negated()
+    }
+
     /// Returns true if `is_match` accepts this condition or any of its parts.
     pub fn contains(&self, is_match: &dyn Fn(&Condition) -> bool) -> bool {
         if is_match(self) {
@@ -80,29 +89,39 @@ impl Condition {
     /// without ever being listed as `fail?`.
     pub fn with_pfail_as_fail(&self) -> Option<Condition> {
         match self {
-            Condition::Sees(node, other, PeerStatus::Pfail) => {
-                Some(Condition::Sees(*node, *other, PeerStatus::Fail))
+            Condition::Sees(node, peer, PeerStatus::Pfail) => {
+                Some(Condition::Sees(*node, *peer, PeerStatus::Fail))
             }
             Condition::Each(each) => {
-                let failed = each.iter().map(|(node, it)| Some((*node, it.with_pfail_as_fail()?)));
-                failed.collect::<Option<_>>().map(Condition::Each)
+                let mut replaced = Vec::new();
+                for (node, part) in each {
+                    replaced.push((*node, part.with_pfail_as_fail()?));
+                }
+                Some(Condition::Each(replaced))
             }
-            Condition::All(parts)
-                if parts.iter().any(|part| part.with_pfail_as_fail().is_some()) =>
-            {
-                let past =
-                    |part: &Condition| part.with_pfail_as_fail().unwrap_or_else(|| part.clone());
-                Some(Condition::All(parts.iter().map(past).collect()))
+            Condition::All(parts) => {
+                let mentions_pfail = parts.iter().any(|part| part.with_pfail_as_fail().is_some());
+                if !mentions_pfail {
+                    return None;
+                }
+                let replaced = parts
+                    .iter()
+                    .map(|part| part.with_pfail_as_fail().unwrap_or_else(|| part.clone()));
+                Some(Condition::All(replaced.collect()))
             }
-            // `a or b` is stored as `not (not a and not b)`.
+            // `a or b` is stored as `not (not a and not b)`. Only the alternatives that mention
+            // PFAIL are kept.
             Condition::Not(inner) => {
                 let Condition::All(parts) = &**inner else { return None };
-                let past = parts.iter().filter_map(|part| match part {
-                    Condition::Not(alternative) => alternative.with_pfail_as_fail(),
-                    _ => None,
-                });
-                let past: Vec<_> = past.map(|it| Condition::Not(Box::new(it))).collect();
-                (!past.is_empty()).then(|| Condition::Not(Box::new(Condition::All(past))))
+                let mut alternatives = Vec::new();
+                for part in parts {
+                    if let Condition::Not(alternative) = part
+                        && let Some(replaced) = alternative.with_pfail_as_fail()
+                    {
+                        alternatives.push(replaced);
+                    }
+                }
+                if alternatives.is_empty() { None } else { Some(Condition::any_of(alternatives)) }
             }
             _ => None,
         }
@@ -114,19 +133,17 @@ impl Condition {
     /// The node must report `cluster_state:ok`, and its handshake with every running node must be
     /// complete on both sides. Other new nodes that have no peers yet are ignored.
     pub fn joined(node: NodeNo, roster: &Roster) -> Condition {
-        let not = |condition| Condition::Not(Box::new(condition));
-        let parts = roster.members().filter(|peer| *peer != node).flat_map(|peer| {
-            let views = [
-                Condition::Sees(peer, node, PeerStatus::Ok),
-                Condition::Sees(node, peer, PeerStatus::Ok),
-            ];
-            let is_pending = |view| Condition::All(vec![not(Condition::Knows(peer, 1)), not(view)]);
-            [Condition::Running(node, true)]
-                .into_iter()
-                .chain(views.map(|view| not(is_pending(view))))
-                .map(move |part| (peer, part))
-        });
-        Condition::Every(parts.chain([(node, Condition::State(node, State::Ok))]).collect())
+        let mut parts = Vec::new();
+        for peer in roster.members().filter(|peer| *peer != node) {
+            parts.push((peer, Condition::Running(node, true)));
+            for (observer, seen) in [(peer, node), (node, peer)] {
+                let peer_is_alone = Condition::Knows(peer, 1);
+                let handshake_is_done = Condition::Sees(observer, seen, PeerStatus::Ok);
+                parts.push((peer, Condition::any_of(vec![peer_is_alone, handshake_is_done])));
+            }
+        }
+        parts.push((node, Condition::State(node, State::Ok)));
+        Condition::Every(parts)
     }
 }
 
@@ -225,7 +242,7 @@ impl Comparison {
 /// # Errors
 /// Fails if the condition is missing or invalid.
 pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
-    let mut subject = cursor.clone();
+    let start = cursor.clone();
     let word = cursor.take("a condition")?;
     match word.text.as_str() {
         "not" => negation(cursor),
@@ -240,8 +257,10 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
             Ok(Condition::Output(cursor.take("a quoted string")?.text.clone()))
         }
         _ => {
-            let condition = of_nodes(word, &mut subject)?;
-            *cursor = subject;
+            // The word is not a keyword, so read it again as the start of a node list.
+            let mut rewound = start;
+            let condition = of_nodes(word, &mut rewound)?;
+            *cursor = rewound;
             Ok(condition)
         }
     }
@@ -262,24 +281,32 @@ fn for_each(
     nodes: impl Iterator<Item = NodeNo>,
     cursor: &mut Cursor<'_>,
 ) -> Result<Vec<(NodeNo, Condition)>, Diagnostic> {
-    let is_negated = !is_key(cursor) && cursor.take_if("not").is_some();
-    let sign = |it| if is_negated { Condition::Not(Box::new(it)) } else { it };
-    let mut each = Vec::new();
-    let mut end = cursor.clone();
-    for node in nodes {
-        end = cursor.clone();
-        each.extend(predicate(node, &mut end)?.into_iter().map(|it| (node, sign(it))));
+    let is_negated = is_negation(cursor);
+    if is_negated {
+        cursor.take("`not`")?;
     }
-    if each.is_empty() {
-        let error = Diagnostic::new(
-            "this condition applies to no nodes",
-            cursor.last_span(),
-            "no nodes are left to check",
-        );
+
+    // Parse the same words once for each node.
+    let mut conditions = Vec::new();
+    let mut lookahead = cursor.clone();
+    for node in nodes {
+        lookahead = cursor.clone();
+        for condition in predicate(node, &mut lookahead)? {
+            conditions.push((node, if is_negated { condition.negated() } else { condition }));
+        }
+    }
+
+    if conditions.is_empty() {
+        let message = "this condition applies to no nodes";
+        let error = Diagnostic::new(message, cursor.last_span(), "no nodes are left to check");
         return Err(error.about(Topic::UnknownNode));
     }
-    *cursor = end;
-    Ok(each)
+    *cursor = lookahead;
+    Ok(conditions)
+}
+
+fn is_negation(cursor: &Cursor<'_>) -> bool {
+    !is_key(cursor) && cursor.peek_is("not")
 }
 
 /// Returns true if the next word is followed by `=`. Such a word is always parsed as a key, so that
@@ -299,24 +326,32 @@ fn others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     for_each(observers, cursor).map(Condition::Every)
 }
 
+/// Parses the rest of `slot 0 owner 7000` or `slot 0-999 owner none`.
 fn slot_owner(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
-    let last = u64::from(SLOTS) - 1;
-    let (first, last) = cursor.value("a slot or a range such as `0-999`", |text| {
-        let (first, end) =
-            text.split_once('-').filter(|(first, _)| !first.is_empty()).unwrap_or((text, text));
-        let first = units::count(first, 0, last)?;
-        Ok((first, units::count(end, first, last)?))
-    })?;
+    let bounds = cursor.value("a slot or a range such as `0-999`", slot_range)?;
     cursor.keyword("owner")?;
     let owner = match cursor.take_if("none") {
         Some(_) => None,
         None => Some(cursor.node()?),
     };
-    match [first, last].map(|number| u16::try_from(number).ok().and_then(Slot::new)) {
+
+    match bounds.map(|number| u16::try_from(number).ok().and_then(Slot::new)) {
         [Some(first), Some(last)] if first == last => Ok(Condition::SlotOwner(first, owner)),
         [Some(first), Some(last)] => Ok(Condition::RangeOwner(first, last, owner)),
         _ => Err(cursor.missing("a slot")),
     }
+}
+
+/// Parses `N` or `N-M`, and returns the first and last slot.
+fn slot_range(text: &str) -> Result<[u64; 2], InvalidValue> {
+    let (first, last) = match text.split_once('-') {
+        Some((first, last)) if !first.is_empty() => (first, last),
+        _ => (text, text),
+    };
+    let max = u64::from(SLOTS) - 1;
+    let first = units::count(first, 0, max)?;
+    let last = units::count(last, first, max)?;
+    Ok([first, last])
 }
 
 /// Parses a condition that starts with one or more nodes. `first` is the cursor's next word.
@@ -325,23 +360,36 @@ fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnost
         || matches!(first.text.as_str(), "zone" | "host")
         || cursor.begins_with_node(first);
     if !looks_like_node {
-        let error = unknown(first, "a condition", &CONDITION_KEYWORDS.map(|word| (word, ())));
-        return Err(match suggest::nearest(&first.text, CONDITION_KEYWORDS) {
-            Some(_) => error,
-            None => error.hint(EXAMPLES),
-        });
+        return Err(unknown_condition(first));
     }
+
     let nodes = cursor.node_list()?;
-    let is_negated = !is_key(cursor) && cursor.peek_is("not");
-    let mut each = for_each(nodes.into_iter(), cursor)?;
-    let about_process = |part: &Condition| matches!(part, Condition::Not(it) if matches!(**it, Condition::Running(..)));
-    if is_negated && !each.iter().any(|(_, part)| about_process(part)) {
-        // `7000 is not master` describes 7000's own view, so it also requires 7000 to be running.
+    let is_negated = is_negation(cursor);
+    let mut per_node = for_each(nodes.into_iter(), cursor)?;
+
+    // `7000 is not master` describes 7000's own view, so it also requires 7000 to be running.
+    if is_negated && !per_node.iter().any(|(_, part)| negates_process_state(part)) {
         let parts =
-            each.into_iter().flat_map(|(node, part)| [Condition::Running(node, true), part]);
+            per_node.into_iter().flat_map(|(node, part)| [Condition::Running(node, true), part]);
         return Ok(Condition::All(parts.collect()));
     }
-    Ok(if each.len() == 1 { each.remove(0).1 } else { Condition::Each(each) })
+
+    if per_node.len() == 1 {
+        let (_, condition) = per_node.remove(0);
+        return Ok(condition);
+    }
+    Ok(Condition::Each(per_node))
+}
+
+/// Returns true for `not running` and `not stopped`.
+fn negates_process_state(condition: &Condition) -> bool {
+    matches!(condition, Condition::Not(inner) if matches!(**inner, Condition::Running(..)))
+}
+
+fn unknown_condition(word: &Word) -> Diagnostic {
+    let error = unknown_name(word, "a condition", CONDITION_KEYWORDS.to_vec());
+    let is_typo = suggest::nearest(&word.text, CONDITION_KEYWORDS).is_some();
+    if is_typo { error } else { error.hint(EXAMPLES) }
 }
 
 const EXAMPLES: &str = "try `cluster is ok`, `7003 is master` or `7000 sees 7002 fail`; see `sim help conditions` for the full list";
@@ -385,15 +433,19 @@ fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnos
 
 /// Parses `knows COUNT` or `knows NODE…`.
 fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
+    // A number that is valid as a count is never read as a port.
     let max = cursor.roster().len() as u64;
-    let count = |text: &str| units::count(text, 1, max);
-    if cursor.peek().is_some_and(|word| count(&word.text).is_err() && cursor.begins_with_node(word))
+    if let Some(word) = cursor.peek()
+        && units::count(&word.text, 1, max).is_err()
+        && cursor.begins_with_node(word)
     {
-        let knows =
-            |peer| Condition::Not(Box::new(Condition::Sees(node, peer, PeerStatus::Unknown)));
-        return Ok(cursor.node_list()?.into_iter().map(knows).collect());
+        let peers = cursor.node_list()?.into_iter();
+        let known = peers.map(|peer| Condition::Sees(node, peer, PeerStatus::Unknown).negated());
+        return Ok(known.collect());
     }
-    Ok(vec![Condition::Knows(node, cursor.value("the number of known nodes", count)?)])
+
+    let count = cursor.value("the number of known nodes", |text| units::count(text, 1, max))?;
+    Ok(vec![Condition::Knows(node, count)])
 }
 
 /// Parses the rest of `owns 4096 slots` or `owns > 0 slots`.
@@ -412,34 +464,40 @@ fn optional_comparison(cursor: &mut Cursor<'_>) -> Result<Comparison, Diagnostic
     Ok(Comparison::Equal)
 }
 
+/// Parses a comparison whose left side, `word`, is a CLUSTER INFO field or an unquoted key.
 fn field_or_key(
     node: NodeNo,
     word: &Word,
     cursor: &mut Cursor<'_>,
 ) -> Result<Condition, Diagnostic> {
-    let Some((name, max)) = CLUSTER_INFO.iter().find(|(name, _)| *name == word.text) else {
-        let name = &word.text;
-        if cursor.peek_is("=") && fields::is_likely_key(name) {
-            cursor.add_note(Some(format!(
-                "`{name}` is treated as a key; write `info {name}` for the INFO field, or \
-                    quote the key to silence this note"
-            )));
-            return key(node, word, cursor);
-        }
-        let key = cursor.peek_is("=") && !fields::is_reserved(name);
-        return if key { self::key(node, word, cursor) } else { Err(bad_predicate(word)) };
-    };
-    let comparison = optional_comparison(cursor)?;
-    let value = cursor.take("a number")?;
-    let field = Field(name.clone());
-    if fields::is_counter(&value.text) {
-        let other = Operand::Field(Field(value.text.clone()));
-        return Ok(Condition::Field(node, field, comparison, other));
+    let name = &word.text;
+    if let Some(&(_, max)) = CLUSTER_INFO.iter().find(|(field, _)| field == name) {
+        let comparison = optional_comparison(cursor)?;
+        let operand = operand(cursor, max)?;
+        return Ok(Condition::Field(node, Field(name.clone()), comparison, operand));
     }
-    let number = units::count(&value.text, 0, *max);
-    let number =
-        number.map_err(|error| bad_value("a number", &value.text, value.span.clone(), error))?;
-    Ok(Condition::Field(node, field, comparison, Operand::Number(number)))
+
+    if !cursor.peek_is("=") {
+        return Err(bad_predicate(word));
+    }
+    if fields::is_likely_key(name) {
+        cursor.add_note(Some(format!(
+            "`{name}` is treated as a key; write `info {name}` for the INFO field, or quote the \
+             key to silence this note"
+        )));
+    } else if fields::is_reserved(name) {
+        return Err(bad_predicate(word));
+    }
+    key(node, word, cursor)
+}
+
+/// Parses a CLUSTER INFO field, or a number up to `max`.
+fn operand(cursor: &mut Cursor<'_>, max: u64) -> Result<Operand, Diagnostic> {
+    let word = cursor.take("a number")?;
+    if fields::is_counter(&word.text) {
+        return Ok(Operand::Field(Field(word.text.clone())));
+    }
+    word.parse_with("a number", |text| units::count(text, 0, max)).map(Operand::Number)
 }
 
 fn key(node: NodeNo, word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
@@ -455,9 +513,8 @@ pub(super) fn field(cursor: &mut Cursor<'_>) -> Result<Field, Diagnostic> {
     if fields::is_counter(&word.text) {
         return Ok(Field(word.text.clone()));
     }
-    let choices: Vec<(&str, ())> =
-        CLUSTER_INFO.iter().map(|(name, _)| (name.as_str(), ())).collect();
-    Err(unknown(word, WHAT, &choices))
+    let names = CLUSTER_INFO.iter().map(|(name, _)| name.as_str()).collect();
+    Err(unknown_name(word, WHAT, names))
 }
 
 fn bad_predicate(word: &Word) -> Diagnostic {

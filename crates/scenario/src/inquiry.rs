@@ -9,7 +9,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::not_modelled;
 use crate::suggest;
 use crate::units;
-use crate::words::{ArgTemplate, Cursor, Word, bad_value, expand, unknown};
+use crate::words::{ArgTemplate, Cursor, Word, expand, unknown};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
@@ -41,16 +41,14 @@ impl ClientQuery {
     /// Creates a query that is sent once and accepts any reply except an error.
     #[must_use]
     pub fn new(target: QueryTarget, command: Vec<String>) -> ClientQuery {
-        let (command, test) =
-            (command.into_iter().map(ArgTemplate::plain).collect(), ReplyCheck::Answered);
         ClientQuery {
             negated: false,
             times: 1,
             counts: false,
             asked: target,
-            command,
+            command: command.into_iter().map(ArgTemplate::plain).collect(),
             field: None,
-            test,
+            test: ReplyCheck::Answered,
         }
     }
 
@@ -69,17 +67,18 @@ impl ClientQuery {
     #[must_use]
     pub fn key(&self) -> Option<String> {
         let position = command::spec_of(&args(self.command_at(0)))?.keys.first;
-        self.command_at(0).nth(usize::from(position)).filter(|_| position > 0)
+        if position == 0 {
+            return None;
+        }
+        self.command_at(0).nth(usize::from(position))
     }
 
     /// Rewrites an `info role` query, without its `not`, as a condition on the node's own view. A
     /// condition can be tracked exactly, whereas a query has to be polled.
     #[must_use]
     pub fn role_condition(&self) -> Option<Condition> {
-        let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(value)) = (&self.asked, &self.test)
-        else {
-            return None;
-        };
+        let ReplyCheck::Equal(value) = &self.test else { return None };
+        let QueryTarget::Nodes(nodes) = &self.asked else { return None };
         let [node] = nodes.as_slice() else { return None };
         let status = match (self.field.as_deref()?, value.at(0).as_str()) {
             ("role", "master") => PeerStatus::Master,
@@ -128,20 +127,25 @@ pub enum ReplyCheck {
 /// Returns true if the cursor is at the start of a query, optionally preceded by `not`.
 #[must_use]
 pub fn begins(cursor: &Cursor<'_>) -> bool {
-    let words = cursor.ahead();
-    let words = match words.split_first() {
-        Some((first, rest)) if first.text == "not" => rest,
-        _ => words,
+    let words = match cursor.ahead() {
+        [first, rest @ ..] if first.text == "not" => rest,
+        words => words,
     };
-    let word = |at: usize| words.get(at).map_or("", |word| word.text.as_str());
-    let is_node = |word: &&Word| {
-        matches!(word.text.as_str(), "all" | "and" | ",") || cursor.begins_with_node(word)
-    };
-    let after_nodes = words.iter().take_while(is_node).count();
-    let is = |at: usize, text: &str| word(at) == text && !words[at].quoted;
-    matches!(word(0), "on" | "via")
-        || is(1, "times")
-        || (after_nodes > 0 && is(after_nodes, "info"))
+
+    let has_target = words.first().is_some_and(|word| word.text == "on" || word.text == "via");
+    let has_count = words.get(1).is_some_and(|word| word.is_keyword("times"));
+    if has_target || has_count {
+        return true;
+    }
+
+    // The remaining form is `NODE… info FIELD`.
+    let node_words = words
+        .iter()
+        .take_while(|word| {
+            matches!(word.text.as_str(), "all" | "and" | ",") || cursor.begins_with_node(word)
+        })
+        .count();
+    node_words > 0 && words.get(node_words).is_some_and(|word| word.is_keyword("info"))
 }
 
 /// Parses a query that extends to the end of the line.
@@ -150,10 +154,10 @@ pub fn begins(cursor: &Cursor<'_>) -> bool {
 /// Fails if the query is missing or invalid.
 pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = parse_target(cursor)?;
-    let (command, test) = with_test(cursor, cursor.ahead(), &inquiry)?;
+    let query = parse_target(cursor)?;
+    let (command, test) = split_assertion(cursor, cursor.ahead(), &query)?;
     cursor.rest_words();
-    finish(cursor, ClientQuery { negated, test, ..inquiry }, command)
+    finish(cursor, ClientQuery { negated, test, ..query }, command)
 }
 
 /// Parses a query with an optional timeout, such as `within 5s`.
@@ -164,19 +168,19 @@ pub fn parse_with_limit(
     cursor: &mut Cursor<'_>,
 ) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = parse_target(cursor)?;
-    let words = cursor.rest_words();
-    let (words, limit) = match words {
-        [before @ .., within, span] if within.text == "within" && !within.quoted => {
-            let limit = units::positive(&span.text);
-            let limit = limit
-                .map_err(|error| bad_value("a duration", &span.text, span.span.clone(), error))?;
-            (before, Some(limit))
+    let query = parse_target(cursor)?;
+
+    // The command can have any length, so parse the rest of the line from its end.
+    let (words, limit) = match cursor.rest_words() {
+        [before @ .., keyword, duration] if keyword.is_keyword("within") => {
+            (before, Some(duration.parse_with("a duration", units::positive)?))
         }
-        _ => (words, None),
+        words => (words, None),
     };
-    let (command, test) = with_test(cursor, words, &inquiry)?;
-    Ok((finish(cursor, ClientQuery { negated, test, ..inquiry }, command)?, limit))
+    let (command, test) = split_assertion(cursor, words, &query)?;
+
+    let query = finish(cursor, ClientQuery { negated, test, ..query }, command)?;
+    Ok((query, limit))
 }
 
 /// Parses a command without an assertion, up to the end of the line.
@@ -223,8 +227,11 @@ fn subscribes(word: &Word) -> bool {
 
 /// Rejects SUBSCRIBE, PSUBSCRIBE and MONITOR, which need a connection that stays open.
 fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
-    let listens = |word: &&Word| subscribes(word) || word.text.eq_ignore_ascii_case("monitor");
-    let Some(word) = words.first().filter(listens) else { return Ok(()) };
+    let Some(word) = words.first() else { return Ok(()) };
+    if !subscribes(word) && !word.text.eq_ignore_ascii_case("monitor") {
+        return Ok(());
+    }
+
     let message = format!("`{}` needs a connection that stays open", word.text);
     let error =
         Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
@@ -234,28 +241,32 @@ fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
 /// Parses the start of a query: `[N times] on NODE…`, `[N times] via NODE` or `NODE… info FIELD`.
 fn parse_target(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let mut times = 1;
-    let counts = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
-    if counts {
+    let has_count = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
+    if has_count {
         times = cursor.value("a repeat count", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
     }
-    let begin = |target| ClientQuery { times, counts, ..ClientQuery::new(target, Vec::new()) };
-    if cursor.take_if("via").is_some() {
-        if cursor.take_if("any").is_some() {
-            return Ok(begin(QueryTarget::AnyNode));
+
+    let mut field = None;
+    let target = if cursor.take_if("via").is_some() {
+        match cursor.take_if("any") {
+            Some(_) => QueryTarget::AnyNode,
+            None => QueryTarget::Cluster(cursor.node()?),
         }
-        return Ok(begin(QueryTarget::Cluster(cursor.node()?)));
-    }
-    if cursor.take_if("on").is_some() {
-        return Ok(begin(nodes(cursor)?));
-    }
-    if !cursor.peek().is_some_and(|word| word.text == "all" || cursor.begins_with_node(word)) {
-        return Err(unknown(cursor.take(EXPECTED_TARGET)?, EXPECTED_TARGET, &TARGET_KEYWORDS));
-    }
-    let target = nodes(cursor)?;
-    cursor.keyword("info")?;
-    let field = cursor.take("an INFO field, such as `role`")?.text.clone();
-    Ok(ClientQuery { field: Some(field), ..begin(target) })
+    } else if cursor.take_if("on").is_some() {
+        nodes(cursor)?
+    } else if cursor.peek().is_some_and(|word| word.text == "all" || cursor.begins_with_node(word))
+    {
+        let target = nodes(cursor)?;
+        cursor.keyword("info")?;
+        field = Some(cursor.take("an INFO field, such as `role`")?.text.clone());
+        target
+    } else {
+        let word = cursor.take(EXPECTED_TARGET)?;
+        return Err(unknown(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
+    };
+
+    Ok(ClientQuery { times, counts: has_count, field, ..ClientQuery::new(target, Vec::new()) })
 }
 
 /// Parses `all` or a list of nodes.
@@ -267,39 +278,30 @@ fn nodes(cursor: &mut Cursor<'_>) -> Result<QueryTarget, Diagnostic> {
 }
 
 /// Splits `words` into the command and the assertion that follows it.
-fn with_test<'a>(
+fn split_assertion<'a>(
     cursor: &Cursor<'_>,
     words: &'a [Word],
-    inquiry: &ClientQuery,
+    query: &ClientQuery,
 ) -> Result<(&'a [Word], ReplyCheck), Diagnostic> {
     match words {
-        [command @ .., last]
-            if !last.quoted && matches!(last.text.as_str(), "same" | "different") =>
-        {
-            let alone = match &inquiry.asked {
-                QueryTarget::Nodes(nodes) => nodes.len() < 2,
-                QueryTarget::Running => false,
-                QueryTarget::Cluster(_) | QueryTarget::AnyNode => true,
-            };
-            if alone {
-                let message = "there is only one reply to compare";
-                let error =
-                    Diagnostic::new(message, last.span.clone(), "expected at least two nodes");
-                return Err(
-                    error.hint("list several nodes, as in `on 7000 7005 debug digest same`")
-                );
-            }
-            let same = last.text == "same";
-            Ok((command, if same { ReplyCheck::Same } else { ReplyCheck::Different }))
+        [command @ .., last] if last.is_keyword("same") => {
+            require_several_nodes(&query.asked, last)?;
+            Ok((command, ReplyCheck::Same))
         }
-        [command @ .., contains, part, comparison, number, times]
-            if contains.text == "contains" && !contains.quoted && times.text == "times" =>
-        {
-            Ok((command, occurrence_check(inquiry.counted(part), comparison, number)?))
+        [command @ .., last] if last.is_keyword("different") => {
+            require_several_nodes(&query.asked, last)?;
+            Ok((command, ReplyCheck::Different))
         }
+        // `contains TEXT >= 2 times`
+        [command @ .., contains, text, comparison, number, times]
+            if contains.is_keyword("contains") && times.text == "times" =>
+        {
+            Ok((command, occurrence_check(query.counted(text), comparison, number)?))
+        }
+        // `= VALUE`, `contains TEXT` and the like
         [command @ .., operator, value] if !operator.quoted => {
-            match test(operator, value, inquiry)? {
-                Some(test) => Ok((command, test)),
+            match binary_check(operator, value, query)? {
+                Some(check) => Ok((command, check)),
                 None => Err(missing_assertion(cursor)),
             }
         }
@@ -307,47 +309,67 @@ fn with_test<'a>(
     }
 }
 
-/// Parses the comparison and the count in `contains TEXT >= 2 times`.
-fn occurrence_check(
-    part: ArgTemplate,
-    comparison: &Word,
-    number: &Word,
-) -> Result<ReplyCheck, Diagnostic> {
-    let Some((_, how)) = COMPARISONS.iter().find(|(sign, _)| *sign == comparison.text) else {
-        return Err(unknown(comparison, "a comparison", &COMPARISONS));
+/// Rejects `same` or `different` if the command is sent to a single node.
+fn require_several_nodes(target: &QueryTarget, keyword: &Word) -> Result<(), Diagnostic> {
+    let has_several = match target {
+        QueryTarget::Nodes(nodes) => nodes.len() > 1,
+        QueryTarget::Running => true,
+        QueryTarget::Cluster(_) | QueryTarget::AnyNode => false,
     };
-    let number = units::count(&number.text, 0, u64::MAX).map_err(|error| {
-        bad_value("a number of occurrences", &number.text, number.span.clone(), error)
-    })?;
-    Ok(ReplyCheck::ContainsTimes(part, *how, number))
+    if has_several {
+        return Ok(());
+    }
+
+    let message = "there is only one reply to compare";
+    let error = Diagnostic::new(message, keyword.span.clone(), "expected at least two nodes");
+    Err(error.hint("list several nodes, as in `on 7000 7005 debug digest same`"))
 }
 
-fn test(
+/// Parses the comparison and the count in `contains TEXT >= 2 times`.
+fn occurrence_check(
+    text: ArgTemplate,
+    operator: &Word,
+    count: &Word,
+) -> Result<ReplyCheck, Diagnostic> {
+    let Some((_, comparison)) = COMPARISONS.iter().find(|(sign, _)| *sign == operator.text) else {
+        return Err(unknown(operator, "a comparison", &COMPARISONS));
+    };
+    let count =
+        count.parse_with("a number of occurrences", |number| units::count(number, 0, u64::MAX))?;
+    Ok(ReplyCheck::ContainsTimes(text, *comparison, count))
+}
+
+/// Parses an assertion of the form `OPERATOR VALUE`. Returns `None` if the operator is unknown.
+fn binary_check(
     operator: &Word,
     value: &Word,
-    inquiry: &ClientQuery,
+    query: &ClientQuery,
 ) -> Result<Option<ReplyCheck>, Diagnostic> {
-    let text = || inquiry.counted(value);
-    let plain = |text: &str| ArgTemplate::plain(text.to_owned());
-    let is_role = inquiry.field.as_deref() == Some("role");
-    Ok(match operator.text.as_str() {
-        // INFO reports the roles as `master` and `slave`, even in Valkey.
-        "=" if is_role && value.text == "replica" => Some(ReplyCheck::Equal(plain("slave"))),
-        "=" if is_role && value.text == "primary" => Some(ReplyCheck::Equal(plain("master"))),
-        "=" => Some(ReplyCheck::Equal(text())),
-        "contains" => Some(ReplyCheck::Contains(text())),
-        "matches" => Some(ReplyCheck::Matches(text())),
-        other => match COMPARISONS.iter().find(|(name, _)| *name == other) {
-            Some((_, comparison)) => {
-                let number = value.text.parse().map_err(|_| {
-                    let message = format!("expected a number, found `{}`", value.text);
-                    Diagnostic::new(message, value.span.clone(), "not an integer")
-                })?;
-                Some(ReplyCheck::Number(*comparison, number))
-            }
-            None => None,
-        },
-    })
+    let check = match operator.text.as_str() {
+        "=" => ReplyCheck::Equal(expected_value(value, query)),
+        "contains" => ReplyCheck::Contains(query.counted(value)),
+        "matches" => ReplyCheck::Matches(query.counted(value)),
+        other => {
+            let Some((_, comparison)) = COMPARISONS.iter().find(|(sign, _)| *sign == other) else {
+                return Ok(None);
+            };
+            let Ok(number) = value.text.parse() else {
+                let message = format!("expected a number, found `{}`", value.text);
+                return Err(Diagnostic::new(message, value.span.clone(), "not an integer"));
+            };
+            ReplyCheck::Number(*comparison, number)
+        }
+    };
+    Ok(Some(check))
+}
+
+fn expected_value(value: &Word, query: &ClientQuery) -> ArgTemplate {
+    // INFO reports the roles as `master` and `slave`, even in Valkey.
+    match (query.field.as_deref(), value.text.as_str()) {
+        (Some("role"), "replica") => ArgTemplate::plain("slave".to_owned()),
+        (Some("role"), "primary") => ArgTemplate::plain("master".to_owned()),
+        _ => query.counted(value),
+    }
 }
 
 fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
@@ -360,40 +382,43 @@ fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
 /// Validates the command in `words` and stores it in the query.
 fn finish(
     cursor: &Cursor<'_>,
-    inquiry: ClientQuery,
+    query: ClientQuery,
     words: &[Word],
 ) -> Result<ClientQuery, Diagnostic> {
-    if inquiry.field.is_some() {
-        return match words.first() {
-            None => {
-                let command =
-                    ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
-                Ok(ClientQuery { command: command.into(), ..inquiry })
-            }
-            Some(word) => {
-                let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(
-                    message,
-                    word.span.clone(),
-                    "expected an assertion on the field",
-                ))
-            }
-        };
+    // In the form `NODE info FIELD`, the command is implied.
+    if query.field.is_some() {
+        if let Some(word) = words.first() {
+            let message = format!("unexpected `{}`", word.text);
+            let label = "expected an assertion on the field";
+            return Err(Diagnostic::new(message, word.span.clone(), label));
+        }
+        let command = ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
+        return Ok(ClientQuery { command: command.into(), ..query });
     }
-    let Some(first) = words.first() else { return Err(cursor.missing("a command")) };
+
+    check_command(cursor, words)?;
+    let command = expand(words)?.iter().map(|word| query.counted(word)).collect();
+    Ok(ClientQuery { command, ..query })
+}
+
+/// Rejects a command that is missing, unknown or not modelled.
+fn check_command(cursor: &Cursor<'_>, words: &[Word]) -> Result<(), Diagnostic> {
+    let Some(name) = words.first() else { return Err(cursor.missing("a command")) };
+
+    // Commands added after 6.2 are checked at run time, against the node's version.
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
-    let is_later = command::later(&texts).is_some();
-    let is_known = command::names().any(|name| name.eq_ignore_ascii_case(&first.text));
-    if !is_known && !is_later {
-        let near = suggest::nearest(&first.text, command::names());
-        let message = format!("unknown command `{}`", first.text);
-        return Err(Diagnostic::new(message, first.span.clone(), "not a Redis 6.2 command")
+    if command::later(&texts).is_some() {
+        return Ok(());
+    }
+
+    if !command::names().any(|known| known.eq_ignore_ascii_case(&name.text)) {
+        let near = suggest::nearest(&name.text, command::names());
+        let message = format!("unknown command `{}`", name.text);
+        return Err(Diagnostic::new(message, name.span.clone(), "not a Redis 6.2 command")
             .maybe_hint(near.map(|near| format!("did you mean `{near}`?"))));
     }
-    // Commands added after 6.2 are checked at run time, against the node's version.
-    if !command::is_modelled(&first.text) && !is_later {
-        return Err(not_modelled(&first.text, first.span.clone()));
+    if !command::is_modelled(&name.text) {
+        return Err(not_modelled(&name.text, name.span.clone()));
     }
-    let command = expand(words)?.iter().map(|word| inquiry.counted(word)).collect();
-    Ok(ClientQuery { command, ..inquiry })
+    Ok(())
 }
