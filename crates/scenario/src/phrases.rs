@@ -77,42 +77,66 @@ pub fn parse_condition<T>(
     cursor: &mut Cursor<'_>,
     parse: impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
 ) -> Result<T, Diagnostic> {
-    let whole = |cursor: &mut Cursor<'_>| parse(cursor).and_then(|it| cursor.finish().map(|()| it));
-    let rest = cursor.clone();
-    let error = match whole(cursor) {
+    let start = cursor.clone();
+    let mut error = match parse_to_end(cursor, &parse) {
         Ok(parsed) => return Ok(parsed),
         Err(error) => error,
     };
+
+    // Consume the rest of the line, and retry with a copy of it in canonical wording.
     cursor.rest_words();
-    let Some(written) = rest.rest_of_line() else { return Err(error) };
+    let Some(written) = start.rest_of_line() else { return Err(error) };
     let line = separate_operators(written.clone());
     let line = rewrite(&line, &CONDITION_SYNONYMS).unwrap_or(line);
-    let outcome = match line.text == written.text {
-        true => Err(error),
-        false => whole(&mut Cursor::new(&line, &line.words()?, cursor.roster())),
-    };
-    outcome.map_err(|error| match advise(&line, conditions::ADVICE) {
-        Some(advice) => Diagnostic { span: written.whole(), ..advice },
-        None => error,
-    })
+    if line.text != written.text {
+        let words = line.words()?;
+        match parse_to_end(&mut Cursor::new(&line, &words, cursor.roster()), &parse) {
+            Ok(parsed) => return Ok(parsed),
+            Err(retry_error) => error = retry_error,
+        }
+    }
+
+    // A phrase that is known to be ambiguous has a more specific error.
+    match advise(&line, conditions::ADVICE) {
+        Some(advice) => Err(Diagnostic { span: written.whole(), ..advice }),
+        None => Err(error),
+    }
+}
+
+fn parse_to_end<T>(
+    cursor: &mut Cursor<'_>,
+    parse: &impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
+) -> Result<T, Diagnostic> {
+    let parsed = parse(cursor)?;
+    cursor.finish()?;
+    Ok(parsed)
 }
 
 /// Splits `cluster_state:ok` and `cluster_size>=3` into a field, an operator and a value.
 fn separate_operators(mut line: Line) -> Line {
     const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
+    const WORDS_SEARCHED: usize = 6;
+
     let Ok(words) = line.words() else { return line };
-    // Do not split the expected value of an assertion.
-    let is_test = |word: &Word| ["=", "==", "contains", "matches"].contains(&word.text.as_str());
-    let before_test = words.iter().take_while(|word| !is_test(word)).take(6);
-    let found = before_test.filter(|word| !word.quoted).find_map(|word| {
-        let (name, rest) = word.text.split_at(word.text.find(SIGNS)?);
-        let sign = &rest[..rest.len() - rest.trim_start_matches(SIGNS).len()];
-        let is_verbatim = line.text[word.at..].starts_with(&word.text);
-        (is_verbatim && fields::is_reserved(name)).then_some((word.at + name.len(), sign))
-    });
-    if let Some((at, sign)) = found {
+    for word in words.iter().take(WORDS_SEARCHED) {
+        // Do not split the expected value of an assertion.
+        if matches!(word.text.as_str(), "=" | "==" | "contains" | "matches") {
+            break;
+        }
+
+        let Some(name_length) = word.text.find(SIGNS) else { continue };
+        let (name, rest) = word.text.split_at(name_length);
+        let is_verbatim = !word.quoted && line.text[word.at..].starts_with(&word.text);
+        if !is_verbatim || !fields::is_reserved(name) {
+            continue;
+        }
+
+        let value = rest.trim_start_matches(SIGNS);
+        let sign = &rest[..rest.len() - value.len()];
         let operator = if sign == ":" { "=" } else { sign };
-        line.replace(at..at + sign.len(), &format!(" {operator} "));
+        let start = word.at + name_length;
+        line.replace(start..start + sign.len(), &format!(" {operator} "));
+        break;
     }
     line
 }
@@ -120,23 +144,27 @@ fn separate_operators(mut line: Line) -> Line {
 /// Repeatedly applies the first synonym that changes the line. Returns `None` if the line is
 /// unchanged.
 fn rewrite(line: &Line, synonyms: &SynonymTable) -> Option<Line> {
-    let mut rewritten: Option<Line> = None;
-    for _ in 0..PASSES_MAX {
-        let line = rewritten.as_ref().unwrap_or(line);
-        let Ok(words) = line.words() else { break };
-        let next = starts(&words).find_map(|start| {
-            let mut candidates = synonyms.candidates(words.get(start));
-            candidates.find_map(|ParsedSynonym { pattern, replacement }| {
-                let found = PhraseMatch::find(pattern, line, &words, start)?;
-                Some(found.replace(replacement)).filter(|next| next.text != line.text)
-            })
-        });
-        match next {
-            Some(next) => rewritten = Some(next),
-            None => break,
+    let mut rewritten = rewrite_once(line, synonyms)?;
+    for _ in 1..PASSES_MAX {
+        let Some(next) = rewrite_once(&rewritten, synonyms) else { break };
+        rewritten = next;
+    }
+    Some(rewritten)
+}
+
+/// Applies the first synonym that changes the line, if there is one.
+fn rewrite_once(line: &Line, synonyms: &SynonymTable) -> Option<Line> {
+    let words = line.words().ok()?;
+    for start in starts(&words) {
+        for ParsedSynonym { pattern, replacement } in synonyms.candidates(words.get(start)) {
+            let Some(found) = PhraseMatch::find(pattern, line, &words, start) else { continue };
+            let rewritten = found.replace(replacement);
+            if rewritten.text != line.text {
+                return Some(rewritten);
+            }
         }
     }
-    rewritten
+    None
 }
 
 fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
@@ -154,8 +182,12 @@ fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
 /// Returns the word indices at which a phrase can start: the first word, and the words after
 /// `at TIME` and `after DURATION`.
 fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
-    let is_time = |pair: &&[Word]| matches!(pair[0].text.as_str(), "at" | "after");
-    (0..=words.chunks_exact(2).take(2).take_while(is_time).count()).map(|pairs| 2 * pairs)
+    let prefixes = words
+        .chunks_exact(2)
+        .take(2)
+        .take_while(|pair| matches!(pair[0].text.as_str(), "at" | "after"))
+        .count();
+    (0..=prefixes).map(|skipped| 2 * skipped)
 }
 
 /// The words that a pattern matched.
@@ -175,30 +207,29 @@ impl<'a> PhraseMatch<'a> {
         start: usize,
     ) -> Option<PhraseMatch<'a>> {
         let mut found = PhraseMatch { line, words, start, end: start, captures: Vec::new() };
-        found.extend(pattern, start).then_some(found)
+        let is_match = found.match_tokens(pattern, start);
+        is_match.then_some(found)
     }
 
-    /// Matches the tokens of `pattern` against the words starting at index `at`.
-    fn extend(&mut self, pattern: &[PatternToken], at: usize) -> bool {
-        let [token, rest @ ..] = pattern else {
-            self.end = at;
+    /// Matches the tokens of `pattern` against the words from `index` on, with backtracking. On
+    /// success, records the captures and the end of the match.
+    fn match_tokens(&mut self, pattern: &[PatternToken], index: usize) -> bool {
+        let [token, remaining_tokens @ ..] = pattern else {
+            self.end = index;
             return true;
         };
-        let ahead = &self.words[at..];
-        let lengths = match &token.keywords {
-            Some(keywords) if ahead.first().is_some_and(|word| keywords.matches(word)) => 1..2,
-            Some(_) => 0..0,
-            None if token.name == "ANY" => 0..ahead.len() + 1,
-            None => length_of(token.name, ahead).map_or(0..0, |length| length..length + 1),
-        };
-        if lengths.is_empty() && !token.is_optional {
-            return false;
-        }
-        for length in lengths.chain(token.is_optional.then_some(0)) {
-            if self.extend(rest, at + length) {
-                self.captures.push((token.name, at..at + length));
+
+        for length in possible_lengths(token, &self.words[index..]) {
+            if self.match_tokens(remaining_tokens, index + length) {
+                self.captures.push((token.name, index..index + length));
                 return true;
             }
+        }
+
+        // As a last resort, an optional token matches no words.
+        if token.is_optional && self.match_tokens(remaining_tokens, index) {
+            self.captures.push((token.name, index..index));
+            return true;
         }
         false
     }
@@ -207,11 +238,12 @@ impl<'a> PhraseMatch<'a> {
     fn part(&self, words: Range<usize>) -> Option<Line> {
         let begin = self.words[words.clone()].first()?.at;
         let next = self.words.get(words.end).map_or(self.line.text.len(), |word| word.at);
-        Some(self.line.part(begin..begin + self.line.text[begin..next].trim_end().len()))
+        Some(self.line.trimmed_part(begin..next))
     }
 
     fn capture(&self, name: &str) -> Option<Line> {
-        let (_, words) = self.captures.iter().find(|(it, _)| it.eq_ignore_ascii_case(name))?;
+        let (_, words) =
+            self.captures.iter().find(|(token, _)| token.eq_ignore_ascii_case(name))?;
         let mut part = self.part(words.clone())?;
         if name.starts_with(|first: char| first.is_ascii_lowercase()) {
             part.text.make_ascii_lowercase();
@@ -219,17 +251,22 @@ impl<'a> PhraseMatch<'a> {
         Some(part)
     }
 
+    /// Returns the line with `replacement` in place of the matched words.
     fn replace(&self, replacement: &str) -> Line {
-        let anchor = self.words.get(self.start).map_or(0, |word| word.at);
-        let piece = |piece: &str| match piece.strip_prefix('$') {
-            Some(name) => self.capture(name),
-            None => Some(self.line.inserted(anchor, piece)),
-        };
-        let word = |word: &str| Line::join(word.split('+').filter_map(piece), "");
         let before = self.part(0..self.start);
+        let replaced = replacement.split_whitespace().filter_map(|word| self.expand_word(word));
         let after = self.part(self.end..self.words.len());
-        let parts = before.into_iter().chain(replacement.split_whitespace().filter_map(word));
-        self.line.reworded(Line::join(parts.chain(after), " "))
+        self.line.reworded(Line::join(before.into_iter().chain(replaced).chain(after), " "))
+    }
+
+    /// Expands one word of a replacement, which consists of literals and captures joined by `+`.
+    fn expand_word(&self, word: &str) -> Option<Line> {
+        let match_offset = self.words.get(self.start).map_or(0, |first| first.at);
+        let pieces = word.split('+').filter_map(|piece| match piece.strip_prefix('$') {
+            Some(name) => self.capture(name),
+            None => Some(self.line.inserted(match_offset, piece)),
+        });
+        Line::join(pieces, "")
     }
 
     /// Inserts the captures into a message.
@@ -250,33 +287,61 @@ fn is_one_of(word: Option<&Word>, choices: &[&str]) -> bool {
     !word.quoted && choices.iter().any(|choice| word.text.eq_ignore_ascii_case(choice))
 }
 
+/// Returns the numbers of words that `token` can match at the start of `words`.
+#[inline]
+fn possible_lengths(token: &PatternToken, words: &[Word]) -> Range<usize> {
+    const NO_MATCH: Range<usize> = 0..0;
+    match &token.keywords {
+        Some(keywords) if words.first().is_some_and(|word| keywords.matches(word)) => 1..2,
+        Some(_) => NO_MATCH,
+        None if token.name == "ANY" => 0..words.len() + 1,
+        None => length_of(token.name, words).map_or(NO_MATCH, |length| length..length + 1),
+    }
+}
+
 /// Returns the number of words matched by an uppercase token such as `NODES`, or `None` if there is
 /// no match.
 fn length_of(token: &str, words: &[Word]) -> Option<usize> {
-    let not = |at: usize| usize::from(is_one_of(words.get(at), &["not"]));
+    let first = words.first();
     match token {
+        // These two test a position without consuming a word.
         "END" => {
-            let first = words.first();
-            let is_pipe = first.is_some_and(|word| !word.quoted && word.text == "|");
-            (first.is_none() || is_pipe || is_one_of(first, &["for", "within"])).then_some(0)
+            let is_pipe = first.is_some_and(|word| word.is_keyword("|"));
+            let is_end = first.is_none() || is_pipe || is_one_of(first, &["for", "within"]);
+            is_end.then_some(0)
         }
         "EOL" => words.is_empty().then_some(0),
-        "NOT" => Some(not(0)),
-        "NODES" | "PEERS" => node_list(words),
-        "PORTS" => node_list(words).filter(|_| !is_ip(&words[0].text)),
-        "SUBJECT" => {
-            let subject = &words[not(0)..];
-            let length = is_one_of(subject.first(), &["all", "others"]).then_some(1);
-            let end = not(0) + length.or_else(|| node_list(subject))?;
-            Some(end + not(end))
-        }
-        "WORD" | "FIRST" => words.first().map(|_| 1),
+
+        "NOT" => Some(optional_not(words)),
+        "PORTS" if is_ip(&first?.text) => None,
+        "NODES" | "PEERS" | "PORTS" => node_list(words),
+        "SUBJECT" => subject_length(words),
+        "WORD" | "FIRST" => first.is_some().then_some(1),
         class => {
-            words.first().filter(|word| !word.quoted && is_in_class(class, &word.text)).map(|_| 1)
+            let word = first?;
+            let is_match = !word.quoted && is_in_class(class, &word.text);
+            is_match.then_some(1)
         }
     }
 }
 
+/// Returns 1 if `words` starts with `not`, and 0 otherwise.
+fn optional_not(words: &[Word]) -> usize {
+    usize::from(is_one_of(words.first(), &["not"]))
+}
+
+/// Returns the number of words in `[not] NODES [not]`, where the nodes may be `all` or `others`.
+fn subject_length(words: &[Word]) -> Option<usize> {
+    let mut length = optional_not(words);
+    if is_one_of(words.get(length), &["all", "others"]) {
+        length += 1;
+    } else {
+        length += node_list(&words[length..])?;
+    }
+    Some(length + optional_not(&words[length..]))
+}
+
+/// Returns true if `word` matches a single-word token of a phrase pattern, such as `PORT`.
 fn is_in_class(class: &str, word: &str) -> bool {
     let lowercase = || word.to_ascii_lowercase();
     match class {
@@ -292,11 +357,12 @@ fn is_in_class(class: &str, word: &str) -> bool {
         "PORT" => word.parse::<u16>().is_ok(),
         "UNIT" => units::is_unit_of_time(word),
         "DURATION" => units::span_range(word).is_ok(),
+        // `VERB` matches a step verb that is not written in lowercase.
         "VERB" => step::verbs().any(|verb| verb.eq_ignore_ascii_case(word) && verb != word),
         // `COMMAND` matches any Redis command. `REDIS` only matches commands that are not also step
         // keywords.
         "COMMAND" => step::is_redis_command(word),
-        "REDIS" => step::is_redis_command(word) && !step::verbs().any(|it| it == lowercase()),
+        "REDIS" => step::is_redis_command(word) && !step::verbs().any(|verb| verb == lowercase()),
         // `KEYED` matches a command whose first argument is a key.
         "KEYED" => command::spec_of(&args([word])).is_some_and(|spec| spec.keys.first == 1),
         // `FIELD` matches a numeric CLUSTER INFO field, `SHORT` matches such a field without its
@@ -312,8 +378,8 @@ fn is_in_class(class: &str, word: &str) -> bool {
 /// The parser checks later whether the node exists.
 pub(crate) fn looks_like_node(word: &str) -> bool {
     let port = word.rsplit_once(':').map_or(word, |(_, port)| port);
-    let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    (is_port || is_ip(word) || word.starts_with('{') && word.ends_with('}')) && !word.contains(',')
+    let is_placeholder = word.starts_with('{') && word.ends_with('}');
+    (units::is_digits(port) || is_ip(word) || is_placeholder) && !word.contains(',')
 }
 
 fn is_ip(word: &str) -> bool {
@@ -322,20 +388,25 @@ fn is_ip(word: &str) -> bool {
 
 /// Returns the number of words in a list such as `7000,7001`, `7000, 7001 and 7002` or `zone a`.
 fn node_list(words: &[Word]) -> Option<usize> {
-    let is_nodes = |at: usize| {
-        let mut parts = words.get(at).filter(|it| !it.quoted).map(|it| it.text.split(','));
-        parts.as_mut().is_some_and(|parts| parts.all(|it| it.is_empty() || looks_like_node(it)))
-    };
     let mut length = 0;
     loop {
-        let is_group = is_one_of(words.get(length), &["zone", "host"]) && length + 1 < words.len();
-        let is_and = length > 0 && is_one_of(words.get(length), &["and"]) && is_nodes(length + 1);
-        length += match () {
-            () if is_nodes(length) => 1,
-            () if is_group || is_and => 2,
-            () => return (length > 0).then_some(length),
+        length += match &words[length..] {
+            [word, ..] if lists_nodes(word) => 1,
+            [kind, _name, ..] if is_one_of(Some(kind), &["zone", "host"]) => 2,
+            [and, word, ..]
+                if length > 0 && is_one_of(Some(and), &["and"]) && lists_nodes(word) =>
+            {
+                2
+            }
+            _ => break,
         };
     }
+    if length == 0 { None } else { Some(length) }
+}
+
+/// Returns true if the word consists of nodes and commas.
+fn lists_nodes(word: &Word) -> bool {
+    !word.quoted && word.text.split(',').all(|name| name.is_empty() || looks_like_node(name))
 }
 
 #[cfg(test)]
