@@ -29,13 +29,15 @@ impl AmbiguousWrite {
     #[must_use]
     pub fn all_in(text: &str) -> Vec<AmbiguousWrite> {
         let line = Line::detached(text);
-        let Some(words) = line.words().ok().filter(|_| !is_comment(&line)) else {
+        if is_comment(&line) {
             return Vec::new();
-        };
+        }
+        let Ok(words) = line.words() else { return Vec::new() };
         let words: Vec<String> = words.into_iter().map(|word| word.text).collect();
-        let Some(start) = words.iter().position(|it| it != "wait" && is_redis_command(it)) else {
-            return Vec::new();
-        };
+
+        // Skip the words before the Redis command. `wait` is a step as well as a command.
+        let start = words.iter().position(|word| word != "wait" && is_redis_command(word));
+        let Some(start) = start else { return Vec::new() };
         let command = args(&words[start..]);
         let Some(spec) = command::spec_of(&command) else { return Vec::new() };
         if command::is_query(&command) || NOT_STORING.contains(&spec.name) {
@@ -44,25 +46,33 @@ impl AmbiguousWrite {
 
         let operands = &words[start + 1..];
         let keys: Vec<&str> = match spec.name {
-            "eval" | "evalsha" => operands.iter().flat_map(|it| it.split(['\'', '"'])).collect(),
+            // Any string literal in a Lua script may be a key.
+            "eval" | "evalsha" => {
+                operands.iter().flat_map(|operand| operand.split(['\'', '"'])).collect()
+            }
             "mset" | "msetnx" => operands.iter().step_by(2).map(String::as_str).collect(),
+            // The destination is the second operand.
             "rename" | "renamenx" | "copy" | "bitop" => {
                 operands.iter().skip(1).take(1).map(String::as_str).collect()
             }
             _ if spec.keys.first == 1 => operands.iter().take(1).map(String::as_str).collect(),
             _ => Vec::new(),
         };
+
         // With `redis-cli -x`, the value is on the next line.
-        let is_literal = STORING.contains(&spec.name) && operands.len() > 1 && !text.contains('{');
-        let write = |key: &str| AmbiguousWrite {
-            key: key.to_owned(),
-            values: is_literal.then(|| operands.to_vec()),
-        };
-        keys.into_iter().filter(|key| is_ambiguous(key)).map(write).collect()
+        let has_value = STORING.contains(&spec.name) && operands.len() > 1;
+        let may_have_placeholder = text.contains('{');
+        let mut writes = Vec::new();
+        for key in keys.into_iter().filter(|key| is_ambiguous(key)) {
+            let values =
+                if has_value && !may_have_placeholder { Some(operands.to_vec()) } else { None };
+            writes.push(AmbiguousWrite { key: key.to_owned(), values });
+        }
+        writes
     }
 
     fn may_store(&self, value: &str) -> bool {
-        self.values.as_ref().is_none_or(|values| values.iter().any(|it| it == value))
+        self.values.as_ref().is_none_or(|values| values.iter().any(|stored| stored == value))
     }
 }
 
@@ -83,23 +93,30 @@ pub(crate) struct AmbiguousComparison<'l> {
 }
 
 impl<'l> AmbiguousComparison<'l> {
+    /// Finds the first ambiguous comparison in an `expect` or `wait` step.
     pub(crate) fn find(line: &'l Line) -> Option<AmbiguousComparison<'l>> {
         if !line.text.contains('=')
             || !matches!(from_verb(&line.text).next(), Some("expect" | "wait"))
         {
             return None;
         }
+
         let words = line.words().ok()?;
-        let found = words
-            .windows(3)
-            .find(|it| it[1].text == "=" && !it[0].quoted && is_ambiguous(&it[0].text))?;
-        let is_negated = words.iter().any(|word| word.text == "not" && !word.quoted);
-        Some(AmbiguousComparison {
-            line,
-            name: found[0].clone(),
-            value: found[2].text.clone(),
-            is_negated,
-        })
+        for window in words.windows(3) {
+            if let [name, operator, value] = window
+                && operator.text == "="
+                && !name.quoted
+                && is_ambiguous(&name.text)
+            {
+                return Some(AmbiguousComparison {
+                    line,
+                    name: name.clone(),
+                    value: value.text.clone(),
+                    is_negated: words.iter().any(|word| word.is_keyword("not")),
+                });
+            }
+        }
+        None
     }
 
     /// Chooses a reading, and returns it with a note for the user. Returns `None` if the script does
@@ -114,13 +131,16 @@ impl<'l> AmbiguousComparison<'l> {
         if !earlier.iter().chain(all).any(|write| write.key == *name) {
             return None;
         }
+
         let as_key = self.as_key(context)?;
-        let is_stored = earlier.iter().any(|it| it.key == *name && it.may_store(&self.value));
+        let is_stored =
+            earlier.iter().any(|write| write.key == *name && write.may_store(&self.value));
         let (entry, meaning) = match step::parse(self.line, context) {
             Ok(as_field) if !is_stored => (as_field, "the field"),
             Ok(as_field) if self.accepts_both(&as_field) => (as_key, "whichever has this value"),
             _ => (as_key, "the key"),
         };
+
         let note = format!(
             "`{name}` names both a key that the script writes and a field of a node; `{name} = {}` \
              compares {meaning}. Quote the name, as in `'{name}'`, to always compare the key",
@@ -136,23 +156,31 @@ impl<'l> AmbiguousComparison<'l> {
             && matches!(as_field, Entry::Step { step, .. } if step.condition().is_some())
     }
 
-    /// Parses the line as if the name were quoted.
+    /// Parses the line as if the name were quoted. If both readings are plausible, the resulting
+    /// condition accepts either.
     fn as_key(&self, context: Context<'_>) -> Option<Entry> {
-        let Word { text, at, .. } = &self.name;
+        let name = &self.name;
         let mut quoted = self.line.clone();
-        quoted.replace(*at..at + text.len(), &format!("'{text}'"));
-        let mut entry = step::parse(&quoted, context).ok()?;
-        let Entry::Step { step: Step::Expect(key) | Step::WaitUntil(key, _), .. } = &mut entry
-        else {
-            return None;
-        };
+        quoted.replace(name.at..name.at + name.text.len(), &format!("'{}'", name.text));
 
-        let as_field = step::parse(self.line, context).ok().filter(|it| self.accepts_both(it));
-        if let Some(Entry::Step { step, .. }) = as_field {
-            let not = |condition| Condition::Not(Box::new(condition));
-            *key = not(Condition::All(vec![not(key.clone()), not(step.condition()?.clone())]));
+        let mut entry = step::parse(&quoted, context).ok()?;
+        let Entry::Step { step, .. } = &mut entry else { return None };
+        let (Step::Expect(condition) | Step::WaitUntil(condition, _)) = step else { return None };
+
+        if let Ok(as_field) = step::parse(self.line, context)
+            && self.accepts_both(&as_field)
+            && let Entry::Step { step: field_step, .. } = as_field
+        {
+            *condition =
+                Condition::any_of(vec![condition.clone(), field_step.condition()?.clone()]);
         }
         Some(entry)
+    }
+
+    /// Returns true if `condition` uses the ambiguous name as a key.
+    fn is_key_in(&self, condition: &Condition) -> bool {
+        condition
+            .contains(&|part| matches!(part, Condition::Key(_, key, _) if *key == self.name.text))
     }
 }
 
@@ -164,8 +192,7 @@ impl<'l> AmbiguousComparison<'l> {
 pub fn parse_again(line: &Line, planned: &Step, context: Context<'_>) -> Result<Entry, Diagnostic> {
     if let Some(condition) = planned.condition()
         && let Some(comparison) = AmbiguousComparison::find(line)
-        && condition
-            .contains(&|it| matches!(it, Condition::Key(_, key, _) if *key == comparison.name.text))
+        && comparison.is_key_in(condition)
         && let Some(entry) = comparison.as_key(context)
     {
         return Ok(entry);

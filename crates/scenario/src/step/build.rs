@@ -71,10 +71,12 @@ impl Step {
     /// Builds `wait until NODE info FIELD = VALUE within 1m`.
     #[must_use]
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
-        let (field, test) =
-            (Some(field.to_owned()), ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())));
-        let info = ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"]);
-        Step::WaitReply(ClientQuery { field, test, ..info }, Some(within))
+        let query = ClientQuery {
+            field: Some(field.to_owned()),
+            test: ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())),
+            ..ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"])
+        };
+        Step::WaitReply(query, Some(within))
     }
 }
 

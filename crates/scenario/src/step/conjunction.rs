@@ -3,6 +3,7 @@
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::phrases::parse_condition;
+use crate::roster::Roster;
 use crate::step::Step;
 use crate::words::{Cursor, Line, Word};
 
@@ -11,57 +12,97 @@ const CONJUNCTIONS_MAX: usize = 32;
 
 type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
 
+/// The word between two conditions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Connective {
+    And,
+    Or,
+}
+
+impl Connective {
+    fn of(word: &Word) -> Option<Connective> {
+        if word.quoted {
+            None
+        } else if word.text.eq_ignore_ascii_case("and") {
+            Some(Connective::And)
+        } else if word.text.eq_ignore_ascii_case("or") {
+            Some(Connective::Or)
+        } else {
+            None
+        }
+    }
+
+    fn combine(self, conditions: Vec<Condition>) -> Condition {
+        match self {
+            Connective::And => Condition::All(conditions),
+            Connective::Or => Condition::any_of(conditions),
+        }
+    }
+}
+
 /// Parses the rest of the line as a single condition. If that fails, parses it as several
 /// conditions that are checked at the same instant.
-///
-/// `and` is also used in node lists, so split the line at an `and` only if the text before it is a
-/// complete condition.
 pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
-    let (line, roster) = (cursor.rest_of_line(), cursor.roster());
+    let line = cursor.rest_of_line();
     let error = match parse_condition(cursor, parse) {
         Ok(step) => return Ok(step),
         Err(error) => error,
     };
+
     let Some(line) = line else { return Err(error) };
-    let parse_part =
-        |part: &Line| parse_condition(&mut Cursor::new(part, &part.words()?, roster), parse);
+    parse_several(&line, cursor.roster(), parse)?.ok_or(error)
+}
+
+/// Parses `A and B…` or `A or B…`. Returns `None` if the line cannot be split into conditions.
+fn parse_several(
+    line: &Line,
+    roster: &Roster,
+    parse: ParseStep,
+) -> Result<Option<Step>, Diagnostic> {
     let words = line.words()?;
-    let is = |word: &Word, text: &str| !word.quoted && word.text.eq_ignore_ascii_case(text);
-    let joints = words.windows(2).filter(|pair| is(&pair[0], "and") || is(&pair[0], "or"));
-    let (mut start, mut parts, mut is_or) = (0, Vec::new(), None);
-    for pair in joints.take(CONJUNCTIONS_MAX) {
-        let part = line.part(start..start + line.text[start..pair[0].at].trim_end().len());
-        match parse_part(&part) {
-            Ok(Step::Expect(condition) | Step::WaitUntil(condition, None)) => parts.push(condition),
+    let split_points = words.windows(2).filter(|pair| Connective::of(&pair[0]).is_some());
+
+    let mut conditions = Vec::new();
+    let mut connective = None;
+    let mut part_start = 0;
+    for pair in split_points.take(CONJUNCTIONS_MAX) {
+        let separator = &pair[0];
+        let part = line.trimmed_part(part_start..separator.at);
+        match parse_part(&part, roster, parse) {
+            Ok(Step::Expect(condition) | Step::WaitUntil(condition, None)) => {
+                conditions.push(condition)
+            }
             Ok(_) => return Err(cannot_combine(&part)),
+            // `and` also occurs in node lists, so only split after a complete condition.
             Err(_) => continue,
         }
-        if *is_or.get_or_insert(is(&pair[0], "or")) != is(&pair[0], "or") {
-            let error = Diagnostic::new(
-                "`and` and `or` cannot be mixed",
-                pair[0].span.clone(),
-                "ambiguous precedence",
-            );
-            return Err(error.hint("split the condition into separate steps"));
+
+        if connective.is_some() && connective != Connective::of(separator) {
+            return Err(mixed_connectives(separator));
         }
-        start = pair[1].at;
+        connective = Connective::of(separator);
+        part_start = pair[1].at;
     }
-    if parts.is_empty() {
-        return Err(error);
-    }
-    let last = line.part(start..line.text.len());
-    let combined = |last| {
-        let (parts, not) = (parts.into_iter().chain([last]), |it| Condition::Not(Box::new(it)));
-        match is_or {
-            Some(true) => not(Condition::All(parts.map(not).collect())),
-            _ => Condition::All(parts.collect()),
-        }
+    let Some(connective) = connective else { return Ok(None) };
+
+    // The last part provides the step, so that its timeout applies to all conditions.
+    let last_part = line.part(part_start..line.text.len());
+    let mut step = parse_part(&last_part, roster, parse)?;
+    let (Step::Expect(condition) | Step::WaitUntil(condition, _)) = &mut step else {
+        return Err(cannot_combine(&last_part));
     };
-    match parse_part(&last)? {
-        Step::Expect(condition) => Ok(Step::Expect(combined(condition))),
-        Step::WaitUntil(condition, limit) => Ok(Step::WaitUntil(combined(condition), limit)),
-        _ => Err(cannot_combine(&last)),
-    }
+    conditions.push(condition.clone());
+    *condition = connective.combine(conditions);
+    Ok(Some(step))
+}
+
+fn parse_part(part: &Line, roster: &Roster, parse: ParseStep) -> Result<Step, Diagnostic> {
+    parse_condition(&mut Cursor::new(part, &part.words()?, roster), parse)
+}
+
+fn mixed_connectives(word: &Word) -> Diagnostic {
+    Diagnostic::new("`and` and `or` cannot be mixed", word.span.clone(), "ambiguous precedence")
+        .hint("split the condition into separate steps")
 }
 
 fn cannot_combine(part: &Line) -> Diagnostic {

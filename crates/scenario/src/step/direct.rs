@@ -24,6 +24,7 @@ pub(crate) fn is_redis_command(word: &str) -> bool {
 
 /// Parses `on NODE COMMAND…`.
 pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagnostic> {
+    // `all` is accepted here only so that it gets the same error as a list of nodes.
     let is_all = cursor.take_if("all").is_some();
     let nodes = if is_all { Vec::new() } else { cursor.node_list()? };
     let &[node] = nodes.as_slice() else {
@@ -35,6 +36,7 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
         let hint = "write a step for each node, or use `send on 7000 7001 COMMAND`, which does not print the replies";
         return Err(error.hint(hint));
     };
+
     let name = cursor.peek().ok_or_else(|| cursor.missing("a Redis command"))?;
     if !is_redis_command(&name.text) {
         let message = format!("unknown command `{}`", name.text);
@@ -50,24 +52,37 @@ pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, 
     let words = args(cursor.ahead().iter().map(|word| &word.text));
     let has_keys = command::spec_of(&words)
         .is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name));
-    if !has_keys && !command::is_query(&words) {
-        check_name(&name.text, name.span.clone())?;
-        let command = cursor.text_from(name);
-        let label = "this command affects only the node that receives it";
-        let error = Diagnostic::new(format!("`{command}` needs a node"), name.span.clone(), label);
-        let first = cursor.roster().names().into_iter().next().unwrap_or_else(|| "7000".to_owned());
-        let subcommand =
-            cursor.ahead().get(1).filter(|_| name.text.eq_ignore_ascii_case("cluster"));
-        let hint = match subcommand.and_then(|word| suggest::nearest(&word.text, ["info", "nodes"]))
-        {
-            Some(near) => format!("did you mean `cluster {near}`?"),
-            None => format!("name the node, as in `on {first} {command}`"),
-        };
-        return Err(error.hint(hint));
+    if has_keys {
+        // `-c` follows redirections to the owner of the keys.
+        return redis_cli(cursor, name, None, &["-c"]);
     }
-    redis_cli(cursor, name, None, if has_keys { &["-c"] } else { &[] })
+    if command::is_query(&words) {
+        return redis_cli(cursor, name, None, &[]);
+    }
+
+    check_name(&name.text, name.span.clone())?;
+    Err(needs_node(cursor, name))
 }
 
+/// Returns the error for a command that cannot be sent to an arbitrary node.
+fn needs_node(cursor: &Cursor<'_>, name: &Word) -> Diagnostic {
+    let command = cursor.text_from(name);
+    let label = "this command affects only the node that receives it";
+    let error = Diagnostic::new(format!("`{command}` needs a node"), name.span.clone(), label);
+
+    if name.text.eq_ignore_ascii_case("cluster")
+        && let Some(subcommand) = cursor.ahead().get(1)
+        && let Some(near) = suggest::nearest(&subcommand.text, ["info", "nodes"])
+    {
+        return error.hint(format!("did you mean `cluster {near}`?"));
+    }
+
+    let names = cursor.roster().names();
+    let example = names.first().map_or("7000", String::as_str);
+    error.hint(format!("name the node, as in `on {example} {command}`"))
+}
+
+/// Builds the step `redis-cli OPTIONS… COMMAND…` from the rest of the line.
 fn redis_cli(
     cursor: &mut Cursor<'_>,
     name: &Word,
@@ -75,14 +90,16 @@ fn redis_cli(
     options: &[&str],
 ) -> Result<Step, Diagnostic> {
     check_name(&name.text, name.span.clone())?;
-    let command = expand(cursor.rest_words())?.into_iter().map(|word| word.text);
+
+    let command = expand(cursor.rest_words())?;
+    let mut words: Vec<String> = options.iter().map(|&option| option.to_owned()).collect();
+    words.extend(command.into_iter().map(|word| word.text));
+
+    // The line keeps the command as written, with its quotes and unexpanded ranges.
+    let line = [&["redis-cli"], options, &[cursor.text_from(name)]].concat().join(" ");
     let cli = RedisCli {
-        line: format!(
-            "{} {}",
-            ["redis-cli"].iter().chain(options).copied().collect::<Vec<_>>().join(" "),
-            cursor.text_from(name)
-        ),
-        words: options.iter().map(|&option| option.to_owned()).chain(command).collect(),
+        line,
+        words,
         typed: Vec::new(),
         manner: CliRunMode::Direct(node),
         filters: Vec::new(),

@@ -61,8 +61,8 @@ fn message(cursor: &mut Cursor<'_>) -> Result<MessageType, Diagnostic> {
 
 /// Parses `drop COUNT TYPE NODE… -> NODE…`.
 pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
-    let count = |text: &str| units::count(text, 1, MESSAGES_MAX);
-    let count = cursor.value("a number of messages", count)? as u32;
+    let count =
+        cursor.value("a number of messages", |text| units::count(text, 1, MESSAGES_MAX))? as u32;
     let kind = message(cursor)?;
     let (from, to) = endpoints(cursor, |_| false)?;
     Ok(each_path(&from, &to, |from, to| {
@@ -94,11 +94,13 @@ fn every(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
 
 /// Parses `flap NODE… | NODE… every 2s for 30s`.
 pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    let stop = |word: &str| word == "every";
-    let separation = match cursor.ahead().iter().any(|word| word.text.ends_with("->")) {
-        true => Separation::Paths(path_list(cursor, &stop)?),
-        false => groups(cursor, "flap", stop)?,
+    let has_arrow = cursor.ahead().iter().any(|word| word.text.ends_with("->"));
+    let separation = if has_arrow {
+        Separation::Paths(path_list(cursor, &|word| word == "every")?)
+    } else {
+        groups(cursor, "flap", |word| word == "every")?
     };
+
     let every = every(cursor)?;
     cursor.keyword("for")?;
     let lasts = cursor.value("a duration", units::positive)?;
@@ -107,6 +109,7 @@ pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
         let label = format!("expected at least {every}");
         return Err(Diagnostic::new(message, cursor.last_span(), label));
     }
+
     Ok(Step::Pattern(match separation {
         Separation::Groups(groups) => Pattern::Flap { groups, every, lasts },
         Separation::Paths(paths) => Pattern::FlapPaths { paths, every, lasts },
@@ -126,29 +129,37 @@ pub(super) fn arm(cursor: &mut Cursor<'_>, death: DeathKind) -> Result<Step, Dia
     Ok(Fault::Arm(node, Armed { point: point(cursor)?, blow: death }).into())
 }
 
+/// Parses a crash point, such as `at handoff`, `after vote` or `before fsync`.
 fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
-    const WHEN: &str = "`before`, `after` or `at`";
-    let when = cursor.one_of(WHEN, &[("before", "before"), ("after", "after"), ("at", "at")])?;
-    if when == "at" {
-        let states: Vec<_> =
-            Milestone::all().into_iter().map(|state| (state.name(), Point::At(state))).collect();
-        return cursor.one_of("a slot migration state, such as `handoff`", &states);
+    let prepositions = [("before", "before"), ("after", "after"), ("at", "at")];
+    match cursor.one_of("`before`, `after` or `at`", &prepositions)? {
+        "at" => {
+            let states: Vec<_> = Milestone::all()
+                .into_iter()
+                .map(|state| (state.name(), Point::At(state)))
+                .collect();
+            cursor.one_of("a slot migration state, such as `handoff`", &states)
+        }
+        "after" => {
+            let points = [("vote", Point::AfterVote), ("save", Point::AfterSave)];
+            cursor.one_of("`vote` or `save`", &points)
+        }
+        _ => point_before(cursor),
     }
-    if when == "after" {
-        let points = [("vote", Point::AfterVote), ("save", Point::AfterSave)];
-        return cursor.one_of("`vote` or `save`", &points);
-    }
+}
+
+/// Parses the rest of `before save`, `before fsync` or `before send [TYPE]`.
+fn point_before(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
     let points = [
         ("save", Point::BeforeSave),
         ("fsync", Point::BeforeFsync),
         ("send", Point::BeforeSend(None)),
     ];
-    match cursor.one_of("`save`, `fsync` or `send`", &points)? {
-        Point::BeforeSend(_) if cursor.peek().is_some() => {
-            Ok(Point::BeforeSend(Some(message(cursor)?)))
-        }
-        point => Ok(point),
+    let point = cursor.one_of("`save`, `fsync` or `send`", &points)?;
+    if matches!(point, Point::BeforeSend(_)) && cursor.peek().is_some() {
+        return Ok(Point::BeforeSend(Some(message(cursor)?)));
     }
+    Ok(point)
 }
 
 /// Parses `slow disk NODE… 200ms`.
@@ -156,22 +167,24 @@ pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     const TIME: &str = "an fsync time such as `200ms`";
     cursor.keyword("disk")?;
     let mut nodes: Vec<NodeNo> = Vec::new();
-    while nodes.is_empty() || !ends_in_duration(cursor) {
+    while nodes.is_empty() || !is_at_duration(cursor) {
         nodes.extend(cursor.node_or_group()?.into_iter().map(|(node, _)| node));
         if cursor.peek().is_none() {
             return Err(cursor.missing(TIME));
         }
     }
-    let read = |text: &str| units::duration(text).map_err(|error| error.for_latency(text));
-    let takes = value_after_nodes(cursor, TIME, read)?;
-    Ok(each(&nodes, |node| Fault::SlowDisk(node, takes)))
+
+    let latency = value_after_nodes(cursor, TIME, |text| {
+        units::duration(text).map_err(|error| error.for_latency(text))
+    })?;
+    Ok(each(&nodes, |node| Fault::SlowDisk(node, latency)))
 }
 
 /// Returns true if the next word is a duration, or a trailing number with no unit.
-fn ends_in_duration(cursor: &Cursor<'_>) -> bool {
+fn is_at_duration(cursor: &Cursor<'_>) -> bool {
     let Some(Word { text, .. }) = cursor.peek() else { return false };
-    let begins = text.starts_with(|c: char| c.is_ascii_digit());
-    (begins && text.ends_with('s')) || number_at_end(cursor) == Some(text)
+    let has_unit = text.starts_with(|c: char| c.is_ascii_digit()) && text.ends_with('s');
+    has_unit || number_at_end(cursor) == Some(text)
 }
 
 /// Parses `lose nodes.conf NODE…` or `lose disk NODE…`.

@@ -69,7 +69,6 @@ use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;
 use crate::phrases;
 use crate::roster::Roster;
-use crate::source::Source;
 use crate::step::shell::Pipeline;
 use crate::suggest;
 use crate::units::{self, SpanRange};
@@ -304,38 +303,44 @@ pub(crate) fn parse_with_note(
         let span = line.source_span(newline..newline + 1);
         return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
     }
-    if line.text == ">" {
-        return Ok((Entry::Typed(String::new()), None));
+    if let Some(input) = input_text(&line.text) {
+        return Ok((Entry::Typed(input.to_owned()), None));
     }
-    if let Some(typed) = line.text.strip_prefix("> ") {
-        return Ok((Entry::Typed(typed.to_owned()), None));
-    }
+
+    // Split off the pipes, as in `cluster nodes | grep master`.
     let pipeline = if is_shell_command(line) { Some(shell::read(line)?) } else { None };
     let command = pipeline.as_ref().map_or(line, |pipeline| &pipeline.command);
-    let words = comment_words(command).map_or_else(|| command.words(), Ok)?;
-    let (kept, lasts) = timing::lasts(&words)?;
-    // Conditions are reworded from the text of the line, which must therefore end before `for`.
-    let shortened = words.get(kept.len()).map(|keyword| command.part(0..keyword.at));
-    let mut cursor = Cursor::new(shortened.as_ref().unwrap_or(command), kept, context.roster);
-    let at = match cursor.take_if("at") {
-        None => None,
-        Some(_) => {
-            Some(cursor.value("a point in time", |text| units::instant(text, context.start))?)
-        }
+    let words = match comment_words(command) {
+        Some(words) => words,
+        None => command.words()?,
     };
-    let after = match cursor.take_if("after") {
-        None => None,
-        Some(_) => Some(cursor.value("a duration such as `5s`", units::positive)?),
-    };
-    let begin = cursor.peek().map_or(0, |word| word.at);
+
+    // Split off `for DURATION`. Conditions are reworded from the text of the line, so the text is
+    // shortened along with the words.
+    let (step_words, lasts) = timing::split_duration(&words)?;
+    let for_keyword = words.get(step_words.len());
+    let shortened = for_keyword.map(|keyword| command.part(0..keyword.at));
+    let mut cursor = Cursor::new(shortened.as_ref().unwrap_or(command), step_words, context.roster);
+
+    // Parse `[at TIME] [after DURATION] VERB…`.
+    let at =
+        cursor.value_after("at", "a point in time", |text| units::instant(text, context.start))?;
+    let after = cursor.value_after("after", "a duration such as `5s`", units::positive)?;
     let verb = cursor.peek();
+    let begin = verb.map_or(0, |word| word.at);
     let mut step = parse_step(&mut cursor).map_err(|error| phrases::explain_step(line, error))?;
     timing::check(&step, verb, after, lasts, context.roster.len() as u32)?;
     let note = cursor.into_note();
+
     if let Some(Pipeline { command, filters }) = pipeline {
         typed::attach_filters(&mut step, line, command.text.len(), filters)?;
     }
     Ok((Entry::Step { at, after, lasts, begin, step }, note))
+}
+
+/// Returns the text of a `> ` line, which is input for the previous step's program.
+fn input_text(line: &str) -> Option<&str> {
+    if line == ">" { Some("") } else { line.strip_prefix("> ") }
 }
 
 /// Returns true if the line is a shell command, so that pipes and other shell syntax apply.
@@ -373,42 +378,62 @@ pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
 /// `redis-cli` for any Redis command.
 #[must_use]
 pub fn canonical_verb(text: &str) -> Option<String> {
-    let line =
-        normalise_line(Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))).ok()?;
+    let line = normalise_line(Line::detached(text)).ok()?;
     let verb = from_verb(&line.text).next()?;
-    Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
+    if verb == "on" || is_direct(verb) {
+        return Some("redis-cli".to_owned());
+    }
+    Some(verb.to_owned())
 }
 
 /// Splits a comment step into its time prefix, verb and text. The text is kept as a single word,
 /// with no quote handling. Returns `None` for other steps.
 fn comment_words(line: &Line) -> Option<Vec<Word>> {
-    let mut rest = line.text.trim_start();
+    let mut scanner = RawScanner { line, rest: line.text.trim_start() };
     let mut words = Vec::new();
-    let mut take = |rest: &mut &str, length: usize| {
-        let (text, behind) = rest.split_at(length);
-        let at = line.text.len() - rest.len();
-        let span = line.source_span(at..at + length);
-        words.push(Word { text: text.to_owned(), span, at, quoted: false, meant: Vec::new() });
-        *rest = behind.trim_start();
-    };
-    let length = |text: &str| text.find(char::is_whitespace).unwrap_or(text.len());
-    for time in ["at", "after"] {
-        if rest[..length(rest)] == *time {
-            take(&mut rest, time.len());
-            let value = length(rest);
-            take(&mut rest, value);
+    for prefix in ["at", "after"] {
+        if scanner.peek_word() == prefix {
+            words.push(scanner.take(prefix.len()));
+            let time = scanner.peek_word();
+            words.push(scanner.take(time.len()));
         }
     }
-    match &rest[..length(rest)] {
-        "note" => take(&mut rest, 4),
-        verb if verb.starts_with('#') => take(&mut rest, 1),
+
+    let verb = match scanner.peek_word() {
+        "note" => "note",
+        word if word.starts_with('#') => "#",
         _ => return None,
-    }
-    let text = rest.trim_end().len();
-    if text > 0 {
-        take(&mut rest, text);
+    };
+    words.push(scanner.take(verb.len()));
+
+    let text = scanner.rest.trim_end();
+    if !text.is_empty() {
+        words.push(scanner.take(text.len()));
     }
     Some(words)
+}
+
+/// Reads words from a line without interpreting quotes or escapes.
+struct RawScanner<'a> {
+    line: &'a Line,
+    rest: &'a str,
+}
+
+impl<'a> RawScanner<'a> {
+    fn peek_word(&self) -> &'a str {
+        let end = self.rest.find(char::is_whitespace).unwrap_or(self.rest.len());
+        &self.rest[..end]
+    }
+
+    /// Consumes `length` bytes as one word, and skips the whitespace after them.
+    fn take(&mut self, length: usize) -> Word {
+        let at = self.line.text.len() - self.rest.len();
+        let (text, rest) = self.rest.split_at(length);
+        self.rest = rest.trim_start();
+
+        let span = self.line.source_span(at..at + length);
+        Word { text: text.to_owned(), span, at, quoted: false, meant: Vec::new() }
+    }
 }
 
 fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
@@ -426,19 +451,21 @@ fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
 
 fn unknown_verb(verb: &Word) -> Diagnostic {
     let message = format!("unknown step `{}`", verb.text);
-    let hint = match verb.text.as_str() {
-        text if text.starts_with('>') => {
-            Some("an input line must start with `> `, including the space".to_owned())
-        }
-        text if shell::hint_for(text).is_some() => shell::hint_for(text).map(str::to_owned),
-        text => Some(match suggest::nearest(text, verbs().chain(["cluster"])) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis \
-                    command; see `sim help steps` for the full list"
-                .to_owned(),
-        }),
-    };
-    Diagnostic::new(message, verb.span.clone(), "expected a step").maybe_hint(hint)
+    let error = Diagnostic::new(message, verb.span.clone(), "expected a step");
+
+    if verb.text.starts_with('>') {
+        return error.hint("an input line must start with `> `, including the space");
+    }
+    if let Some(hint) = shell::hint_for(&verb.text) {
+        return error.hint(hint);
+    }
+    if let Some(near) = suggest::nearest(&verb.text, verbs().chain(["cluster"])) {
+        return error.hint(format!("did you mean `{near}`?"));
+    }
+    error.hint(
+        "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis command; see \
+         `sim help steps` for the full list",
+    )
 }
 
 /// Parses `note TEXT` or `# TEXT`.

@@ -66,24 +66,30 @@ const ANY: [(&str, Selector); 3] = [
 /// Parses `let NAME = SELECTOR`, `let NAME = FIELD of NODE` or `let NAME = ID`.
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let name = cursor.take("a name")?;
-    let is_name = name.text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && name.text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_');
-    if !is_name || name.text == "round" || name.text == "n" {
+    if !is_valid_name(&name.text) {
         let label = "expected a letter followed by letters, digits, `-` or `_`; `n` and `round` are reserved";
         let message = format!("invalid name `{}`", name.text);
         return Err(Diagnostic::new(message, name.span.clone(), label));
     }
     cursor.keyword("=")?;
-    if let Some(id) = cursor.peek().and_then(|word| word.text.parse().ok()) {
+
+    let value = if let Some(word) = cursor.peek()
+        && let Ok(id) = word.text.parse()
+    {
         cursor.take("an ID")?;
-        return Ok(Step::Let(name.text.clone(), LetValue::Id(id)));
-    }
-    let is_number = cursor.peek().is_some_and(|word| word.text.starts_with("cluster_"));
-    let what = match is_number {
-        true => number(cursor)?,
-        false => LetValue::Node(selector(cursor)?),
+        LetValue::Id(id)
+    } else if cursor.peek().is_some_and(|word| word.text.starts_with("cluster_")) {
+        number(cursor)?
+    } else {
+        LetValue::Node(selector(cursor)?)
     };
-    Ok(Step::Let(name.text.clone(), what))
+    Ok(Step::Let(name.text.clone(), value))
+}
+
+fn is_valid_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
+        && !matches!(name, "round" | "n")
 }
 
 fn number(cursor: &mut Cursor<'_>) -> Result<LetValue, Diagnostic> {
@@ -92,24 +98,23 @@ fn number(cursor: &mut Cursor<'_>) -> Result<LetValue, Diagnostic> {
     Ok(LetValue::Number(cursor.node()?, field))
 }
 
+/// Parses a selector, such as `any master`, `owner of slot 0` or `replica of 7000`.
 fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {
-    let what = "a node selector or a CLUSTER INFO field";
-    match cursor.one_of(what, &["any", "owner", "replica", "master"].map(|word| (word, word)))? {
-        "any" => cursor.one_of("`node`, `master` or `replica`", &ANY),
-        word => {
-            cursor.keyword("of")?;
-            let is_by_slot = cursor.peek_is("key") || cursor.peek_is("slot");
-            Ok(match word {
-                "owner" => Selector::OwnerOf(slot_or_key(cursor)?),
-                "master" if is_by_slot => {
-                    Selector::InShard(ShardRole::Master, slot_or_key(cursor)?)
-                }
-                "master" => Selector::MasterOf(cursor.node()?),
-                _ if is_by_slot => Selector::InShard(ShardRole::Replica, slot_or_key(cursor)?),
-                _ => Selector::ReplicaOf(cursor.node()?),
-            })
-        }
+    let keywords = ["any", "owner", "replica", "master"].map(|word| (word, word));
+    let keyword = cursor.one_of("a node selector or a CLUSTER INFO field", &keywords)?;
+    if keyword == "any" {
+        return cursor.one_of("`node`, `master` or `replica`", &ANY);
     }
+
+    cursor.keyword("of")?;
+    let is_by_slot = cursor.peek_is("key") || cursor.peek_is("slot");
+    Ok(match keyword {
+        "owner" => Selector::OwnerOf(slot_or_key(cursor)?),
+        "master" if is_by_slot => Selector::InShard(ShardRole::Master, slot_or_key(cursor)?),
+        "master" => Selector::MasterOf(cursor.node()?),
+        _ if is_by_slot => Selector::InShard(ShardRole::Replica, slot_or_key(cursor)?),
+        _ => Selector::ReplicaOf(cursor.node()?),
+    })
 }
 
 /// Parses `slot N`, or `key KEY` for the slot of that key.

@@ -35,8 +35,15 @@ pub(super) fn each_path(
     to: &[NodeNo],
     fault: impl Fn(NodeNo, NodeNo) -> Fault,
 ) -> Step {
-    let pairs = from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to)));
-    Step::Disturb(pairs.map(|(from, to)| fault(from, to)).collect())
+    Step::Disturb(all_pairs(from, to).map(|(from, to)| fault(from, to)).collect())
+}
+
+/// Pairs each source with each destination.
+pub(super) fn all_pairs<T: Copy>(
+    sources: &[T],
+    destinations: &[T],
+) -> impl Iterator<Item = (T, T)> {
+    sources.iter().flat_map(move |&from| destinations.iter().map(move |&to| (from, to)))
 }
 
 /// Parses `partition NODE… | NODE… [| …]`, where `rest` means all nodes that are not listed.
@@ -62,61 +69,115 @@ pub(super) fn groups(
     verb: &str,
     stop: impl Fn(&str) -> bool,
 ) -> Result<Separation, Diagnostic> {
-    let mut groups: Vec<Vec<NodeNo>> = Vec::new();
-    let mut named: Vec<(NodeNo, ByteSpan)> = Vec::new();
-    let (mut rest_group, mut clients_group) = (None, None);
-    let ends_group = |word: &str| word == "|" || stop(word);
+    let mut parser = PartitionParser::default();
     loop {
-        let mut nodes = Vec::new();
-        loop {
-            if let Some(word) = cursor.take_if("rest").or_else(|| cursor.take_if(CLIENTS)) {
-                let group = if word.text == CLIENTS { &mut clients_group } else { &mut rest_group };
-                if group.replace((groups.len(), word.span.clone())).is_some() {
-                    let message = format!("`{}` can only be used once", word.text);
-                    let label = format!("second `{}`", word.text);
-                    return Err(Diagnostic::new(message, word.span.clone(), label));
-                }
-            } else {
-                let stop = |word: &str| ends_group(word) || word == CLIENTS || word == "rest";
-                nodes.extend(group(cursor, &mut named, &stop)?);
-            }
-            if cursor.peek().is_none_or(|word| ends_group(&word.text)) {
-                break;
-            }
-        }
-        groups.push(nodes);
+        parser.parse_group(cursor, &|word| word == "|" || stop(word))?;
         if cursor.take_if("|").is_none() {
             break;
         }
     }
-    if groups.len() < 2 {
+
+    if parser.groups.len() < 2 {
         return Err(cursor
             .missing("`|` and another group of nodes")
             .hint(format!("separate the groups with `|`, as in `{verb} 7000 7001 | rest`")));
     }
-    if let Some((group, span)) = rest_group {
-        let is_named = |node: &NodeNo| named.iter().any(|(other, _)| other == node);
-        groups[group].extend(cursor.roster().all().filter(|node| !is_named(node)));
-        if groups[group].is_empty() {
-            let message = "`rest` matches no nodes";
-            return Err(Diagnostic::new(message, span, "all nodes are in other groups"));
+    parser.finish(cursor.roster())
+}
+
+/// Collects the groups of a partition.
+#[derive(Default)]
+struct PartitionParser {
+    groups: Vec<Vec<NodeNo>>,
+    /// The nodes that are listed explicitly, in any group.
+    named: Vec<(NodeNo, ByteSpan)>,
+    rest: Option<GroupKeyword>,
+    clients: Option<GroupKeyword>,
+}
+
+/// An occurrence of `rest` or `clients`.
+struct GroupKeyword {
+    group_index: usize,
+    span: ByteSpan,
+}
+
+impl PartitionParser {
+    /// Parses one group, which consists of nodes, `rest` and `clients` in any order.
+    fn parse_group(
+        &mut self,
+        cursor: &mut Cursor<'_>,
+        ends_group: &dyn Fn(&str) -> bool,
+    ) -> Result<(), Diagnostic> {
+        let mut nodes = Vec::new();
+        loop {
+            if cursor.peek_is("rest") || cursor.peek_is(CLIENTS) {
+                self.record_keyword(cursor.take("a keyword")?)?;
+            } else {
+                let ends_nodes = |word: &str| ends_group(word) || word == CLIENTS || word == "rest";
+                nodes.extend(group(cursor, &mut self.named, &ends_nodes)?);
+            }
+
+            if cursor.peek().is_none_or(|word| ends_group(&word.text)) {
+                self.groups.push(nodes);
+                return Ok(());
+            }
         }
     }
-    Ok(match clients_group {
-        Some((clients, _)) => Separation::Paths(paths_between(cursor.roster(), &groups, clients)),
-        None => Separation::Groups(groups),
-    })
+
+    /// Records that the current group contains `rest` or `clients`.
+    fn record_keyword(&mut self, word: &Word) -> Result<(), Diagnostic> {
+        let keyword = if word.text == CLIENTS { &mut self.clients } else { &mut self.rest };
+        if keyword.is_some() {
+            let message = format!("`{}` can only be used once", word.text);
+            let label = format!("second `{}`", word.text);
+            return Err(Diagnostic::new(message, word.span.clone(), label));
+        }
+        *keyword = Some(GroupKeyword { group_index: self.groups.len(), span: word.span.clone() });
+        Ok(())
+    }
+
+    /// Expands `rest` to the nodes that are not listed, and returns the partition.
+    fn finish(mut self, roster: &Roster) -> Result<Separation, Diagnostic> {
+        if let Some(rest) = self.rest {
+            let group = &mut self.groups[rest.group_index];
+            for node in roster.all() {
+                if !self.named.iter().any(|(named, _)| *named == node) {
+                    group.push(node);
+                }
+            }
+            if group.is_empty() {
+                let message = "`rest` matches no nodes";
+                return Err(Diagnostic::new(message, rest.span, "all nodes are in other groups"));
+            }
+        }
+
+        // Groups hold only nodes, so a partition that affects the clients becomes a list of paths.
+        Ok(match self.clients {
+            Some(clients) => {
+                Separation::Paths(paths_between(roster, &self.groups, clients.group_index))
+            }
+            None => Separation::Groups(self.groups),
+        })
+    }
 }
 
 /// Returns the paths that cross a group boundary, if the clients are in the group with the index
 /// `clients`. Nodes that are not listed form one extra group.
 fn paths_between(roster: &Roster, groups: &[Vec<NodeNo>], clients: usize) -> Vec<(Site, Site)> {
-    let group_of = |node| groups.iter().position(|group| group.contains(&node));
-    let nodes = roster.all().map(|node| (Site::Node(node), group_of(node)));
-    let sites: Vec<_> = nodes.chain([(Site::Clients, Some(clients))]).collect();
+    let mut sites = Vec::with_capacity(roster.len() + 1);
+    for node in roster.all() {
+        let group_index = groups.iter().position(|group| group.contains(&node));
+        sites.push((Site::Node(node), group_index));
+    }
+    sites.push((Site::Clients, Some(clients)));
+
     let mut paths = Vec::new();
-    for &(from, here) in &sites {
-        paths.extend(sites.iter().filter(|(_, there)| *there != here).map(|&(to, _)| (from, to)));
+    for &(from, from_group) in &sites {
+        for &(to, to_group) in &sites {
+            if from_group != to_group {
+                paths.push((from, to));
+            }
+        }
     }
     paths
 }
@@ -142,20 +203,41 @@ pub(super) fn endpoints(
     cursor: &mut Cursor<'_>,
     stop: impl Fn(&str) -> bool,
 ) -> Result<(Vec<NodeNo>, Vec<NodeNo>), Diagnostic> {
-    let mut named = Vec::new();
-    let from = group(cursor, &mut named, &|word| word == "->")?;
+    let from = group(cursor, &mut Vec::new(), &|word| word == "->")?;
     let arrow = cursor.keyword("->")?;
     let to = group(cursor, &mut Vec::new(), &stop)?;
-    let both = from.iter().find(|node| to.contains(node));
-    if let Some(&both) = both.filter(|_| !cursor.is_example()) {
-        let message = format!("node {} is on both sides", cursor.roster().name(both));
-        return Err(Diagnostic::new(
-            message,
-            arrow.span.clone(),
-            "a node has no network path to itself",
-        ));
-    }
+
+    reject_overlap(cursor, &from, &to, arrow)?;
     Ok((from, to))
+}
+
+/// Rejects a site that is on both sides of an arrow.
+fn reject_overlap<T>(
+    cursor: &Cursor<'_>,
+    from: &[T],
+    to: &[T],
+    arrow: &Word,
+) -> Result<(), Diagnostic>
+where
+    T: Copy + PartialEq + Into<Site>,
+{
+    // Two placeholders may have been given the same sample value.
+    if cursor.is_example() {
+        return Ok(());
+    }
+    let Some(&shared) = from.iter().find(|site| to.contains(site)) else { return Ok(()) };
+
+    let span = arrow.span.clone();
+    match shared.into() {
+        Site::Clients => {
+            let message = "clients are on both sides";
+            Err(Diagnostic::new(message, span, "there is no traffic between clients"))
+        }
+        node => {
+            let message = format!("node {} is on both sides", site_name(cursor, node));
+            Err(Diagnostic::new(message, span, "a node has no network path to itself"))
+        }
+    }
 }
 
 /// Parses `clients`, or nodes up to a stop word. In a step about clients, `all` means all nodes.
@@ -186,31 +268,16 @@ fn path_spec(
     cursor: &mut Cursor<'_>,
     stop: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<(Site, Site)>, Diagnostic> {
-    const BOTH: &str = "<->";
     let has_clients = cursor.ahead().iter().any(|word| word.text == CLIENTS);
-    let from = sites(cursor, has_clients, &|word| word == "->" || word == BOTH)?;
-    let is_mutual = cursor.peek().is_some_and(|word| word.text == BOTH);
-    let arrow = cursor.keyword(if is_mutual { BOTH } else { "->" })?.span.clone();
+    let from = sites(cursor, has_clients, &|word| word == "->" || word == "<->")?;
+    let is_mutual = cursor.peek().is_some_and(|word| word.text == "<->");
+    let arrow = cursor.keyword(if is_mutual { "<->" } else { "->" })?;
     let to = sites(cursor, has_clients, &|word| word == "and" || stop(word))?;
-    if let Some(&both) = from.iter().find(|site| to.contains(site)).filter(|_| !cursor.is_example())
-    {
-        let (message, label) = match both {
-            Site::Clients => {
-                ("clients are on both sides".to_owned(), "there is no traffic between clients")
-            }
-            _ => (
-                format!("node {} is on both sides", site_name(cursor, both)),
-                "a node has no network path to itself",
-            ),
-        };
-        return Err(Diagnostic::new(message, arrow, label));
-    }
-    let pairs = |from: &[Site], to: &[Site]| -> Vec<(Site, Site)> {
-        from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to))).collect()
-    };
-    let mut paths = pairs(&from, &to);
+    reject_overlap(cursor, &from, &to, arrow)?;
+
+    let mut paths: Vec<_> = all_pairs(&from, &to).collect();
     if is_mutual {
-        paths.extend(pairs(&to, &from));
+        paths.extend(all_pairs(&to, &from));
     }
     Ok(paths)
 }
@@ -220,21 +287,22 @@ pub(super) fn path_list(
     cursor: &mut Cursor<'_>,
     stop: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<(Site, Site)>, Diagnostic> {
-    let mut paths: Vec<(Site, Site)> = Vec::new();
-    loop {
-        let more = path_spec(cursor, stop)?;
+    let mut paths = path_spec(cursor, stop)?;
+    while cursor.take_if("and").is_some() {
+        let new_paths = path_spec(cursor, stop)?;
+
+        // In an example, two placeholders may have been given the same sample value.
         let known: BTreeSet<&(Site, Site)> = paths.iter().collect();
-        let twice = more.iter().find(|path| known.contains(path));
-        if let Some(&(from, to)) = twice.filter(|_| !cursor.is_example()) {
-            let [from, to] = [from, to].map(|site| site_name(cursor, site));
-            let message = format!("duplicate path {from} -> {to}");
+        if !cursor.is_example()
+            && let Some(&(from, to)) = new_paths.iter().find(|path| known.contains(path))
+        {
+            let message =
+                format!("duplicate path {} -> {}", site_name(cursor, from), site_name(cursor, to));
             return Err(Diagnostic::new(message, cursor.last_span(), "listed again here"));
         }
-        paths.extend(more);
-        if cursor.take_if("and").is_none() {
-            return Ok(paths);
-        }
+        paths.extend(new_paths);
     }
+    Ok(paths)
 }
 
 /// Parses `cut NODE… -> NODE… [and NODE… -> NODE…]` or `cut clients <-> NODE…`.
@@ -267,8 +335,8 @@ pub(super) fn value_after_nodes<T>(
     read: impl FnOnce(&str) -> Result<T, InvalidValue>,
 ) -> Result<T, Diagnostic> {
     let names = cursor.roster().names();
-    let is_bare = |word: &&Word| word.text.bytes().all(|byte| byte.is_ascii_digit());
-    if let Some(word) = cursor.peek().filter(is_bare)
+    if let Some(word) = cursor.peek()
+        && word.text.bytes().all(|byte| byte.is_ascii_digit())
         && names.iter().any(|name| suggest::nearest(&word.text, [name.as_str()]).is_some())
     {
         let label = "neither a known node nor a value with a unit";
@@ -284,8 +352,10 @@ pub(super) fn delay(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     let last = number_at_end(cursor);
     let is_delay = |word: &str| word.contains(char::is_alphabetic) || last == Some(word);
     let paths = path_list(cursor, &is_delay)?;
-    let read = |text: &str| units::span_range(text).map_err(|error| error.for_latency(text));
-    let range = value_after_nodes(cursor, "a delay such as `50ms..80ms`", read)?;
+
+    let range = value_after_nodes(cursor, "a delay such as `50ms..80ms`", |text| {
+        units::span_range(text).map_err(|error| error.for_latency(text))
+    })?;
     let delay = Delay { low: range.low, high: range.high };
     Ok(Step::Disturb(paths.into_iter().map(|(from, to)| Fault::Delay(from, to, delay)).collect()))
 }
@@ -315,11 +385,12 @@ pub(super) fn clock(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
         let drift = cursor.value("a drift such as `50ppm`", units::drift)?;
         return Ok(each(&nodes, |node| Fault::Drift(node, drift)));
     }
-    let what = "a jump such as `+30s` or `-5s`, or `drift 50ppm`";
-    let by = cursor.value(what, units::signed_duration)?;
-    if by == 0 {
+
+    let expected = "a jump such as `+30s` or `-5s`, or `drift 50ppm`";
+    let jump = cursor.value(expected, units::signed_duration)?;
+    if jump == 0 {
         let label = "expected a nonzero duration";
         return Err(Diagnostic::new("this clock jump has no effect", cursor.last_span(), label));
     }
-    Ok(each(&nodes, |node| Fault::ClockJump(node, by)))
+    Ok(each(&nodes, |node| Fault::ClockJump(node, jump)))
 }

@@ -8,7 +8,7 @@ use crate::phrases;
 use crate::source::ByteSpan;
 use crate::spelling::plain_quote;
 use crate::step::{from_verb, is_comment, typed, verbs};
-use crate::words::Line;
+use crate::words::{Line, Word};
 
 /// Programs that are recognised after a shell prompt.
 const SHELL_PROGRAMS: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
@@ -57,52 +57,74 @@ fn join_lines(line: &mut Line) {
 
 /// Returns the offset just past a leading shell prompt, if there is one.
 fn shell_prompt(text: &str) -> Option<usize> {
-    let begin = text.len() - text.trim_start().len();
-    let first = text.split_whitespace().next()?;
-    if matches!(first, "$" | "%") {
-        let rest = text[begin + 1..].trim_start();
-        return (!rest.is_empty()).then(|| text.len() - rest.len());
+    let first_word = text.split_whitespace().next()?;
+    if matches!(first_word, "$" | "%") {
+        let command = text.trim_start()[first_word.len()..].trim_start();
+        if command.is_empty() {
+            return None;
+        }
+        return Some(text.len() - command.len());
     }
-    let is_step = first.starts_with(['>', '#']) || verbs().any(|verb| verb == first);
+
+    let is_step = first_word.starts_with(['>', '#']) || verbs().any(|verb| verb == first_word);
     if is_step || redis_prompt(text).is_some() {
         return None;
     }
-    // Matches prompts such as `user@host:~$`, `[root@host ~]#` and `PS C:\>`.
-    let ends = text.match_indices(['$', '#', '%', '>']).map(|(at, _)| at + 1);
-    ends.into_iter().find_map(|end| {
-        let command = text[end..].trim_start();
-        let is_alone = text[..end - 1].ends_with(char::is_whitespace);
-        let ends_prompt = !is_alone || text[..end].ends_with(['$', '%']);
-        let is_typed =
-            command.split_whitespace().next().is_some_and(|word| SHELL_PROGRAMS.contains(&word));
-        (is_typed && ends_prompt && command.len() < text.len() - end)
-            .then(|| text.len() - command.len())
-    })
+
+    // Look for the last character of a prompt such as `user@host:~$`, `[root@host ~]#` or
+    // `PS C:\>`. It must be followed by a space and a known program.
+    for (offset, symbol) in text.match_indices(['$', '#', '%', '>']) {
+        let is_comment_or_redirection =
+            matches!(symbol, "#" | ">") && text[..offset].ends_with(char::is_whitespace);
+        let after = &text[offset + 1..];
+        if is_comment_or_redirection || !after.starts_with(char::is_whitespace) {
+            continue;
+        }
+
+        let program = after.split_whitespace().next().unwrap_or_default();
+        if SHELL_PROGRAMS.contains(&program) {
+            return Some(text.len() - after.trim_start().len());
+        }
+    }
+    None
 }
 
 /// Parses a redis-cli prompt at the start of `text`.
 #[must_use]
 pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
     let begin = text.len() - text.trim_start().len();
-    let end = begin + text[begin..].find('>')?;
-    let typed = match &text[end + 1..] {
-        "" => end + 1,
-        rest => end + 1 + rest.strip_prefix(' ').map(|_| 1)?,
+    let (prompt, after) = text[begin..].split_once('>')?;
+    let input = if after.is_empty() { after } else { after.strip_prefix(' ')? };
+
+    let address = match prompt.strip_prefix("redis ").unwrap_or(prompt) {
+        "not connected" | "redis" => None,
+        address => Some(prompt_address(address)?),
     };
-    let prompt = text[begin..end].strip_prefix("redis ").unwrap_or(&text[begin..end]);
-    if matches!(prompt, "not connected" | "redis") {
-        return Some(RedisPrompt { address: None, prompt: begin..end, typed });
-    }
+    Some(RedisPrompt {
+        address,
+        prompt: begin..begin + prompt.len(),
+        typed: text.len() - input.len(),
+    })
+}
+
+/// Parses the host and port in a redis-cli prompt.
+fn prompt_address(prompt: &str) -> Option<(String, u16)> {
     // The prompt ends with `(TX)` in a transaction, and with `[1]` in a database other than 0.
-    let address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
-    let database = address.strip_suffix(']').and_then(|address| address.rsplit_once('['));
-    let database = database.filter(|(_, number)| number.parse::<u32>().is_ok());
-    let address = database.map_or(address, |(address, _)| address);
+    let mut address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
+    if let Some(unclosed) = address.strip_suffix(']')
+        && let Some((before, database)) = unclosed.rsplit_once('[')
+        && database.parse::<u32>().is_ok()
+    {
+        address = before;
+    }
+
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']);
-    let is_host = !host.is_empty() && !host.contains([' ', '/', '\\', '"', '\'']);
-    let port = port.parse().ok().filter(|_| is_host)?;
-    Some(RedisPrompt { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
+    if host.is_empty() || host.contains([' ', '/', '\\', '"', '\'']) {
+        return None;
+    }
+    let port = port.parse().ok()?;
+    Some((host.to_owned(), port))
 }
 
 /// Replaces typographic quotes around words with ASCII quotes. Typographic quotes inside a word or
@@ -112,57 +134,60 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
         return Ok(());
     }
 
-    let mut at = 0;
-    let mut quote = None;
-    let mut before = ' ';
-    while let Some(c) = line.text[at..].chars().next() {
-        let next = at + c.len_utf8();
-        match (quote, c) {
+    let mut offset = 0;
+    let mut open_quote = None;
+    let mut starts_word = true;
+    while let Some(c) = line.text[offset..].chars().next() {
+        let char_span = offset..offset + c.len_utf8();
+        offset = char_span.end;
+
+        match (open_quote, c) {
             (None | Some('"'), '\\') => {
-                at = next + line.text[next..].chars().next().map_or(0, char::len_utf8);
-                before = c;
-                continue;
+                let escaped = line.text[offset..].chars().next();
+                offset += escaped.map_or(0, char::len_utf8);
             }
-            (None, '"' | '\'') => quote = Some(c),
-            (Some(open), _) if open == c => quote = None,
-            (None, _) if before.is_whitespace() && DOUBLE_QUOTES.contains(&c) => {
-                let Some(end) = closing(&line.text, next, &DOUBLE_QUOTES) else {
-                    let message = "unclosed quote";
-                    return Err(Diagnostic::new(message, line.source_span(at..next), "opened here")
-                        .hint(format!("`{c}` is treated as `\"`; close it, or enclose it in ASCII quotes to use it as text")));
+            (None, '"' | '\'') => open_quote = Some(c),
+            (Some(quote), _) if quote == c => open_quote = None,
+            (None, _) if starts_word && DOUBLE_QUOTES.contains(&c) => {
+                let Some(closing) = find_closing_quote(&line.text, offset, &DOUBLE_QUOTES) else {
+                    return Err(unclosed_quote(c, line.source_span(char_span)));
                 };
-                at = enclose(line, at..next, end);
-                before = '"';
-                continue;
+                offset = replace_quotes(line, char_span, closing);
             }
-            (None, _) if before.is_whitespace() && SINGLE_QUOTES.contains(&c) => {
-                if let Some(end) = closing(&line.text, next, &SINGLE_QUOTES) {
-                    at = enclose(line, at..next, end);
-                    before = '\'';
-                    continue;
+            (None, _) if starts_word && SINGLE_QUOTES.contains(&c) => {
+                // Without a closing quote, this may be an apostrophe.
+                if let Some(closing) = find_closing_quote(&line.text, offset, &SINGLE_QUOTES) {
+                    offset = replace_quotes(line, char_span, closing);
                 }
             }
             _ => {}
         }
-        before = c;
-        at = next;
+        starts_word = c.is_whitespace();
     }
     Ok(())
 }
 
+fn unclosed_quote(quote: char, span: ByteSpan) -> Diagnostic {
+    Diagnostic::new("unclosed quote", span, "opened here").hint(format!(
+        "`{quote}` is treated as `\"`; close it, or enclose it in ASCII quotes to use it as text"
+    ))
+}
+
 /// Finds the first quote after `from` that ends a word.
-fn closing(text: &str, from: usize, quotes: &[char]) -> Option<ByteSpan> {
-    let mut found = text[from..].char_indices().filter(|(_, c)| quotes.contains(c));
-    found.find_map(|(at, c)| {
-        let end = from + at + c.len_utf8();
-        (text[end..].is_empty() || text[end..].starts_with([' ', '|', ';']))
-            .then_some(from + at..end)
-    })
+fn find_closing_quote(text: &str, from: usize, quotes: &[char]) -> Option<ByteSpan> {
+    for (offset, quote) in text[from..].match_indices(quotes) {
+        let start = from + offset;
+        let end = start + quote.len();
+        if end == text.len() || text[end..].starts_with([' ', '|', ';']) {
+            return Some(start..end);
+        }
+    }
+    None
 }
 
 /// Replaces a pair of typographic quotes with ASCII quotes, and returns the offset after the
 /// closing quote.
-fn enclose(line: &mut Line, opening: ByteSpan, closing: ByteSpan) -> usize {
+fn replace_quotes(line: &mut Line, opening: ByteSpan, closing: ByteSpan) -> usize {
     let inner = &line.text[opening.end..closing.start];
     let quotes: &[char] = if line.text[opening.clone()].starts_with(SINGLE_QUOTES) {
         &SINGLE_QUOTES
@@ -192,6 +217,7 @@ fn straighten_verb(line: &mut Line) {
     }
 }
 
+/// Replaces typographic dashes and arrows in redis-cli options and in the [`PLAIN`] steps.
 fn straighten_words(line: &mut Line) {
     // The long arrow is the only ASCII spelling that is replaced.
     if line.text.is_ascii() && !line.text.contains("-->") {
@@ -199,40 +225,46 @@ fn straighten_words(line: &mut Line) {
     }
 
     let Ok(words) = line.words() else { return };
-    let program = words.iter().position(|word| word.text == "redis-cli" && !word.quoted);
-    let mut changes: Vec<(ByteSpan, String)> = Vec::new();
-    let text = line.text.as_str();
-    let mut change = |at: usize, word: &str, plain: String| {
-        // Skip words with escapes, whose parsed text differs from the text in the line.
-        if plain != word && text[at..].starts_with(word) {
-            changes.push((at..at + word.len(), plain));
-        }
+    let redis_cli = words.iter().position(|word| word.is_keyword("redis-cli"));
+    let mut replacements = if let Some(index) = redis_cli {
+        plain_options(&words[index + 1..])
+    } else if from_verb(&line.text).next().is_some_and(|verb| PLAIN.contains(&verb)) {
+        plain_arrows_and_signs(&words)
+    } else {
+        return;
     };
-    if let Some(program) = program {
-        let args = &words[program + 1..];
-        let texts: Vec<String> = args.iter().map(|word| plain_option(&word.text)).collect();
-        let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        for at in typed::option_places(&texts).into_iter().filter(|&at| !args[at].quoted) {
-            change(args[at].at, &args[at].text, texts[at].to_owned());
-        }
-    } else if from_verb(text).next().is_some_and(|verb| PLAIN.contains(&verb)) {
-        for word in words.iter().filter(|word| !word.quoted) {
-            let plain = with_hyphens(&word.text);
-            let is_arrow = matches!(plain.as_str(), "→" | "⇒" | "⟶" | "->" | "-->");
-            let is_negative = plain
-                .strip_prefix('-')
-                .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-            if is_arrow {
-                change(word.at, &word.text, "->".to_owned());
-            } else if is_negative {
-                change(word.at, &word.text, plain);
-            }
+
+    // Skip words with escapes, whose parsed text differs from the text in the line.
+    replacements.retain(|(word, _)| line.text[word.at..].starts_with(&word.text));
+
+    // Replace from the end, so that earlier offsets stay valid.
+    for (word, plain) in replacements.into_iter().rev() {
+        if !word.quoted && plain != word.text {
+            line.replace(word.at..word.at + word.text.len(), &plain);
         }
     }
-    // Apply the changes in reverse, so that earlier offsets stay valid.
-    for (range, plain) in changes.into_iter().rev() {
-        line.replace(range, &plain);
+}
+
+/// Returns the options among the arguments of redis-cli, each with its ASCII spelling.
+fn plain_options(args: &[Word]) -> Vec<(&Word, String)> {
+    let plain: Vec<String> = args.iter().map(|word| plain_option(&word.text)).collect();
+    let plain: Vec<&str> = plain.iter().map(String::as_str).collect();
+    let indices = typed::option_indices(&plain);
+    indices.into_iter().map(|index| (&args[index], plain[index].to_owned())).collect()
+}
+
+/// Returns the arrows and negative numbers among `words`, each with its ASCII spelling.
+fn plain_arrows_and_signs(words: &[Word]) -> Vec<(&Word, String)> {
+    let mut replacements = Vec::new();
+    for word in words {
+        let plain = with_hyphens(&word.text);
+        if matches!(plain.as_str(), "→" | "⇒" | "⟶" | "->" | "-->") {
+            replacements.push((word, "->".to_owned()));
+        } else if matches!(plain.as_bytes(), [b'-', b'0'..=b'9', ..]) {
+            replacements.push((word, plain));
+        }
     }
+    replacements
 }
 
 fn with_hyphens(word: &str) -> String {
@@ -243,9 +275,14 @@ fn with_hyphens(word: &str) -> String {
 fn plain_option(word: &str) -> String {
     let name = word.trim_start_matches(|c| c == '-' || is_dash(c));
     let dashes = &word[..word.len() - name.len()];
-    if !dashes.contains(is_dash) || name.is_empty() {
-        return if dashes.is_empty() { word.to_owned() } else { with_hyphens(word) };
+    if dashes.is_empty() {
+        return word.to_owned();
     }
+    if !dashes.contains(is_dash) || name.is_empty() {
+        return with_hyphens(word);
+    }
+
+    // A typographic dash may stand for one hyphen or two, so go by the length of the name.
     let dashes = if name.chars().count() == 1 { "-" } else { "--" };
     format!("{dashes}{}", with_hyphens(name))
 }

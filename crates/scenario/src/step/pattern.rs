@@ -41,8 +41,11 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     let lasts = cursor.value("a duration or a range", units::nonzero_span_range)?;
     cursor.keyword("until")?;
     // The end time is always relative to the start of the run, so the `+` is optional.
-    let read = |text: &str| units::duration(text.strip_prefix('+').unwrap_or(text));
-    let until = cursor.value("an end time such as `24h`", read)?;
-    let (lasts, until) = ((lasts.low, lasts.high), Time::ZERO + until);
-    Ok(Step::Pattern(Pattern::Random(RandomPartitions { every, lasts, until })))
+    let until = cursor.value("an end time such as `24h`", |text| {
+        units::duration(text.strip_prefix('+').unwrap_or(text))
+    })?;
+
+    let partitions =
+        RandomPartitions { every, lasts: (lasts.low, lasts.high), until: Time::ZERO + until };
+    Ok(Step::Pattern(Pattern::Random(partitions)))
 }

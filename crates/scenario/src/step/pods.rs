@@ -9,9 +9,10 @@ pub use kubectl::is_kubectl_flag;
 
 use crate::diagnostic::Diagnostic;
 use crate::roster::{GroupKind, Roster};
+use crate::source::ByteSpan;
 use crate::step::Step;
 use crate::units::{self, InvalidValue};
-use crate::words::{Cursor, Word, node, unknown};
+use crate::words::{Cursor, Word, node, unknown_name};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
 
@@ -140,7 +141,11 @@ impl PodAction {
 impl PodStep {
     /// Formats the step with the given targets and its non-default options.
     pub(super) fn words(&self, targets: &str) -> String {
-        let verb = ["delete pod", "drain", "rolling restart"][self.action as usize];
+        let verb = match self.action {
+            PodAction::Delete => "delete pod",
+            PodAction::Drain => "drain",
+            PodAction::RollingRestart => "rolling restart",
+        };
         format!("{verb} {targets}{}", self.options.words(&self.action.defaults()))
     }
 }
@@ -156,15 +161,16 @@ impl PodOptions {
     #[must_use]
     pub fn words(&self, base: &PodOptions) -> String {
         let mut text = String::new();
-        for ((name, value), (_, before)) in self.values().into_iter().zip(base.values()) {
-            if value != before {
-                text.extend([" ", name, &value]);
+        for (option, base_option) in self.format_all().into_iter().zip(base.format_all()) {
+            if option != base_option {
+                text.extend([" ", &option]);
             }
         }
         text
     }
 
-    fn values(&self) -> [(&'static str, String); 15] {
+    /// Formats every option as it is written in a step, in a fixed order.
+    fn format_all(&self) -> [String; 15] {
         let storage = match (self.keeps_volume, self.keeps_data) {
             (true, true) => "with volume",
             (true, false) => "without data",
@@ -175,23 +181,31 @@ impl PodOptions {
             (true, false) => "failover-nowait",
             (false, _) => "none",
         };
-        let either = |is_set, set: &str, unset: &str| if is_set { set } else { unset }.to_owned();
+        let budget = match self.budget {
+            Some(budget) => budget.to_string(),
+            None => "--disable-eviction".to_owned(),
+        };
+        let address = if self.keeps_address { "same address" } else { "new address" };
+        let nodes_conf = if self.rewrites_addresses { "rewritten" } else { "unchanged" };
+        let policy = if self.is_ordered { "ordered" } else { "parallel" };
+        let pacing = if self.is_sequential { "one-at-a-time" } else { "" };
+
         [
-            ("", storage.to_owned()),
-            ("", either(self.keeps_address, "same address", "new address")),
-            ("prestop ", hook.to_owned()),
-            ("nodes-conf ", either(self.rewrites_addresses, "rewritten", "unchanged")),
-            ("policy ", either(self.is_ordered, "ordered", "parallel")),
-            ("", self.budget.map_or("--disable-eviction".to_owned(), |it| it.to_string())),
-            ("--timeout=", self.timeout.to_string()),
-            ("probe-delay ", self.probe_delay.to_string()),
-            ("", either(self.is_sequential, "one-at-a-time", "")),
-            ("readiness ", self.readiness.word().to_owned()),
-            ("probe-period ", self.probe_period.to_string()),
-            ("min-ready ", self.min_ready.to_string()),
-            ("grace ", self.grace.to_string()),
-            ("loading ", self.loading.to_string()),
-            ("for ", self.downtime.to_string()),
+            storage.to_owned(),
+            address.to_owned(),
+            format!("prestop {hook}"),
+            format!("nodes-conf {nodes_conf}"),
+            format!("policy {policy}"),
+            budget,
+            format!("--timeout={}", self.timeout),
+            format!("probe-delay {}", self.probe_delay),
+            pacing.to_owned(),
+            format!("readiness {}", self.readiness.word()),
+            format!("probe-period {}", self.probe_period),
+            format!("min-ready {}", self.min_ready),
+            format!("grace {}", self.grace),
+            format!("loading {}", self.loading),
+            format!("for {}", self.downtime),
         ]
     }
 }
@@ -213,7 +227,9 @@ pub(super) fn drain(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
 /// Parses `rolling restart [STATEFULSET | POD…] [OPTION…]`.
 pub(super) fn rolling_restart(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("restart")?;
-    cursor.take_if("statefulset").or_else(|| cursor.take_if("sts"));
+    if cursor.take_if("statefulset").is_none() {
+        cursor.take_if("sts");
+    }
     parse(cursor, PodAction::RollingRestart)
 }
 
@@ -222,58 +238,86 @@ const OPTIONS: &str = "with without same new prestop one-at-a-time readiness pro
                        min-ready grace loading for probe-delay policy nodes-conf max-unavailable \
                        min-available";
 
+/// Parses the targets, options and kubectl flags of a pod step, which may come in any order.
 fn parse(cursor: &mut Cursor<'_>, action: PodAction) -> Result<Step, Diagnostic> {
-    let roster = cursor.roster();
-    let mut options = roster.chart.map_or(action.defaults(), |chart| action.defaults_with(chart));
+    let mut options = match cursor.roster().chart {
+        Some(chart) => action.defaults_with(chart),
+        None => action.defaults(),
+    };
+
     let mut flags = Flags::default();
     let mut targets = Vec::new();
     while let Some(word) = cursor.peek() {
         if word.text.starts_with('-') {
             flags.read(cursor, action)?;
-            continue;
-        }
-        if OPTIONS.split(' ').any(|name| name == word.text) {
-            option(cursor, action, &mut options)?;
-            continue;
-        }
-        // kubectl also accepts `pod/cache-2` and `statefulset/cache`.
-        let name = word.text.rsplit('/').next().unwrap_or_default();
-        let group = match action {
-            PodAction::RollingRestart => stateful_set(roster, name),
-            _ if name == "all" => roster.members().collect(),
-            PodAction::Drain => roster.group(GroupKind::Host, name).to_vec(),
-            PodAction::Delete => Vec::new(),
-        };
-        let more = if !group.is_empty() {
-            cursor.take("")?;
-            group.into_iter().map(|node| (node, word.span.clone())).collect()
-        } else if name != word.text {
-            let pod = Word { text: name.to_owned(), ..cursor.take("")?.clone() };
-            vec![(node(&pod, roster)?, pod.span)]
+        } else if OPTIONS.split(' ').any(|name| name == word.text) {
+            parse_option(cursor, action, &mut options)?;
         } else {
-            let is_first = targets.is_empty();
-            cursor
-                .node_or_group()
-                .map_err(|error| explain(error, word, action, is_first, roster))?
-        };
-        cursor.reject_duplicates(&targets, &more)?;
-        targets.extend(more);
+            let pods = parse_target(cursor, word, action, targets.is_empty())?;
+            cursor.reject_duplicates(&targets, &pods)?;
+            targets.extend(pods);
+        }
     }
     flags.apply(action, &mut options);
 
-    let mut nodes: Vec<NodeNo> = targets.into_iter().map(|(node, _)| node).collect();
-    match action {
-        _ if !nodes.is_empty() => {}
-        PodAction::Delete if flags.selects_all => nodes = roster.members().collect(),
+    let nodes = if targets.is_empty() {
+        implicit_targets(cursor, action, &flags)?
+    } else {
+        targets.into_iter().map(|(node, _)| node).collect()
+    };
+    Ok(Step::Pods(PodStep { action, nodes, options }))
+}
+
+/// Parses a pod, worker or StatefulSet, and returns its nodes. `word` is the cursor's next word.
+fn parse_target(
+    cursor: &mut Cursor<'_>,
+    word: &Word,
+    action: PodAction,
+    is_first: bool,
+) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
+    let roster = cursor.roster();
+    // kubectl also accepts a resource type, as in `pod/cache-2` and `statefulset/cache`.
+    let name = word.text.rsplit('/').next().unwrap_or_default();
+    let has_resource_type = name != word.text;
+
+    let group = match action {
+        PodAction::RollingRestart => stateful_set(roster, name),
+        PodAction::Drain | PodAction::Delete if name == "all" => roster.members().collect(),
+        PodAction::Drain => roster.group(GroupKind::Host, name).to_vec(),
+        PodAction::Delete => Vec::new(),
+    };
+    if !group.is_empty() {
+        cursor.take("a group of pods")?;
+        return Ok(group.into_iter().map(|node| (node, word.span.clone())).collect());
+    }
+
+    if has_resource_type {
+        cursor.take("a pod")?;
+        let pod = Word { text: name.to_owned(), ..word.clone() };
+        return Ok(vec![(node(&pod, roster)?, pod.span)]);
+    }
+    cursor.node_or_group().map_err(|error| explain(error, word, action, is_first, roster))
+}
+
+/// Returns the nodes of a step that names no target.
+fn implicit_targets(
+    cursor: &Cursor<'_>,
+    action: PodAction,
+    flags: &Flags,
+) -> Result<Vec<NodeNo>, Diagnostic> {
+    let roster = cursor.roster();
+    let nodes: Vec<NodeNo> = match action {
+        PodAction::Delete if flags.selects_all => roster.members().collect(),
         PodAction::Delete => return Err(cursor.missing("a pod")),
         PodAction::Drain => return Err(cursor.missing("a worker")),
-        PodAction::RollingRestart => nodes = stateful_set(roster, "all"),
-    }
+        PodAction::RollingRestart => stateful_set(roster, "all"),
+    };
+
     if nodes.is_empty() {
         let sets = stateful_sets(roster).join(", ");
         return Err(cursor.missing(&format!("the name of a StatefulSet: {sets}")));
     }
-    Ok(Step::Pods(PodStep { action, nodes, options }))
+    Ok(nodes)
 }
 
 /// Improves the error for a word that is neither a target nor an option.
@@ -284,15 +328,23 @@ fn explain(
     is_first: bool,
     roster: &Roster,
 ) -> Diagnostic {
-    let is_plain = !word.text.contains(|c: char| c.is_ascii_digit() || c == '{');
-    let (what, names) = match action {
-        _ if error.span != word.span => return error,
-        _ if is_plain && !is_first => ("an option", OPTIONS.split(' ').collect()),
-        PodAction::Drain => ("a worker", roster.group_names(GroupKind::Host).collect()),
-        PodAction::RollingRestart if is_plain => ("a StatefulSet or pod", stateful_sets(roster)),
-        _ => return error,
-    };
-    unknown(word, what, &names.into_iter().map(|name| (name, ())).collect::<Vec<_>>())
+    if error.span != word.span {
+        return error;
+    }
+
+    let may_be_node = word.text.contains(|c: char| c.is_ascii_digit() || c == '{');
+    if !may_be_node && !is_first {
+        return unknown_name(word, "an option", OPTIONS.split(' ').collect());
+    }
+    match action {
+        PodAction::Drain => {
+            unknown_name(word, "a worker", roster.group_names(GroupKind::Host).collect())
+        }
+        PodAction::RollingRestart if !may_be_node => {
+            unknown_name(word, "a StatefulSet or pod", stateful_sets(roster))
+        }
+        _ => error,
+    }
 }
 
 fn ordinal(roster: &Roster, node: NodeNo) -> Option<(&str, u32)> {
@@ -320,26 +372,31 @@ fn stateful_sets(roster: &Roster) -> Vec<&str> {
 /// there are several StatefulSets, which Kubernetes would restart independently.
 fn stateful_set(roster: &Roster, name: &str) -> Vec<NodeNo> {
     let is_all = name == "all" && stateful_sets(roster).len() < 2;
-    let is_in_set = |&node: &NodeNo| is_all || ordinal(roster, node).is_some_and(|it| it.0 == name);
-    let mut named: Vec<(u32, NodeNo)> = Vec::new();
-    let mut nodes = Vec::new();
-    for node in roster.members().filter(is_in_set) {
-        let Some((_, ordinal)) = ordinal(roster, node) else {
-            nodes.push(node);
-            continue;
-        };
-        // An insertion sort, because the standard one adds kilobytes to the browser build.
-        named.insert(named.partition_point(|other| other.0 < ordinal), (ordinal, node));
+    let mut by_ordinal: Vec<(u32, NodeNo)> = Vec::new();
+    let mut unnamed = Vec::new();
+    for node in roster.members() {
+        match ordinal(roster, node) {
+            Some((set, ordinal)) if is_all || set == name => {
+                // An insertion sort, because the standard one adds kilobytes to the browser build.
+                let index = by_ordinal.partition_point(|&(other, _)| other < ordinal);
+                by_ordinal.insert(index, (ordinal, node));
+            }
+            None if is_all => unnamed.push(node),
+            _ => {}
+        }
     }
 
-    // Nodes without a pod name fill the gaps between the known ordinals.
-    for (ordinal, node) in named {
+    // Pod N is placed N positions from the end, so nodes without a pod name fill the gaps between
+    // the known ordinals.
+    let mut nodes = unnamed;
+    for (ordinal, node) in by_ordinal {
         nodes.insert(nodes.len().saturating_sub(ordinal as usize), node);
     }
     nodes
 }
 
-fn option(
+/// Parses one of the [`OPTIONS`] with its value, and stores it in `options`.
+fn parse_option(
     cursor: &mut Cursor<'_>,
     action: PodAction,
     options: &mut PodOptions,
@@ -394,7 +451,7 @@ fn option(
             options.budget = Some(Budget::MinAvailable(count));
         }
         "readiness" => options.readiness = cursor.one_of("a readiness probe", &Readiness::ALL)?,
-        _ => return Err(unknown::<()>(word, "an option", &[])),
+        _ => return Err(unknown_name(word, "an option", Vec::new())),
     }
     Ok(())
 }

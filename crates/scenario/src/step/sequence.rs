@@ -65,13 +65,15 @@ impl Sequence {
     /// Fails if `repeat` is malformed, or if `after` delays a step that others follow.
     pub fn split(line: Line) -> Result<Sequence, Diagnostic> {
         let (rounds, mut rest) = strip_repeat(line)?;
-        if rounds.is_none() && !(rest.text.contains(',') && opens_sequence(&rest.text)) {
+        let may_be_sequence =
+            rounds.is_some() || (rest.text.contains(',') && opens_sequence(&rest.text));
+        if !may_be_sequence {
             return Ok(Sequence { rounds, steps: vec![rest] });
         }
 
         let mut steps = Vec::new();
         while let Some((comma, next)) = find_separator(&rest) {
-            let step = rest.part(0..rest.text[..comma].trim_end().len());
+            let step = rest.trimmed_part(0..comma);
             reject_delay(&step)?;
             steps.push(step);
             rest = rest.part(next..rest.text.len());
@@ -93,9 +95,10 @@ fn strip_repeat(line: Line) -> Result<(Option<Located<u64>>, Line), Diagnostic> 
     if line.text.split_whitespace().next() != Some("repeat") {
         return Ok((None, line));
     }
+
+    // The body starts after `repeat N` and the optional `times:`.
     let words = line.words()?;
-    let bare = |word: &Word| word.text.trim_end_matches([':', ',']).to_owned();
-    let body = words.iter().skip(2).find(|word| !matches!(bare(word).as_str(), "times" | ""));
+    let body = words.iter().skip(2).find(|word| !matches!(without_punctuation(word), "times" | ""));
     let Some(body) = body else {
         let label = "expected a count and the steps to repeat";
         return Err(Diagnostic::new("incomplete `repeat`", line.whole(), label).hint(
@@ -104,16 +107,21 @@ fn strip_repeat(line: Line) -> Result<(Option<Located<u64>>, Line), Diagnostic> 
         ));
     };
 
-    let count = bare(&words[1]);
+    let count = without_punctuation(&words[1]);
     let span = words[1].span.clone();
-    let value = units::count(&count, 1, u64::from(u32::MAX))
-        .map_err(|error| bad_value("a repeat count", &count, span.clone(), error))?;
+    let value = units::count(count, 1, u64::from(u32::MAX))
+        .map_err(|error| bad_value("a repeat count", count, span.clone(), error))?;
     Ok((Some(Located { value, span }), line.part(body.at..line.text.len())))
+}
+
+fn without_punctuation(word: &Word) -> &str {
+    word.text.trim_end_matches([':', ','])
 }
 
 fn opens_sequence(text: &str) -> bool {
     // These commands take no free text, so a comma cannot belong to an argument.
-    if ["failover ", "cluster info,", "cluster nodes,"].iter().any(|it| text.starts_with(it)) {
+    let commands = ["failover ", "cluster info,", "cluster nodes,"];
+    if commands.iter().any(|command| text.starts_with(command)) {
         return true;
     }
     let verb = first_verb(text);
@@ -139,31 +147,56 @@ fn find_separator(line: &Line) -> Option<(usize, usize)> {
     }
 
     for (comma, _) in text.match_indices(',') {
-        let mut next = text[comma + 1..].trim_start();
-        for filler in ["and ", "then "] {
-            next = next.strip_prefix(filler).unwrap_or(next).trim_start();
-        }
-        if !starts_step(next) || text[..comma].ends_with('\\') {
+        let after_comma = &text[comma + 1..];
+        let next_step = skip_fillers(after_comma);
+        let is_escaped = text[..comma].ends_with('\\');
+        if is_escaped || !starts_step(next_step) {
             continue;
         }
+
         // This fails if the comma is inside quotes.
         let Ok(words) = normalise_line(line.part(0..comma)).and_then(|step| step.words()) else {
             continue;
         };
-        let has = |choices: &[&str]| words.iter().any(|word| is_one_of(word, choices));
+        if ends_inside_command(&verb, &words) {
+            continue;
+        }
 
         // Without a space, the comma may be part of a value or of a list such as `zone a,b`.
-        let is_spaced = text[comma + 1..].starts_with(char::is_whitespace);
-        let has_free_text = !(is_fault_verb(&verb) || verb == "wait")
-            || has(&["zone", "host", "key", "workload", "heard"])
-            || has(&REPLY_TESTS);
-        let is_inside_command =
-            matches!(verb.as_str(), "wait" | "expect") && has(&["on", "via"]) && !has(&REPLY_TESTS);
-        if (is_spaced || !has_free_text) && !is_inside_command {
-            return Some((comma, text.len() - next.len()));
+        if after_comma.starts_with(char::is_whitespace) || !has_free_text(&verb, &words) {
+            return Some((comma, text.len() - next_step.len()));
         }
     }
     None
+}
+
+/// Skips a leading `and`, `then` or `and then`.
+fn skip_fillers(text: &str) -> &str {
+    let mut rest = text.trim_start();
+    for filler in ["and ", "then "] {
+        rest = rest.strip_prefix(filler).unwrap_or(rest).trim_start();
+    }
+    rest
+}
+
+/// Returns true if an assertion has begun a Redis command, but not yet the test for its reply.
+fn ends_inside_command(verb: &str, words: &[Word]) -> bool {
+    matches!(verb, "wait" | "expect")
+        && contains_any(words, &["on", "via"])
+        && !contains_any(words, &REPLY_TESTS)
+}
+
+/// Returns true if a step may contain names or values that the user has chosen.
+fn has_free_text(verb: &str, words: &[Word]) -> bool {
+    if !is_fault_verb(verb) && verb != "wait" {
+        return true;
+    }
+    contains_any(words, &["zone", "host", "key", "workload", "heard"])
+        || contains_any(words, &REPLY_TESTS)
+}
+
+fn contains_any(words: &[Word], keywords: &[&str]) -> bool {
+    words.iter().any(|word| is_one_of(word, keywords))
 }
 
 fn starts_step(text: &str) -> bool {
@@ -178,7 +211,7 @@ fn starts_step(text: &str) -> bool {
 /// Rejects `after 5s kill 7002, restart`, which would restart the node before killing it.
 fn reject_delay(step: &Line) -> Result<(), Diagnostic> {
     let words = normalise_line(step.clone())?.words()?;
-    let mut prefixes = words.iter().step_by(2).take_while(|it| is_one_of(it, &["at", "after"]));
+    let mut prefixes = words.iter().step_by(2).take_while(|word| is_one_of(word, &["at", "after"]));
     if !prefixes.any(|word| word.text == "after") {
         return Ok(());
     }
@@ -193,45 +226,63 @@ fn reject_delay(step: &Line) -> Result<(), Diagnostic> {
 fn fill_in_nodes(step: &mut Line, previous: &mut Option<String>) -> Result<(), Diagnostic> {
     let canonical = normalise_line(step.clone())?;
     let Ok(words) = canonical.words() else { return Ok(()) };
-    let prefix = canonical.text.split_whitespace().count() - from_verb(&canonical.text).count();
-    let words = words.get(prefix..).unwrap_or_default();
+    // Skip `at TIME` and `after DURATION`.
+    let verb_index = canonical.text.split_whitespace().count() - from_verb(&canonical.text).count();
+    let words = words.get(verb_index..).unwrap_or_default();
 
-    let operands = if let Some(operands) = after_any(words, &NODE_ACTIONS) {
-        let nodes = node_list(operands);
-        if !matches!(nodes.as_str(), "" | "it" | "them") {
-            if words[0].text != "log" {
-                *previous = Some(nodes);
-            }
-            return Ok(());
-        }
-        operands
-    } else if let Some(operands) = after_any(words, &["wait until", "expect"]) {
-        if !operands.first().is_some_and(|it| it.text == "it" || is_one_of(it, &PREDICATES)) {
-            return Ok(());
-        }
-        operands
-    } else {
-        let is_fault = words.first().is_some_and(|verb| is_fault_verb(&verb.text));
-        if is_fault && words[0].text != "heal" {
-            *previous = only_target(words);
-        }
+    let Some(operands) = operands_without_nodes(words) else {
+        update_target(words, previous);
         return Ok(());
     };
-
     let Some(nodes) = previous else {
         let label = "no earlier fault on this line has a single target";
         return Err(Diagnostic::new("this step needs a node", step.whole(), label));
     };
-    let end = canonical.text.trim_end().len();
+
     *step = canonical;
-    match operands.first() {
-        None => step.replace(end..end, &format!(" {nodes}")),
+    insert_nodes(step, operands.first(), nodes);
+    Ok(())
+}
+
+/// Returns the operands of a step whose nodes are omitted or replaced by a pronoun.
+fn operands_without_nodes(words: &[Word]) -> Option<&[Word]> {
+    if let Some(operands) = after_any(words, &NODE_ACTIONS) {
+        let omits_nodes = matches!(node_list(operands).as_str(), "" | "it" | "them");
+        return omits_nodes.then_some(operands);
+    }
+
+    let condition = after_any(words, &["wait until", "expect"])?;
+    let first = condition.first()?;
+    let omits_nodes = first.text == "it" || is_one_of(first, &PREDICATES);
+    omits_nodes.then_some(condition)
+}
+
+/// Records the nodes that a step acts on, for later steps that omit theirs.
+fn update_target(words: &[Word], target: &mut Option<String>) {
+    let Some(verb) = words.first() else { return };
+    if verb.text == "log" || verb.text == "heal" {
+        return;
+    }
+
+    if let Some(operands) = after_any(words, &NODE_ACTIONS) {
+        *target = Some(node_list(operands));
+    } else if is_fault_verb(&verb.text) {
+        *target = only_target(words);
+    }
+}
+
+/// Inserts `nodes` before the first operand of a step, or in its place if it is a pronoun.
+fn insert_nodes(step: &mut Line, first_operand: Option<&Word>, nodes: &str) {
+    match first_operand {
+        None => {
+            let end = step.text.trim_end().len();
+            step.replace(end..end, &format!(" {nodes}"));
+        }
         Some(word) if is_one_of(word, &["it", "them"]) => {
             step.replace(word.at..word.at + word.text.len(), nodes);
         }
         Some(word) => step.replace(word.at..word.at, &format!("{nodes} ")),
     }
-    Ok(())
 }
 
 /// Returns the target of a fault that is not one of the [`NODE_ACTIONS`]. A fault between two named
@@ -254,12 +305,42 @@ fn after_any<'w>(words: &'w [Word], phrases: &[&str]) -> Option<&'w [Word]> {
     })
 }
 
+/// Returns the text of the node list at the start of `operands`.
 fn node_list(operands: &[Word]) -> String {
-    let nodes = operands.iter().take_while(|word| !is_one_of(word, &AFTER_NODES));
-    let written = |it: &Word| if it.quoted { format!("'{}'", it.text) } else { it.text.clone() };
-    nodes.map(written).collect::<Vec<_>>().join(" ")
+    let names: Vec<String> = operands
+        .iter()
+        .take_while(|word| !is_one_of(word, &AFTER_NODES))
+        .map(|word| if word.quoted { format!("'{}'", word.text) } else { word.text.clone() })
+        .collect();
+    names.join(" ")
 }
 
 fn is_one_of(word: &Word, choices: &[&str]) -> bool {
     !word.quoted && choices.contains(&word.text.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps(text: &str) -> Vec<String> {
+        let sequence = Sequence::split(Line::detached(text)).unwrap();
+        sequence.steps.into_iter().map(|step| step.text).collect()
+    }
+
+    #[test]
+    fn omitted_nodes_come_from_the_last_fault() {
+        assert_eq!(
+            steps("kill 7002, log 7000, and then restart it"),
+            ["kill 7002", "log 7000", "restart 7002"]
+        );
+        assert!(Sequence::split(Line::detached("kill 7002, cut 7000 -> 7001, restart")).is_err());
+    }
+
+    #[test]
+    fn commas_in_lists_and_commands_do_not_separate_steps() {
+        for line in ["kill 7000, 7001", "kill zone a,start", "expect on 7000 echo a, stop = x"] {
+            assert_eq!(steps(line), [line]);
+        }
+    }
 }

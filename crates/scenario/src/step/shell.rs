@@ -99,13 +99,16 @@ const FILES: &str =
 
 /// Returns a hint if `verb` is a shell command, a shell keyword or a variable assignment.
 pub(super) fn hint_for(verb: &str) -> Option<&'static str> {
-    let known = VERBS.iter().find(|(known, _)| *known == verb).map(|(_, hint)| *hint);
-    known.or_else(|| {
-        let (name, _) = verb.split_once('=')?;
-        let variable = VARIABLES.iter().find(|(known, _)| *known == name).map(|(_, hint)| *hint);
-        let is_variable = name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
-        variable.or_else(|| is_variable.then_some(VALUE))
-    })
+    if let Some((_, hint)) = VERBS.iter().find(|(known, _)| *known == verb) {
+        return Some(hint);
+    }
+
+    let (name, _) = verb.split_once('=')?;
+    if let Some((_, hint)) = VARIABLES.iter().find(|(known, _)| *known == name) {
+        return Some(hint);
+    }
+    let is_variable = name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
+    is_variable.then_some(VALUE)
 }
 
 /// Splits a command line into the command and the programs that it is piped to.
@@ -113,25 +116,28 @@ pub(super) fn hint_for(verb: &str) -> Option<&'static str> {
 /// # Errors
 /// Fails if the line uses an unsupported shell feature.
 pub(super) fn read(line: &Line) -> Result<Pipeline, Diagnostic> {
-    let (mut ends, mut end) = (Vec::new(), line.text.len());
-    for (at, sign) in operators(&line.text) {
-        match sign {
-            "|" if !line.text[at + 1..].trim().is_empty() => ends.push(at),
+    let mut pipes = Vec::new();
+    let mut line_end = line.text.len();
+    for (offset, operator) in operators(&line.text) {
+        match operator {
+            "|" if !line.text[offset + 1..].trim().is_empty() => pipes.push(offset),
             // The rest of the line is a comment.
             "#" => {
-                end = at;
+                line_end = offset;
                 break;
             }
-            sign => return Err(refused(line, at, sign)),
+            _ => return Err(refused(line, offset, operator)),
         }
     }
-    let Some(&first) = ends.first() else {
-        return Ok(Pipeline { command: line.part(0..end), filters: Vec::new() });
-    };
-    let nexts = ends.iter().skip(1).copied().chain([end]);
-    let parts = ends.iter().zip(nexts).map(|(&begin, end)| line.part(begin + 1..end));
-    let filters: Result<Vec<Filter>, Diagnostic> = parts.map(|part| filter(&part)).collect();
-    Ok(Pipeline { command: line.part(0..first), filters: filters? })
+
+    let mut filters = Vec::new();
+    for (index, &pipe) in pipes.iter().enumerate() {
+        let filter_end = pipes.get(index + 1).copied().unwrap_or(line_end);
+        filters.push(filter(&line.part(pipe + 1..filter_end))?);
+    }
+
+    let command_end = pipes.first().copied().unwrap_or(line_end);
+    Ok(Pipeline { command: line.part(0..command_end), filters })
 }
 
 fn filter(part: &Line) -> Result<Filter, Diagnostic> {
@@ -157,10 +163,10 @@ fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
     let known = REFUSED.iter().find(|(known, ..)| *known == sign);
     let (_, label, hint) = known.copied().unwrap_or((sign, "not supported in a step", SEPARATE));
     let span = line.source_span(sign_span(&line.text, at, sign));
-    let name = if sign == "`" { "backticks".to_owned() } else { format!("`{sign}`") };
     let message = match sign {
         "|" => "missing program after the pipe".to_owned(),
-        _ => format!("unsupported shell syntax: {name}"),
+        "`" => "unsupported shell syntax: backticks".to_owned(),
+        _ => format!("unsupported shell syntax: `{sign}`"),
     };
     Diagnostic::new(message, span, label).hint(hint)
 }
@@ -179,49 +185,54 @@ fn sign_span(text: &str, at: usize, sign: &str) -> ByteSpan {
 /// Returns the unquoted shell operators in a line, with their offsets.
 fn operators(text: &str) -> Vec<(usize, &'static str)> {
     let mut found = Vec::new();
-    let mut quote = None;
-    let mut chars = text.char_indices().peekable();
-    while let Some((at, c)) = chars.next() {
-        match (quote, c) {
+    let mut open_quote = None;
+    let mut chars = text.char_indices();
+    while let Some((offset, c)) = chars.next() {
+        match (open_quote, c) {
+            // A backslash escapes the next character, except in single quotes.
             (Some('"') | None, '\\') => {
                 chars.next();
             }
-            (Some(open), _) => quote = quote.filter(|_| open != c),
-            (None, '"' | '\'') => quote = Some(c),
-            (None, _) if !c.is_ascii_punctuation() => {}
-            (None, _) => {
-                let Some(sign) = operator_at(text, at) else { continue };
-                found.push((at, sign));
-                for _ in 1..sign.len() {
+            (Some(quote), _) if c == quote => open_quote = None,
+            (None, '"' | '\'') => open_quote = Some(c),
+            (None, _) if c.is_ascii_punctuation() => {
+                let Some(operator) = operator_at(text, offset) else { continue };
+                found.push((offset, operator));
+                // Skip the rest of an operator such as `&&`.
+                for _ in 1..operator.len() {
                     chars.next();
                 }
             }
+            _ => {}
         }
     }
     found
 }
 
-/// Returns the shell operator at offset `at`, or `None` if the character is literal there.
-fn operator_at(text: &str, at: usize) -> Option<&'static str> {
-    let (before, here) = text.split_at(at);
-    let sign = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
-    let sign = sign.into_iter().find(|sign| here.starts_with(sign))?;
-    let after = &here[sign.len()..];
-    let begins = before.is_empty() || before.ends_with(char::is_whitespace);
-    let ends = after.is_empty() || after.starts_with(char::is_whitespace);
-    let is_apart = match sign {
+/// Returns the shell operator at `offset`, or `None` if the character is literal there.
+fn operator_at(text: &str, offset: usize) -> Option<&'static str> {
+    // Each operator comes before its prefixes, so that the longest one matches.
+    const OPERATORS: [&str; 11] = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
+    let (before, rest) = text.split_at(offset);
+    let operator = OPERATORS.into_iter().find(|operator| rest.starts_with(operator))?;
+    let after = &rest[operator.len()..];
+
+    // Keys often contain these characters, so most of them are literal inside a word.
+    let starts_word = before.is_empty() || before.ends_with(char::is_whitespace);
+    let ends_word = after.is_empty() || after.starts_with(char::is_whitespace);
+    let is_operator = match operator {
         "$(" => true,
         "$" => after.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
-        "`" => begins || after.contains('`'),
-        "#" => begins && ends,
+        "`" => starts_word || after.contains('`'),
+        "#" => starts_word && ends_word,
         // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
-            let is_numbered = [" 1", " 2", "&"].iter().any(|number| before.ends_with(number));
-            begins || ends || is_numbered || is_file(after)
+            let has_descriptor = [" 1", " 2", "&"].iter().any(|fd| before.ends_with(fd));
+            starts_word || ends_word || has_descriptor || is_file(after)
         }
-        _ => begins || ends || is_program(after),
+        _ => starts_word || ends_word || is_program(after),
     };
-    is_apart.then_some(sign)
+    is_operator.then_some(operator)
 }
 
 fn is_file(behind: &str) -> bool {

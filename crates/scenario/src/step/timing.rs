@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::diagnostic::Diagnostic;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use crate::units;
-use crate::words::{Word, bad_value};
+use crate::words::Word;
 use sim_engine::world::schedule::NetworkBaseline;
 use sim_store::time::{Span, Time};
 
@@ -40,28 +40,30 @@ pub(super) const FAULTS: [&str; 25] = [
 ];
 
 /// Splits a trailing `for DURATION` off a fault or an `expect` step.
-pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnostic> {
-    let is_time = |word: &Word| matches!(word.text.as_str(), "at" | "after");
-    let verb = words.chunks(2).find(|pair| !is_time(&pair[0])).map(|pair| pair[0].text.as_str());
-    // In `expect on all get for same`, `for` is a key.
-    let is_period = verb == Some("expect")
-        && words.last().is_some_and(|it| it.text.starts_with(|c: char| c.is_ascii_digit()));
-    match words {
-        [before @ .., keyword, time]
-            if keyword.text == "for"
-                && !keyword.quoted
-                && (is_period || verb.is_some_and(|verb| FAULTS.contains(&verb))) =>
-        {
-            let lasts = units::positive(&time.text)
-                .map_err(|error| bad_value("a duration", &time.text, time.span.clone(), error))?;
-            Ok((before, Some(lasts)))
-        }
-        _ => Ok((words, None)),
+pub(super) fn split_duration(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnostic> {
+    let [step @ .., keyword, duration] = words else { return Ok((words, None)) };
+    if !keyword.is_keyword("for") {
+        return Ok((words, None));
     }
+
+    // The verb follows any `at TIME` and `after DURATION`.
+    let verb = words.iter().step_by(2).find(|word| word.text != "at" && word.text != "after");
+    let has_duration = match verb.map(|word| word.text.as_str()) {
+        // In `expect on all get for same`, `for` is a key.
+        Some("expect") => duration.text.starts_with(|c: char| c.is_ascii_digit()),
+        Some(verb) => FAULTS.contains(&verb),
+        None => false,
+    };
+    if !has_duration {
+        return Ok((words, None));
+    }
+
+    Ok((step, Some(duration.parse_with("a duration", units::positive)?)))
 }
 
 fn can_be_watched(step: &Step) -> bool {
-    matches!(step, Step::ExpectReply(_)) || step.condition().is_some_and(|it| !it.reads_output())
+    matches!(step, Step::ExpectReply(_))
+        || step.condition().is_some_and(|condition| !condition.reads_output())
 }
 
 /// Rejects `after` and `for` on steps that do not support them.
@@ -73,19 +75,29 @@ pub(super) fn check(
     nodes: u32,
 ) -> Result<(), Diagnostic> {
     let Some(verb) = verb else { return Ok(()) };
-    if lasts.is_some() && step.is_assertion() && !can_be_watched(step) {
-        let message = "this expectation does not accept `for DURATION`";
-        let error = Diagnostic::new(message, verb.span.clone(), "can only be checked once");
-        return Err(error.hint("put a `wait` step before it"));
+
+    if lasts.is_some() {
+        if step.is_assertion() && !can_be_watched(step) {
+            let message = "this expectation does not accept `for DURATION`";
+            let error = Diagnostic::new(message, verb.span.clone(), "can only be checked once");
+            return Err(error.hint("put a `wait` step before it"));
+        }
+        if !step.is_assertion() && !can_be_undone(step, nodes) {
+            let message = "this step does not accept `for DURATION`";
+            return Err(Diagnostic::new(message, verb.span.clone(), "cannot be undone"));
+        }
     }
-    if lasts.is_some() && !step.is_assertion() && !can_be_undone(step, nodes) {
-        let message = "this step does not accept `for DURATION`";
-        let label = "cannot be undone";
-        return Err(Diagnostic::new(message, verb.span.clone(), label));
+
+    if after.is_some() && !can_be_delayed(step) {
+        let message = "this step cannot be delayed with `after`";
+        let label = "only faults, redis-cli, comments and `start workload` can be delayed";
+        let hint = "remove `after`, and put a `wait` step before this one";
+        return Err(Diagnostic::new(message, verb.span.clone(), label).hint(hint));
     }
-    if after.is_none() {
-        return Ok(());
-    }
+    Ok(())
+}
+
+fn can_be_delayed(step: &Step) -> bool {
     match step {
         Step::Process(..)
         | Step::RestartAt(..)
@@ -93,14 +105,9 @@ pub(super) fn check(
         | Step::Disturb(_)
         | Step::Pattern(_)
         | Step::StartWorkload(_)
-        | Step::Note(_) => Ok(()),
-        Step::Command(Command::RedisCli(cli)) if cli.manner != CliRunMode::Background => Ok(()),
-        _ => {
-            let message = "this step cannot be delayed with `after`";
-            let label = "only faults, redis-cli, comments and `start workload` can be delayed";
-            let hint = "remove `after`, and put a `wait` step before this one";
-            Err(Diagnostic::new(message, verb.span.clone(), label).hint(hint))
-        }
+        | Step::Note(_) => true,
+        Step::Command(Command::RedisCli(cli)) => cli.manner != CliRunMode::Background,
+        _ => false,
     }
 }
 

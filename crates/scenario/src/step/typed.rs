@@ -147,43 +147,42 @@ pub struct ShownFile {
     pub filters: Vec<Filter>,
 }
 
-/// Attaches a pipeline to a command step. `pipes` is the offset in `line` at which the pipeline
-/// starts.
+/// Attaches a pipeline to a command step. `first_pipe` is the offset in `line` at which the
+/// pipeline starts.
 pub(super) fn attach_filters(
     step: &mut Step,
     line: &Line,
-    pipes: usize,
+    first_pipe: usize,
     filters: Vec<Filter>,
 ) -> Result<(), Diagnostic> {
-    let refuse = |why: &str| {
-        let pipe = line.text.find('|').unwrap_or(0);
-        Err(Diagnostic::new(
-            "the output of this step cannot be piped",
-            line.source_span(pipe..pipe + 1),
-            why,
-        ))
-    };
+    if filters.is_empty() {
+        return Ok(());
+    }
+
     match step {
-        _ if filters.is_empty() => Ok(()),
         Step::Command(Command::RedisCli(cli)) => {
             if let CliRunMode::Aborted(_) = cli.manner {
-                return refuse("an aborted redis-cli does not flush its buffered output");
+                let reason = "an aborted redis-cli does not flush its buffered output";
+                return Err(cannot_pipe(line, reason));
             }
-            let gap = line.text[..pipes].trim_end().len();
-            cli.line.push_str(line.text[gap..].trim_end());
+            // The transcript shows the pipeline as it was written.
+            let command_end = line.text[..first_pipe].trim_end().len();
+            cli.line.push_str(line.text[command_end..].trim_end());
             cli.filters = filters;
-            Ok(())
         }
-        Step::Command(Command::Show(document)) => {
-            document.filters = filters;
-            Ok(())
-        }
+        Step::Command(Command::Show(file)) => file.filters = filters,
         Step::Log(nodes) => {
             *step = Step::Command(Command::PipedLogs(std::mem::take(nodes), filters));
-            Ok(())
         }
-        _ => refuse("only redis-cli, `cat` and `log` can be piped"),
+        _ => return Err(cannot_pipe(line, "only redis-cli, `cat` and `log` can be piped")),
     }
+    Ok(())
+}
+
+fn cannot_pipe(line: &Line, reason: &str) -> Diagnostic {
+    let pipe = line.text.find('|').unwrap_or(0);
+    let span = line.source_span(pipe..pipe + 1);
+    Diagnostic::new("the output of this step cannot be piped", span, reason)
 }
 
 /// Parses `redis-cli …`.
@@ -197,15 +196,17 @@ pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
         "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
     const REQUESTS: &str = "a number of requests, followed by `:`";
     cursor.keyword("after")?;
+
     let word = cursor.take(REQUESTS).map_err(|diagnostic| diagnostic.hint(EXAMPLE))?;
     let number = word.text.strip_suffix(':').unwrap_or(&word.text);
-    let count = units::count(number, 1, u64::from(u32::MAX));
-    let digits = word.span.start..word.span.start + number.len();
-    let count = count.map_err(|error| bad_value("a number of requests", number, digits, error))?;
+    let number_span = word.span.start..word.span.start + number.len();
+    let count = units::count(number, 1, u64::from(u32::MAX))
+        .map_err(|error| bad_value("a number of requests", number, number_span, error))?;
     let Some(count) = u32::try_from(count).ok().and_then(NonZeroU32::new) else {
         return Err(cursor.missing(REQUESTS));
     };
-    if number.len() == word.text.len() {
+
+    if !word.text.ends_with(':') {
         let end = word.span.end;
         let diagnostic = Diagnostic::new("missing colon", end..end, "expected `:`");
         return Err(diagnostic.hint(EXAMPLE));
@@ -281,21 +282,25 @@ fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
 /// typos.
 fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
-    let options = client_options(&texts);
-    if let Some(word) = options.port.map(|at| &words[at]) {
-        let port = word.text.parse::<u16>();
-        if port.is_ok_and(|port| !roster.addresses().any(|address| address.port() == port)) {
+    if let Some(index) = client_options(&texts).port
+        && let Ok(port) = texts[index].parse::<u16>()
+        && !roster.addresses().any(|address| address.port() == port)
+    {
+        return Err(no_such_address(&words[index], roster));
+    }
+
+    // In an ordinary command, an argument that looks like an address may be any data.
+    if !texts.contains(&"--cluster") {
+        return Ok(());
+    }
+    for word in words {
+        if let Ok(address) = word.text.parse::<SocketAddr>()
+            && !roster.addresses().any(|known| known == address)
+        {
             return Err(no_such_address(word, roster));
         }
     }
-    let is_unknown = |word: &&Word| {
-        let address = word.text.parse::<SocketAddr>();
-        address.is_ok_and(|address| !roster.addresses().any(|known| known == address))
-    };
-    match words.iter().find(is_unknown).filter(|_| texts.contains(&"--cluster")) {
-        Some(word) => Err(no_such_address(word, roster)),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn check_command(words: &[Word]) -> Result<(), Diagnostic> {
@@ -350,23 +355,27 @@ const WITH_VALUE: [&str; 12] =
     ["-h", "-p", "-s", "-a", "--pass", "--user", "-u", "-r", "-i", "-n", "-d", "-D"];
 
 /// Returns the indices of redis-cli's own options, excluding their values and the Redis command.
-pub(super) fn option_places(words: &[&str]) -> Vec<usize> {
-    let (mut places, mut at, mut operands) = (Vec::new(), 0, 0);
-    while let Some(word) = words.get(at) {
+pub(super) fn option_indices(words: &[&str]) -> Vec<usize> {
+    let mut indices = Vec::new();
+    let mut cluster_operands = 0;
+    let mut index = 0;
+    while let Some(word) = words.get(index) {
         if word.starts_with('-') && word.len() > 1 {
-            places.push(at);
-            at += if WITH_VALUE.contains(word) { 2 } else { 1 };
+            indices.push(index);
+            index += if WITH_VALUE.contains(word) { 2 } else { 1 };
             continue;
         }
-        // Everything after `--cluster call ADDRESS` is also a Redis command.
-        let is_call = words[..at].contains(&"call") && operands == 2;
-        if !words[..at].contains(&"--cluster") || is_call {
+
+        // The Redis command starts at the first operand, or after `--cluster call ADDRESS`.
+        let earlier = &words[..index];
+        let follows_call = earlier.contains(&"call") && cluster_operands == 2;
+        if !earlier.contains(&"--cluster") || follows_call {
             break;
         }
-        operands += 1;
-        at += 1;
+        cluster_operands += 1;
+        index += 1;
     }
-    places
+    indices
 }
 
 pub(super) fn client_options(words: &[impl AsRef<str>]) -> ClientOptions {
@@ -439,16 +448,16 @@ pub(super) fn export(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
 /// Parses `mkdir …` or `cd …`, which have no effect.
 pub(super) fn no_op(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let words = cursor.rest_words();
-    let begins = |pair: &&[Word]| pair[0].text == "&&" || pair[0].text.ends_with(';');
-    let next = words.windows(2).filter(begins).map(|pair| &pair[1]);
-    match next.into_iter().find(|word| !matches!(word.text.as_str(), "mkdir" | "cd")) {
-        None => Ok(Step::Command(Command::Nothing)),
-        Some(word) => {
+    for (previous, word) in words.iter().zip(words.iter().skip(1)) {
+        let starts_command = previous.text == "&&" || previous.text.ends_with(';');
+        if starts_command && !matches!(word.text.as_str(), "mkdir" | "cd") {
             let message = format!("`{}` cannot follow another command", word.text);
-            Err(Diagnostic::new(message, word.span.clone(), "this command would be ignored")
-                .hint("write each command as a separate step"))
+            let error =
+                Diagnostic::new(message, word.span.clone(), "this command would be ignored");
+            return Err(error.hint("write each command as a separate step"));
         }
     }
+    Ok(Step::Command(Command::Nothing))
 }
 
 /// Resolves a path to a node and one of its files.
@@ -494,11 +503,12 @@ fn in_node_directory(word: &Word, roster: &Roster) -> Result<(NodeNo, NodeFile),
             .hint("include the node's port, as in `7000/redis.conf`"));
     };
     let directory = directory.rsplit('/').next().unwrap_or(directory);
-    let of = Word { text: directory.to_owned(), ..word.clone() };
-    let node = node(&of, roster)?;
-    roster.files().of(node, name).map(|file| (node, file)).ok_or_else(|| {
+    let node = node(&Word { text: directory.to_owned(), ..word.clone() }, roster)?;
+
+    let Some(file) = roster.files().of(node, name) else {
         let message = format!("unknown file `{name}`");
-        Diagnostic::new(message, word.span.clone(), "not in the node's directory")
-            .maybe_hint(suggest::hint(name, roster.files().names(node)))
-    })
+        return Err(Diagnostic::new(message, word.span.clone(), "not in the node's directory")
+            .maybe_hint(suggest::hint(name, roster.files().names(node))));
+    };
+    Ok((node, file))
 }

@@ -26,6 +26,7 @@ pub(super) fn wait(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     conjunction::parse(cursor, until)
 }
 
+/// Parses a single condition after `wait until`, with its optional timeout.
 fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     if inquiry::begins(cursor) {
         let (inquiry, limit) = inquiry::parse_with_limit(cursor)?;
@@ -34,9 +35,12 @@ fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     if let Some(text) = client::heard(cursor)? {
         return Ok(Step::WaitHeard(text, limit(cursor)?));
     }
+
     let first = cursor.peek().map(|word| word.span.clone());
     let condition = condition::parse(cursor)?;
-    if let (Condition::Output(_), Some(first)) = (innermost(&condition), first) {
+    if let Condition::Output(_) = innermost(&condition)
+        && let Some(first) = first
+    {
         let message = "cannot wait for output";
         return Err(Diagnostic::new(message, first, "the previous command's output never changes")
             .hint("use `expect output contains …` after the command"));
@@ -46,10 +50,7 @@ fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
 
 /// Parses an optional timeout, such as `within 30s`.
 fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
-    match cursor.take_if("within") {
-        Some(_) => cursor.value("a duration", units::positive).map(Some),
-        None => Ok(None),
-    }
+    cursor.value_after("within", "a duration", units::positive)
 }
 
 /// Parses `expect CONDITION`, `expect workload NAME …`, `expect invariants hold` or
@@ -58,6 +59,7 @@ pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
     conjunction::parse(cursor, expectation)
 }
 
+/// Parses a single assertion after `expect`.
 fn expectation(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     if inquiry::begins(cursor) {
         return inquiry::parse(cursor).map(Step::ExpectReply);

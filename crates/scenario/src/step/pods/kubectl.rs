@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::step::{PodAction, PodOptions};
 use crate::units::{self, InvalidValue};
-use crate::words::{Cursor, bad_value, unknown};
+use crate::words::{Cursor, Word, bad_value, unknown_name};
 use sim_store::time::Span;
 
 /// The flags that take a value, after `=` or as the next word.
@@ -26,6 +26,54 @@ fn is_in(list: &str, name: &str) -> bool {
     list.split(' ').any(|flag| flag == name)
 }
 
+/// A flag and its value, which is `true` for a bare switch.
+struct Flag<'a> {
+    name: &'a str,
+    value: &'a str,
+    /// The word that contains the value.
+    word: &'a Word,
+}
+
+impl<'a> Flag<'a> {
+    /// Parses `--name=value`, `--name value` or `--name`.
+    fn parse(cursor: &mut Cursor<'a>) -> Result<Flag<'a>, Diagnostic> {
+        let word = cursor.take("an option")?;
+        let (name, attached_value) = match word.text.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (word.text.as_str(), None),
+        };
+
+        if is_in(SELECTORS, name) {
+            let message = format!("`{name}` is not supported");
+            let label = "name the pods or workers instead";
+            return Err(Diagnostic::new(message, word.span.clone(), label));
+        }
+        if !is_in(WITH_VALUE, name) && !is_in(SWITCHES, name) {
+            let known = WITH_VALUE.split(' ').chain(SWITCHES.split(' '));
+            return Err(unknown_name(word, "an option", known.collect()));
+        }
+
+        if attached_value.is_none() && is_in(WITH_VALUE, name) {
+            let next = cursor.take("a value")?;
+            return Ok(Flag { name, value: &next.text, word: next });
+        }
+        Ok(Flag { name, value: attached_value.unwrap_or("true"), word })
+    }
+
+    fn parse_value<T>(
+        &self,
+        expected: &str,
+        parse: fn(&str) -> Result<T, InvalidValue>,
+    ) -> Result<T, Diagnostic> {
+        parse(self.value)
+            .map_err(|error| bad_value(expected, self.value, self.word.span.clone(), error))
+    }
+
+    fn is_on(&self) -> Result<bool, Diagnostic> {
+        self.parse_value("`true` or `false`", boolean)
+    }
+}
+
 /// The flags that affect the pods. They are applied together, because their order is irrelevant.
 #[derive(Default)]
 pub(super) struct Flags {
@@ -43,44 +91,19 @@ impl Flags {
         cursor: &mut Cursor<'_>,
         action: PodAction,
     ) -> Result<(), Diagnostic> {
-        let mut word = cursor.take("an option")?;
-        let (name, attached) = word.text.split_once('=').unzip();
-        let name = name.unwrap_or(&word.text);
-        if is_in(SELECTORS, name) {
-            let message = format!("`{name}` is not supported");
-            return Err(Diagnostic::new(
-                message,
-                word.span.clone(),
-                "name the pods or workers instead",
-            ));
-        }
-        if !is_in(WITH_VALUE, name) && !is_in(SWITCHES, name) {
-            let flags = WITH_VALUE.split(' ').chain(SWITCHES.split(' '));
-            return Err(unknown(word, "an option", &flags.map(|it| (it, ())).collect::<Vec<_>>()));
-        }
-
-        let mut value = attached.unwrap_or("true");
-        if attached.is_none() && is_in(WITH_VALUE, name) {
-            word = cursor.take("a value")?;
-            value = &word.text;
-        }
-        let invalid = |what, error| bad_value(what, value, word.span.clone(), error);
-        let is_on = || boolean(value).map_err(|error| invalid("`true` or `false`", error));
-
-        match name {
-            "--grace-period" => {
-                self.grace = grace(value).map_err(|it| invalid("a number of seconds", it))?
+        let flag = Flag::parse(cursor)?;
+        match flag.name {
+            "--grace-period" => self.grace = flag.parse_value("a number of seconds", grace)?,
+            "--timeout" => self.timeout = flag.parse_value("a duration", go_duration)?,
+            "--now" if flag.is_on()? => self.grace = Some(Span::secs(1)),
+            "--force" => self.is_forced = flag.is_on()?,
+            "--all" if action == PodAction::Delete => self.selects_all = flag.is_on()?,
+            "--disable-eviction" if action == PodAction::Drain => {
+                self.skips_eviction = flag.is_on()?;
             }
-            "--timeout" => {
-                self.timeout = go_duration(value).map_err(|it| invalid("a duration", it))?
-            }
-            "--now" if is_on()? => self.grace = Some(Span::secs(1)),
-            "--force" => self.is_forced = is_on()?,
-            "--all" if action == PodAction::Delete => self.selects_all = is_on()?,
-            "--disable-eviction" if action == PodAction::Drain => self.skips_eviction = is_on()?,
             "--all" | "--disable-eviction" => {
-                let message = format!("this kubectl command has no flag `{name}`");
-                return Err(Diagnostic::new(message, word.span.clone(), "remove it"));
+                let message = format!("this kubectl command has no flag `{}`", flag.name);
+                return Err(Diagnostic::new(message, flag.word.span.clone(), "remove it"));
             }
             // The other flags concern kubectl itself, or other pods.
             _ => {}
@@ -128,16 +151,33 @@ fn go_duration(text: &str) -> Result<Span, InvalidValue> {
     if text == "0" {
         return Ok(Span::ZERO);
     }
-    let mut total: u64 = 0;
+
+    let mut micros: u64 = 0;
     let mut rest = text;
     loop {
-        let unit = rest.find(char::is_alphabetic).unwrap_or(rest.len());
-        let end =
-            rest[unit..].find(|c: char| c.is_ascii_digit()).map_or(rest.len(), |it| unit + it);
-        total = total.saturating_add(units::duration(&rest[..end])?.as_micros());
-        rest = &rest[end..];
+        // Each term is a number followed by a unit.
+        let after_number = rest.trim_start_matches(|c: char| !c.is_alphabetic());
+        let after_unit = after_number.trim_start_matches(|c: char| !c.is_ascii_digit());
+        let term = &rest[..rest.len() - after_unit.len()];
+        micros = micros.saturating_add(units::duration(term)?.as_micros());
+
+        rest = after_unit;
         if rest.is_empty() {
-            return Ok(Span::micros(total));
+            return Ok(Span::micros(micros));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn go_durations_add_up_their_terms() {
+        assert_eq!(go_duration("0"), Ok(Span::ZERO));
+        assert_eq!(go_duration("1h1.5m2s"), Ok(Span::secs(3692)));
+        for invalid in ["", "5", "5m3", "m"] {
+            assert!(go_duration(invalid).is_err(), "{invalid}");
         }
     }
 }

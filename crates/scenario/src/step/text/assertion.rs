@@ -19,78 +19,95 @@ pub(super) fn condition(condition: &Condition, roster: &Roster) -> String {
 }
 
 /// Returns a condition's subject node, if any, and its formatted predicate.
-fn words(asked: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
-    let of = |node: &NodeNo, asked: String| (Some(*node), asked);
-    let whole = |asked: String| (None, asked);
-    match asked {
-        Condition::Not(inner) => match &**inner {
-            // `not (a and b)` is written `not a or not b`.
-            Condition::All(parts) => {
-                let negated = |part: &Condition| match part {
-                    Condition::Not(inner) => condition(inner, roster),
-                    _ => format!("not {}", condition(part, roster)),
-                };
-                whole(parts.iter().map(negated).collect::<Vec<_>>().join(" or "))
-            }
-            _ => whole(format!("not {}", condition(inner, roster))),
-        },
-        Condition::Every(each) => match each.last() {
-            Some((node, _)) if *asked == Condition::joined(*node, roster) => {
-                of(node, "joined".to_owned())
-            }
-            _ => {
-                let is_all = subjects(each).into_iter().eq(roster.members());
-                let subject = if is_all { "all" } else { "others" };
-                whole(format!("{subject} {}", shared_predicate(each, roster)))
-            }
-        },
-        Condition::Each(each) => {
-            whole(format!("{} {}", names(&subjects(each), roster), shared_predicate(each, roster)))
+fn words(assertion: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
+    match assertion {
+        // Compound conditions.
+        Condition::Not(inner) => (None, negation(inner, roster)),
+        Condition::All(parts) => {
+            let parts: Vec<String> = parts.iter().map(|part| condition(part, roster)).collect();
+            (None, parts.join(" and "))
         }
-        Condition::Cluster(state) => whole(format!("cluster {}", word_for(&STATES, state))),
-        Condition::NodesAgree => whole("nodes agree".to_owned()),
-        Condition::EpochsDiffer => whole("epochs differ".to_owned()),
+        Condition::Every(each) => {
+            if let Some(&(node, _)) = each.last()
+                && *assertion == Condition::joined(node, roster)
+            {
+                return (Some(node), "joined".to_owned());
+            }
+            let is_all = subjects(each).into_iter().eq(roster.members());
+            let nodes = if is_all { "all" } else { "others" };
+            (None, format!("{nodes} {}", shared_predicate(each, roster)))
+        }
+        Condition::Each(each) => {
+            let nodes = names(&subjects(each), roster);
+            (None, format!("{nodes} {}", shared_predicate(each, roster)))
+        }
+
+        // Conditions that are not about a single node.
+        Condition::Cluster(state) => (None, format!("cluster {}", word_for(&STATES, state))),
+        Condition::NodesAgree => (None, "nodes agree".to_owned()),
+        Condition::EpochsDiffer => (None, "epochs differ".to_owned()),
         Condition::SlotOwner(slot, owner) => {
-            let owner = owner.map_or_else(|| "none".to_owned(), |owner| name(owner, roster));
-            whole(format!("slot {slot} owner {owner}"))
+            (None, format!("slot {slot} owner {}", owner_name(*owner, roster)))
         }
         Condition::RangeOwner(first, last, owner) => {
-            let owner = owner.map_or_else(|| "none".to_owned(), |owner| name(owner, roster));
-            whole(format!("slot {first}-{last} owner {owner}"))
+            (None, format!("slot {first}-{last} owner {}", owner_name(*owner, roster)))
         }
-        Condition::All(parts) => whole(
-            parts.iter().map(|part| condition(part, roster)).collect::<Vec<_>>().join(" and "),
-        ),
-        Condition::Output(text) => whole(format!("output contains {}", word::quoted(text))),
-        Condition::Running(node, true) => of(node, "running".to_owned()),
-        Condition::Running(node, false) => of(node, "stopped".to_owned()),
-        Condition::State(node, state) => of(node, format!("state {}", word_for(&STATES, state))),
+        Condition::Output(text) => (None, format!("output contains {}", word::quoted(text))),
+
+        // Conditions about a single node.
+        Condition::Running(node, true) => (Some(*node), "running".to_owned()),
+        Condition::Running(node, false) => (Some(*node), "stopped".to_owned()),
+        Condition::State(node, state) => {
+            (Some(*node), format!("state {}", word_for(&STATES, state)))
+        }
         Condition::SlotCount(node, Comparison::Equal, count) => {
-            of(node, format!("owns {count} slots"))
+            (Some(*node), format!("owns {count} slots"))
         }
         Condition::SlotCount(node, comparison, count) => {
-            of(node, format!("owns {} {count} slots", word_for(&COMPARISONS, comparison)))
+            (Some(*node), format!("owns {} {count} slots", word_for(&COMPARISONS, comparison)))
         }
-        Condition::Knows(node, count) => of(node, format!("knows {count}")),
-        Condition::Sees(node, subject, status) => {
-            of(node, format!("sees {} {}", name(*subject, roster), flag(*status, roster)))
+        Condition::Knows(node, count) => (Some(*node), format!("knows {count}")),
+        Condition::Sees(node, peer, status) => {
+            (Some(*node), format!("sees {} {}", name(*peer, roster), flag(*status, roster)))
         }
         Condition::Field(node, field, comparison, operand) => {
             let operand = match operand {
                 Operand::Number(number) => number.to_string(),
                 Operand::Field(other) => other.0.clone(),
             };
-            of(node, format!("{} {} {operand}", field.0, word_for(&COMPARISONS, comparison)))
+            (Some(*node), format!("{} {} {operand}", field.0, word_for(&COMPARISONS, comparison)))
         }
         Condition::Key(node, key, value) => {
-            let is_keyword = PREDICATES.contains(&key.as_str()) || fields::is_reserved(key);
-            let key = match is_keyword || matches!(key.as_str(), "info" | "times") {
-                true => word::quoted(key),
-                false => word::word(key),
-            };
-            of(node, format!("{key} = {}", word::quoted(value)))
+            (Some(*node), format!("{} = {}", key_name(key), word::quoted(value)))
         }
     }
+}
+
+/// Formats the negation of `inner`.
+fn negation(inner: &Condition, roster: &Roster) -> String {
+    let Condition::All(parts) = inner else {
+        return format!("not {}", condition(inner, roster));
+    };
+
+    // There are no parentheses, so `not (a and b)` is written `not a or not b`.
+    let alternatives: Vec<String> = parts
+        .iter()
+        .map(|part| match part {
+            Condition::Not(positive) => condition(positive, roster),
+            _ => format!("not {}", condition(part, roster)),
+        })
+        .collect();
+    alternatives.join(" or ")
+}
+
+fn owner_name(owner: Option<NodeNo>, roster: &Roster) -> String {
+    owner.map_or_else(|| "none".to_owned(), |owner| name(owner, roster))
+}
+
+/// Formats a key, with quotes if it would otherwise be parsed as a keyword or a field.
+fn key_name(key: &str) -> String {
+    let is_keyword = PREDICATES.contains(&key) || matches!(key, "info" | "times");
+    if is_keyword || fields::is_reserved(key) { word::quoted(key) } else { word::word(key) }
 }
 
 fn flag(status: PeerStatus, roster: &Roster) -> String {
@@ -108,22 +125,33 @@ fn subjects(each: &[(NodeNo, Condition)]) -> Vec<NodeNo> {
 
 /// Formats the shared predicate of a multi-node condition.
 fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
-    fn unsigned(condition: &Condition) -> &Condition {
-        if let Condition::Not(inner) = condition { inner } else { condition }
-    }
-    let Some((first, condition)) = each.first() else { return String::new() };
+    let Some((first_node, condition)) = each.first() else { return String::new() };
     let not = if let Condition::Not(_) = condition { "not " } else { "" };
-    let Condition::Sees(_, _, status) = unsigned(condition) else {
-        return format!("{not}{}", words(unsigned(condition), roster).1);
+    let Condition::Sees(_, _, status) = without_not(condition) else {
+        let (_, predicate) = words(without_not(condition), roster);
+        return format!("{not}{predicate}");
     };
-    let views = each.iter().filter_map(|(_, part)| match unsigned(part) {
-        Condition::Sees(node, seen, _) => Some((*node, *seen)),
-        _ => None,
-    });
-    let seen: Vec<NodeNo> = views.clone().filter(|it| it.0 == *first).map(|it| it.1).collect();
-    let is_myself = each.len() > 1 && views.clone().all(|(node, seen)| node == seen);
-    let seen = if is_myself { "myself".to_owned() } else { names(&seen, roster) };
-    format!("{not}sees {seen} {}", flag(*status, roster))
+
+    // `sees` is stored as one condition per observer and peer. Unless each node observes itself,
+    // all observers have the same peers, so list those of the first.
+    let mut peers = Vec::new();
+    let mut is_myself = each.len() > 1;
+    for (_, part) in each {
+        let Condition::Sees(observer, peer, _) = without_not(part) else { continue };
+        if observer == first_node {
+            peers.push(*peer);
+        }
+        if observer != peer {
+            is_myself = false;
+        }
+    }
+
+    let peers = if is_myself { "myself".to_owned() } else { names(&peers, roster) };
+    format!("{not}sees {peers} {}", flag(*status, roster))
+}
+
+fn without_not(condition: &Condition) -> &Condition {
+    if let Condition::Not(inner) = condition { inner } else { condition }
 }
 
 /// Formats a query as `[not] [N times] on NODE… COMMAND TEST`.
@@ -135,6 +163,7 @@ pub(super) fn inquiry(inquiry: &ClientQuery, roster: &Roster) -> String {
     if inquiry.counts {
         parts.push(format!("{} times", inquiry.times));
     }
+
     let (keyword, targets) = match &inquiry.asked {
         QueryTarget::Nodes(nodes) => ("on", names(nodes, roster)),
         QueryTarget::AnyNode => ("via", "any".to_owned()),
@@ -148,12 +177,15 @@ pub(super) fn inquiry(inquiry: &ClientQuery, roster: &Roster) -> String {
             parts.extend(inquiry.command.iter().map(counted));
         }
     }
-    parts.extend(test(&inquiry.test));
+
+    if let Some(check) = reply_check(&inquiry.test) {
+        parts.push(check);
+    }
     parts.join(" ")
 }
 
-fn test(test: &ReplyCheck) -> Option<String> {
-    Some(match test {
+fn reply_check(check: &ReplyCheck) -> Option<String> {
+    Some(match check {
         ReplyCheck::Answered => return None,
         ReplyCheck::Equal(text) => format!("= {}", counted(text)),
         ReplyCheck::Number(comparison, number) => {

@@ -13,21 +13,12 @@ use sim_store::time::Span;
 /// check fails if the other faults have different parameters.
 pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
-        let (line, why) = (String::new(), "it has no faults".to_owned());
-        return Err(UnwritableStep::Misread { line, why });
+        let why = "it has no faults".to_owned();
+        return Err(UnwritableStep::Misread { line: String::new(), why });
     };
-    let nodes = || {
-        let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
-        names(&nodes, roster)
-    };
-    let all = |ends: &[(Site, Site)]| {
-        let is_writable = |site: Site| !matches!(site, Site::Beside(_));
-        match ends.iter().all(|&(from, to)| is_writable(from) && is_writable(to)) {
-            true => Ok(paths(ends, roster)),
-            false => Err(UnwritableStep::NoStep(first.clone())),
-        }
-    };
-    let path_list = || all(&faults.iter().filter_map(fault_path).collect::<Vec<_>>());
+
+    let nodes = || affected_nodes(faults, roster);
+    let path_list = || checked_paths(first, &affected_paths(faults), roster);
     Ok(match first {
         // Process faults are written as `Step::Process`. There is no step for setting the clock to
         // an absolute value.
@@ -47,8 +38,8 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
         }
         Fault::Drift(_, drift) => format!("clock {} drift {drift}ppm", nodes()),
         Fault::Partition(parts) => format!("partition {}", groups(parts, roster)),
-        Fault::Cut(ends) => format!("cut {}", all(ends)?),
-        Fault::Mend(ends) => format!("heal {}", all(ends)?),
+        Fault::Cut(ends) => format!("cut {}", checked_paths(first, ends, roster)?),
+        Fault::Mend(ends) => format!("heal {}", checked_paths(first, ends, roster)?),
         Fault::Heal => "heal".to_owned(),
         Fault::Delay(_, _, delay) => format!("delay {} {delay}", path_list()?),
         Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), path_list()?),
@@ -69,6 +60,27 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
     })
 }
 
+fn affected_nodes(faults: &[Fault], roster: &Roster) -> String {
+    let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
+    names(&nodes, roster)
+}
+
+fn affected_paths(faults: &[Fault]) -> Vec<(Site, Site)> {
+    faults.iter().filter_map(fault_path).collect()
+}
+
+/// Formats the paths of `fault`. Fails for the clients beside a node, which a path cannot name.
+fn checked_paths(
+    fault: &Fault,
+    endpoints: &[(Site, Site)],
+    roster: &Roster,
+) -> Result<String, UnwritableStep> {
+    if endpoints.iter().any(|path| matches!(path, (Site::Beside(_), _) | (_, Site::Beside(_)))) {
+        return Err(UnwritableStep::NoStep(fault.clone()));
+    }
+    Ok(paths(endpoints, roster))
+}
+
 /// Returns the keyword for a kind of message.
 fn messages(messages: MessageMatch) -> &'static str {
     match messages {
@@ -87,25 +99,50 @@ fn fault_path(fault: &Fault) -> Option<(Site, Site)> {
 }
 
 /// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
-pub(super) fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
-    let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
-    // One side of an arrow is either `clients` or a list of nodes.
-    let is_same_kind = |one: Site, other: Site| one.node().is_some() == other.node().is_some();
-    for run in ways.chunk_by(|one, next| one.0 == next.0 && is_same_kind(one.1, next.1)) {
-        let to: Vec<Site> = run.iter().map(|path| path.1).collect();
-        match products.last_mut() {
-            Some((from, same)) if *same == to && is_same_kind(from[0], run[0].0) => {
-                from.push(run[0].0)
-            }
-            _ => products.push((vec![run[0].0], to)),
+pub(super) fn paths(paths: &[(Site, Site)], roster: &Roster) -> String {
+    let runs_by_source = paths.chunk_by(|&(from, to), &(next_from, next_to)| {
+        from == next_from && can_share_side(to, next_to)
+    });
+
+    // Consecutive sources with the same destinations share an arrow.
+    let mut arrows: Vec<Arrow> = Vec::new();
+    for run in runs_by_source {
+        let (source, _) = run[0];
+        let destinations: Vec<Site> = run.iter().map(|&(_, to)| to).collect();
+        if let Some(arrow) = arrows.last_mut()
+            && arrow.destinations == destinations
+            && can_share_side(arrow.sources[0], source)
+        {
+            arrow.sources.push(source);
+        } else {
+            arrows.push(Arrow { sources: vec![source], destinations });
         }
     }
-    let sites = |sites: &[Site]| {
-        let nodes: Vec<NodeNo> = sites.iter().filter_map(|site| site.node()).collect();
-        if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, roster) }
-    };
-    let ends = |(from, to): &(Vec<Site>, Vec<Site>)| format!("{} -> {}", sites(from), sites(to));
-    products.iter().map(ends).collect::<Vec<String>>().join(" and ")
+
+    let arrows: Vec<String> = arrows.iter().map(|arrow| arrow.format(roster)).collect();
+    arrows.join(" and ")
+}
+
+/// The paths from each source to each destination.
+struct Arrow {
+    sources: Vec<Site>,
+    destinations: Vec<Site>,
+}
+
+impl Arrow {
+    fn format(&self, roster: &Roster) -> String {
+        format!("{} -> {}", side(&self.sources, roster), side(&self.destinations, roster))
+    }
+}
+
+/// One side of an arrow is either `clients` or a list of nodes.
+fn can_share_side(a: Site, b: Site) -> bool {
+    a.node().is_some() == b.node().is_some()
+}
+
+fn side(sites: &[Site], roster: &Roster) -> String {
+    let nodes: Vec<NodeNo> = sites.iter().filter_map(|site| site.node()).collect();
+    if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, roster) }
 }
 
 /// Formats a per-mille value as a percentage, such as `10%` or `2.5%`.

@@ -127,12 +127,17 @@ impl Entry {
             },
             _ => return Ok(line),
         };
+
         let Some((last, before)) = groups.split_last() else { return Ok(line) };
         let before: BTreeSet<NodeNo> = before.iter().flatten().copied().collect();
         let is_rest = roster.all().filter(|node| !before.contains(node)).eq(last.iter().copied());
+        if !is_rest || last.len() < 2 {
+            return Ok(line);
+        }
+
         // Groups are disjoint, so this string can only match the last group.
         let named = format!("| {}", names(last, roster));
-        Ok(if is_rest && last.len() > 1 { line.replacen(&named, "| rest", 1) } else { line })
+        Ok(line.replacen(&named, "| rest", 1))
     }
 }
 
@@ -143,6 +148,7 @@ pub(crate) fn times(at: Option<Time>, after: Option<Span>) -> String {
     [at, after].into_iter().flatten().collect()
 }
 
+/// Formats a step with its timing and its redis-cli input, and checks that the lines round-trip.
 fn lines(
     at: Option<Time>,
     after: Option<Span>,
@@ -150,29 +156,35 @@ fn lines(
     step: &Step,
     roster: &Roster,
 ) -> Result<Vec<String>, UnwritableStep> {
-    let lasting = lasts.map_or_else(String::new, |lasts| format!(" for {lasts}"));
-    let line = format!("{}{}{lasting}", times(at, after), words(step, roster)?);
-    let round_trips = |read: &Entry| match read {
-        Entry::Step { at: at_too, after: after_too, lasts: lasts_too, begin: _, step: read } => {
-            (*at_too, *after_too, *lasts_too) == (at, after, lasts)
-                && *read == without_input(step).with_rest(roster)
+    let suffix = lasts.map_or_else(String::new, |lasts| format!(" for {lasts}"));
+    let line = format!("{}{}{suffix}", times(at, after), words(step, roster)?);
+
+    let parsed = match read(&line, roster) {
+        Ok(parsed) => parsed,
+        Err(error) => {
+            let why = format!("{}: {}", error.message, error.label);
+            return Err(UnwritableStep::Misread { line, why });
+        }
+    };
+    let round_trips = match parsed {
+        Entry::Step { begin, .. } => {
+            let step = without_input(step).with_rest(roster);
+            parsed == Entry::Step { at, after, lasts, begin, step }
         }
         Entry::Typed(_) => false,
     };
-    let why = match read(&line, roster) {
-        Ok(read) if round_trips(&read) => None,
-        Ok(_) => Some("it parses as a different step".to_owned()),
-        Err(error) => Some(format!("{}: {}", error.message, error.label)),
-    };
-    if let Some(why) = why {
+    if !round_trips {
+        let why = "it parses as a different step".to_owned();
         return Err(UnwritableStep::Misread { line, why });
     }
-    let typed = match step {
-        Step::Command(Command::RedisCli(cli)) => cli.typed.as_slice(),
-        _ => &[],
-    };
-    let typed = typed.iter().map(|typed| typed_line(&typed.text));
-    std::iter::once(Ok(line)).chain(typed).collect()
+
+    let mut lines = vec![line];
+    if let Step::Command(Command::RedisCli(cli)) = step {
+        for input in &cli.typed {
+            lines.push(typed_line(&input.text)?);
+        }
+    }
+    Ok(lines)
 }
 
 /// Returns the step without its redis-cli input, which is written as separate lines.
@@ -193,9 +205,7 @@ pub(crate) fn typed(text: &str) -> String {
 /// Formats a line of redis-cli input and checks that it round-trips. Placeholders are not escaped.
 fn typed_line(text: &str) -> Result<String, UnwritableStep> {
     let line = typed(text);
-    let source = Source::new("", line.as_str());
-    let read = step::normalise_line(Line::new(line.clone(), 0..line.len(), &source));
-    let why = match read {
+    let why = match step::normalise_line(Line::detached(&line)) {
         _ if line.contains(['\n', '\r']) => "it contains a line break".to_owned(),
         Ok(read) if read.text == line => return Ok(line),
         Ok(_) => "it parses as different input".to_owned(),
@@ -210,17 +220,22 @@ fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
     let span = 0..text.len();
     let source = Source::new("", text);
     let line = step::normalise_line(Line::new(text.to_owned(), span.clone(), &source))?;
-    let is_remark = step::is_comment(&line);
-    let mut name = None;
+
+    // Unescape the braces, and note the first placeholder. In a comment, any pair of braces is one.
+    let is_comment = step::is_comment(&line);
+    let mut placeholder = None;
     let expanded = template::expand(&line.text, |inner| {
-        let is_one = template::resolve(inner, roster, |_| None).is_some();
-        name = name.take().or_else(|| (is_one || is_remark).then(|| inner.to_owned()));
+        let is_placeholder = is_comment || template::resolve(inner, roster, |_| None).is_some();
+        if is_placeholder && placeholder.is_none() {
+            placeholder = Some(inner.to_owned());
+        }
         None
     });
-    if let Some(name) = name {
+    if let Some(name) = placeholder {
         let message = format!("`{{{name}}}` would be treated as a placeholder");
         return Err(Diagnostic::new(message, span, "cannot be escaped here"));
     }
+
     step::parse(&Line::expanded(expanded, span, &source), Context { roster, start: Wall(0) })
 }
 
@@ -256,11 +271,11 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
         Step::StartWorkload(name) => format!("start workload {}", word::word(name)),
         Step::StopWorkload(name) => format!("stop workload {}", word::word(name)),
         Step::ExpectWorkload(name, question) => short::workload(name, *question),
-        Step::ExpectInvariants(which) => match which.as_slice() {
-            [one] => format!("expect invariant {one} holds"),
+        Step::ExpectInvariants(invariants) => match invariants.as_slice() {
+            [invariant] => format!("expect invariant {invariant} holds"),
             _ => "expect invariants hold".to_owned(),
         },
-        Step::Let(name, what) => format!("let {name} = {}", short::nameable(what, roster)),
+        Step::Let(name, value) => format!("let {name} = {}", short::let_value(value, roster)),
         Step::Upgrade(nodes, version) => {
             let versions: Vec<_> = Version::with_patches().collect();
             format!("upgrade {} to {}", names(nodes, roster), word_for(&versions, version))
@@ -274,10 +289,7 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
 /// Returns a node's name. Unknown nodes get a deliberately invalid name, so that the parser rejects
 /// the line.
 fn name(node: NodeNo, roster: &Roster) -> String {
-    match node.index() < roster.len() {
-        true => roster.name(node),
-        false => format!("node-{}", node.0),
-    }
+    if node.index() < roster.len() { roster.name(node) } else { format!("node-{}", node.0) }
 }
 
 fn names(nodes: &[NodeNo], roster: &Roster) -> String {
@@ -287,10 +299,8 @@ fn names(nodes: &[NodeNo], roster: &Roster) -> String {
 
 /// Formats a list of nodes, or `all` if it contains every node.
 fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
-    match nodes.len() > 1 && roster.all().eq(nodes.iter().copied()) {
-        true => "all".to_owned(),
-        false => names(nodes, roster),
-    }
+    let is_all = nodes.len() > 1 && roster.all().eq(nodes.iter().copied());
+    if is_all { "all".to_owned() } else { names(nodes, roster) }
 }
 
 /// Formats groups separated by `|`. A single group is followed by `| rest`.

@@ -73,49 +73,58 @@ impl Renaming<'_> {
 
     /// Renames the nodes in the arguments of redis-cli.
     fn command_line(&self, words: &[String]) -> Option<Vec<String>> {
-        let texts: Vec<&str> = words.iter().map(String::as_str).collect();
         let mut renamed = words.to_vec();
-        let options = client_options(&texts);
-        let command = match texts.iter().position(|&word| word == "--cluster") {
-            // Every `HOST:PORT` argument of `--cluster` is a node address.
-            Some(at) => {
-                let is_call = texts.get(at + 1) == Some(&"call");
-                let end = if is_call { texts.len().min(at + 3) } else { texts.len() };
-                for word in renamed.iter_mut().take(end).skip(at + 2) {
-                    if let Some((host, port)) = word.rsplit_once(':') {
-                        let (host, port) = self.endpoint(host, port)?;
-                        *word = format!("{host}:{port}");
-                    }
-                }
-                end
-            }
-            None => {
-                let command = options.command.unwrap_or(texts.len());
-                let host = texts[..command].iter().position(|&word| word == "-h");
-                let host = host.map(|at| at + 1).filter(|&at| at < texts.len());
-                if let Some(at) = options.port {
-                    let (name, port) = self.endpoint(host.map_or("", |at| texts[at]), texts[at])?;
-                    renamed[at] = port;
-                    if let Some(at) = host {
-                        renamed[at] = name;
-                    }
-                }
-                command
-            }
+        let command_start = match words.iter().position(|word| word == "--cluster") {
+            Some(index) => self.cluster_arguments(&mut renamed, index)?,
+            None => self.host_and_port_options(&mut renamed)?,
         };
-        self.command(&mut renamed[command..])?;
+        self.command(&mut renamed[command_start..])?;
         renamed.iter().map(|word| self.braces(word)).collect()
+    }
+
+    /// Renames the `HOST:PORT` arguments after the `--cluster` at `option_index`. Returns the index
+    /// at which the arguments end.
+    fn cluster_arguments(&self, words: &mut [String], option_index: usize) -> Option<usize> {
+        // `--cluster call` takes one address, followed by a Redis command.
+        let is_call = words.get(option_index + 1).is_some_and(|word| word == "call");
+        let start = option_index + 2;
+        let end = if is_call { words.len().min(start + 1) } else { words.len() };
+
+        for word in words.iter_mut().take(end).skip(start) {
+            if let Some((host, port)) = word.rsplit_once(':') {
+                let (host, port) = self.endpoint(host, port)?;
+                *word = format!("{host}:{port}");
+            }
+        }
+        Some(end)
+    }
+
+    /// Renames the values of `-h` and `-p`. Returns the index at which the options end.
+    fn host_and_port_options(&self, words: &mut [String]) -> Option<usize> {
+        let options = client_options(words);
+        let end = options.command.unwrap_or(words.len());
+        let Some(port_index) = options.port else { return Some(end) };
+        let host_option = words[..end].iter().position(|word| word == "-h");
+        let host_index = host_option.map(|index| index + 1).filter(|&index| index < words.len());
+
+        let old_host = host_index.map_or("", |index| &words[index]);
+        let (host, port) = self.endpoint(old_host, &words[port_index])?;
+        words[port_index] = port;
+        if let Some(index) = host_index {
+            words[index] = host;
+        }
+        Some(end)
     }
 
     /// Rewrites the address argument of a command such as CLUSTER MEET or MIGRATE.
     fn command(&self, words: &mut [String]) -> Option<()> {
-        let is_one = |name: &&&[&str]| {
-            words.len() >= name.len() + 2
-                && name.iter().zip(words.iter()).all(|(name, word)| word.eq_ignore_ascii_case(name))
-        };
-        if let Some(at) = WITH_ADDRESS.iter().find(is_one).map(|name| name.len()) {
-            let (host, port) = self.endpoint(&words[at], &words[at + 1])?;
-            (words[at], words[at + 1]) = (host, port);
+        for name in WITH_ADDRESS {
+            if let Some((command, [host, port, ..])) = words.split_at_mut_checked(name.len())
+                && command.iter().zip(name).all(|(word, name)| word.eq_ignore_ascii_case(name))
+            {
+                (*host, *port) = self.endpoint(host, port)?;
+                break;
+            }
         }
         Some(())
     }
@@ -123,14 +132,18 @@ impl Renaming<'_> {
     /// Maps a host and port to the node's new address. The hostname is preserved if the IP address
     /// is unchanged.
     fn endpoint(&self, host: &str, port: &str) -> Option<(String, String)> {
-        let home = DEFAULT_IP.to_string();
-        let known = if matches!(host, "" | "localhost") { &home } else { host };
-        let Ok(node) = self.before.find(&format!("{known}:{port}")) else {
+        let name = match host {
+            "" | "localhost" => format!("{DEFAULT_IP}:{port}"),
+            _ => format!("{host}:{port}"),
+        };
+        let Ok(node) = self.before.find(&name) else {
             return Some((host.to_owned(), port.to_owned()));
         };
-        let (then, now) = (self.before.address(node), self.now.address(self.node(node)?));
-        let host = if then.ip() == now.ip() { host.to_owned() } else { now.ip().to_string() };
-        Some((host, now.port().to_string()))
+
+        let old = self.before.address(node);
+        let new = self.now.address(self.node(node)?);
+        let host = if old.ip() == new.ip() { host.to_owned() } else { new.ip().to_string() };
+        Some((host, new.port().to_string()))
     }
 
     /// Renames the nodes in placeholders such as `{7001.id}` and `{7001.port}`.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::roster::Roster;
+use crate::step::network::all_pairs;
 use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};
 use sim_engine::network::Site;
@@ -21,17 +22,24 @@ pub fn schedule_lines(
     begin: Time,
     roster: &Roster,
 ) -> Result<Vec<String>, UnwritableStep> {
-    let (mut later, mut at_once) = (Vec::new(), Vec::new());
-    for (at, fault) in schedule.iter() {
-        if *at < begin {
+    let mut delayed = Vec::new();
+    let mut immediate = Vec::new();
+    for (due, fault) in schedule.iter() {
+        if *due < begin {
             return Err(UnwritableStep::TooEarly(fault.clone()));
         }
-        let after = (*at > begin).then(|| at.since(begin));
-        let lines = lines(None, after, None, &step(fault).with_rest(roster), roster)?;
-        if after.is_some() { &mut later } else { &mut at_once }.extend(lines);
+
+        let step = step(fault).with_rest(roster);
+        if *due == begin {
+            immediate.extend(step.lines(roster)?);
+        } else {
+            let delay = due.since(begin);
+            delayed.extend(lines(None, Some(delay), None, &step, roster)?);
+        }
     }
-    later.append(&mut at_once);
-    Ok(later)
+
+    delayed.append(&mut immediate);
+    Ok(delayed)
 }
 
 /// Returns the step that injects `fault`.
@@ -49,20 +57,20 @@ fn step(fault: &Fault) -> Step {
 /// Groups sources that have the same destinations, to shorten the line. Reordering is safe because
 /// all paths are cut or healed at once.
 fn grouped(paths: &[(Site, Site)]) -> Vec<(Site, Site)> {
-    let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
-    for &(from, to) in paths {
-        leads_to.entry(from).or_default().push(to);
+    let mut by_source: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
+    for &(source, destination) in paths {
+        by_source.entry(source).or_default().push(destination);
     }
-    let mut begins: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();
-    for (from, mut to) in leads_to {
-        to.sort_unstable();
-        begins.entry(to).or_default().push(from);
+
+    let mut by_destinations: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();
+    for (source, mut destinations) in by_source {
+        destinations.sort_unstable();
+        by_destinations.entry(destinations).or_default().push(source);
     }
+
+    // Order the groups by their sources.
     let mut groups: Vec<(Vec<Site>, Vec<Site>)> =
-        begins.into_iter().map(|(to, from)| (from, to)).collect();
+        by_destinations.into_iter().map(|(to, from)| (from, to)).collect();
     groups.sort_unstable();
-    let ways = groups.iter().flat_map(|(from, to)| {
-        from.iter().flat_map(move |&from| to.iter().map(move |&to| (from, to)))
-    });
-    ways.collect()
+    groups.iter().flat_map(|(from, to)| all_pairs(from, to)).collect()
 }

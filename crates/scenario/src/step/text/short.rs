@@ -40,8 +40,8 @@ pub(super) fn pattern(pattern: &Pattern, roster: &Roster) -> String {
     }
 }
 
-pub(super) fn nameable(what: &LetValue, roster: &Roster) -> String {
-    match what {
+pub(super) fn let_value(value: &LetValue, roster: &Roster) -> String {
+    match value {
         LetValue::Id(id) => id.to_string(),
         LetValue::Number(node, field) => format!("{} of {}", field.0, name(*node, roster)),
         LetValue::Node(Selector::AnyNode) => "any node".to_owned(),

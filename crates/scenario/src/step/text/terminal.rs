@@ -4,6 +4,7 @@ use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::{all_or, name, word};
 use crate::step::{CliRunMode, Command, RedisCli};
+use crate::units::is_digits;
 
 impl RedisCli {
     /// Creates a redis-cli invocation with these arguments, without input or pipes.
@@ -43,17 +44,10 @@ fn path(path: &str) -> String {
 
 /// Formats a redis-cli step from its original command line, including any pipes.
 fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    // Leave ranges such as `{0..99}` unescaped so that the parser expands them. If an argument
-    // still contains the range, it was meant literally and must be escaped.
-    let is_range = |inner: &str| {
-        let pair = format!("{{{inner}}}");
-        inner.contains("..")
-            && inner.split("..").all(is_number)
-            && !cli.words.iter().any(|word| word.contains(&pair))
-    };
     let text = if let CliRunMode::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
-    let line = word::with_braces(text, |_, inner| is_range(inner));
+    // Leave ranges unescaped, so that the parser expands them again.
+    let line = word::with_braces(text, |_, inner| is_expanded_range(inner, cli));
+
     match cli.manner {
         CliRunMode::Whole | CliRunMode::Direct(None) => line,
         CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
@@ -63,12 +57,25 @@ fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     }
 }
 
+/// Returns true if the text inside a pair of braces is a range such as `0..99` that was expanded.
+fn is_expanded_range(inner: &str, cli: &RedisCli) -> bool {
+    if !inner.contains("..") || !inner.split("..").all(is_digits) {
+        return false;
+    }
+
+    // If an argument still contains the range, it was meant literally.
+    let range = format!("{{{inner}}}");
+    !cli.words.iter().any(|word| word.contains(&range))
+}
+
 /// Formats the pipeline after a command.
 pub(super) fn pipes(filters: &[Filter]) -> String {
-    let filter = |filter: &Filter| {
+    let mut text = String::new();
+    for filter in filters {
         let words: Vec<String> =
             filter.words().iter().map(|word| word::for_a_shell(word)).collect();
-        format!(" | {}", words.join(" "))
-    };
-    filters.iter().map(filter).collect()
+        text.push_str(" | ");
+        text.push_str(&words.join(" "));
+    }
+    text
 }

@@ -45,10 +45,8 @@ fn in_quotes(text: &str) -> String {
 /// Formats an argument of a piped program, using shell quoting rules.
 pub(super) fn for_a_shell(text: &str) -> String {
     let written = with_braces(text, |_, _| false);
-    match text.contains(['\\', '"', '$', '`']) && !text.contains('\'') {
-        true => format!("'{written}'"),
-        false => quote(&written),
-    }
+    let suits_single_quotes = text.contains(['\\', '"', '$', '`']) && !text.contains('\'');
+    if suits_single_quotes { format!("'{written}'") } else { quote(&written) }
 }
 
 /// Formats a comment step. All braces are escaped by doubling them, because they would otherwise be
@@ -60,9 +58,11 @@ pub(super) fn comment(text: &str) -> String {
 /// Escapes braces that could be parsed as a placeholder or a range. A pair of braces is left
 /// unescaped if `stays` returns true for its offset and contents.
 pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
-    let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-    let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
-    doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
+    doubled(text, |offset, inner| may_be_placeholder(inner) && !stays(offset, inner))
+}
+
+fn may_be_placeholder(inner: &str) -> bool {
+    !inner.is_empty() && inner.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c))
 }
 
 /// Escapes a pair of braces by doubling it if `needs_escape` returns true. Nested braces always get
@@ -70,25 +70,29 @@ pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> St
 fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(begin) = rest.find('{') {
-        let opening = rest[begin..].find(|c| c != '{').unwrap_or(rest.len() - begin);
-        let inside = begin + opening;
-        let end = rest[inside..].find(['{', '}']).map_or(rest.len(), |end| inside + end);
-        let closing = rest[end..].find(|c| c != '}').unwrap_or(rest.len() - end);
-        let at = text.len() - rest.len() + inside - 1;
-        let more = match opening.min(closing) {
-            0 => false,
-            1 => needs_escape(at, &rest[inside..end]),
-            _ => true,
-        };
-        let more = usize::from(more);
-        written.push_str(&rest[..begin]);
-        written.push_str(&"{".repeat(opening + more));
-        written.push_str(&rest[inside..end]);
-        written.push_str(&"}".repeat(closing + more));
-        rest = &rest[end + closing..];
+    while let Some(start) = rest.find('{') {
+        written.push_str(&rest[..start]);
+
+        // Read a run of opening braces, the text inside them, and a run of closing braces.
+        let (opening, after_opening) = split_while(&rest[start..], |c| c == '{');
+        let (inner, after_inner) = split_while(after_opening, |c| c != '{' && c != '}');
+        let (closing, after_closing) = split_while(after_inner, |c| c == '}');
+        rest = after_closing;
+
+        let brace_offset = text.len() - after_opening.len() - 1;
+        let depth = opening.len().min(closing.len());
+        if depth > 1 || (depth == 1 && needs_escape(brace_offset, inner)) {
+            written.extend(["{", opening, inner, closing, "}"]);
+        } else {
+            written.extend([opening, inner, closing]);
+        }
     }
     written + rest
+}
+
+/// Splits `text` before the first character that does not match.
+fn split_while(text: &str, matches: fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|c| !matches(c)).unwrap_or(text.len()))
 }
 
 #[cfg(test)]

@@ -64,10 +64,8 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
         (slot(), prop::option::of(node()))
             .prop_map(|(slot, owner)| Condition::SlotOwner(slot, owner)),
     ];
-    (plain, any::<bool>()).prop_map(|(plain, negated)| match negated {
-        true => Condition::Not(Box::new(plain)),
-        false => plain,
-    })
+    (plain, any::<bool>())
+        .prop_map(|(plain, negated)| if negated { Condition::Not(Box::new(plain)) } else { plain })
 }
 
 /// Generates an argument. If `counts` is true, the argument may contain the `{n}` placeholder.
@@ -76,9 +74,10 @@ pub(super) fn counted(counts: bool) -> impl Strategy<Value = ArgTemplate> {
         ArgTemplate::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
     };
     let plain = text().prop_map(ArgTemplate::plain);
-    match counts {
-        true => prop_oneof![plain, "(\\{n\\}|[a:]){0,4}".prop_map(numbered)].boxed(),
-        false => plain.boxed(),
+    if counts {
+        prop_oneof![plain, "(\\{n\\}|[a:]){0,4}".prop_map(numbered)].boxed()
+    } else {
+        plain.boxed()
     }
 }
 
