@@ -1,5 +1,7 @@
 //! `cut`, and the subset of `awk` that prints columns.
 
+use std::ops::RangeInclusive;
+
 use regex_automata::meta::Regex;
 
 use super::options::{self, KnownOption, ParsedArg, flag, value};
@@ -19,91 +21,84 @@ const CUT: [KnownOption; 5] = [
 pub(super) struct CutFields {
     /// The field delimiter, or `None` to select bytes.
     delimiter: Option<u8>,
-    /// The selected ranges, which are inclusive and start at 1.
-    ranges: Vec<(usize, usize)>,
+    /// The selected ranges, which start at 1.
+    ranges: Vec<RangeInclusive<usize>>,
     only_delimited: bool,
 }
 
 impl CutFields {
     pub(super) fn parse(words: &[String]) -> Result<CutFields, RefusedCommand> {
-        let (mut delimiter, mut only_delimited) = (b'\t', false);
-        let mut list = None;
-        for (at, given) in options::read(words, &CUT)? {
-            match given {
-                ParsedArg::Option("delimiter", text) => match text.as_bytes() {
-                    [byte] => delimiter = *byte,
-                    _ => {
-                        return Err(RefusedCommand::new(
-                            at,
-                            "invalid delimiter",
-                            "expected a single character",
-                        ));
-                    }
-                },
+        let mut delimiter = b'\t';
+        let mut only_delimited = false;
+        let mut selects_fields = false;
+        let mut ranges = None;
+        for (index, arg) in options::read(words, &CUT)? {
+            match arg {
+                ParsedArg::Option("delimiter", text) => {
+                    delimiter = options::single_byte(index, text, "delimiter")?;
+                }
                 ParsedArg::Option("only-delimited", _) => only_delimited = true,
-                ParsedArg::Option(name, text) => list = Some((ranges(at, text)?, name == "fields")),
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+                // The remaining options select fields, characters or bytes.
+                ParsedArg::Option(name, list) => {
+                    ranges = Some(parse_ranges(index, list)?);
+                    selects_fields = name == "fields";
+                }
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
             }
         }
-        let Some((ranges, is_fields)) = list else {
-            return Err(RefusedCommand::new(
-                0,
-                "`cut` needs a list of fields or characters",
-                "expected `-f` or `-c`",
-            ));
+
+        let Some(ranges) = ranges else {
+            let problem = "`cut` needs a list of fields or characters";
+            return Err(RefusedCommand::new(0, problem, "expected `-f` or `-c`"));
         };
-        Ok(CutFields { delimiter: is_fields.then_some(delimiter), ranges, only_delimited })
+        Ok(CutFields { delimiter: selects_fields.then_some(delimiter), ranges, only_delimited })
     }
 
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {
-        let is_wanted = |number: usize| {
-            self.ranges.iter().any(|&(first, last)| (first..=last).contains(&number))
-        };
         let mut out = Vec::new();
         for line in lines(input) {
             match self.delimiter {
-                None => {
-                    let wanted = (1..).zip(line).filter(|(number, _)| is_wanted(*number));
-                    out.extend(wanted.map(|(_, byte)| *byte));
+                None => out.extend(self.select(line.iter())),
+                Some(delimiter) if line.contains(&delimiter) => {
+                    let fields = line.split(|&byte| byte == delimiter);
+                    let selected: Vec<&[u8]> = self.select(fields).collect();
+                    out.extend(selected.join(&delimiter));
                 }
-                Some(delimiter) if !line.contains(&delimiter) => {
-                    if self.only_delimited {
-                        continue;
-                    }
-                    out.extend(line);
-                }
-                Some(delimiter) => {
-                    let fields = (1..).zip(line.split(|&byte| byte == delimiter));
-                    let wanted = fields.filter(|(number, _)| is_wanted(*number));
-                    let wanted: Vec<&[u8]> = wanted.map(|(_, field)| field).collect();
-                    out.extend(wanted.join(&delimiter));
-                }
+                // A line without the delimiter is printed whole, unless `-s` is given.
+                Some(_) if self.only_delimited => continue,
+                Some(_) => out.extend(line),
             }
             out.push(b'\n');
         }
         out
     }
+
+    /// Keeps the bytes or fields whose positions are selected.
+    fn select<T>(&self, items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+        items
+            .zip(1..)
+            .filter(|(_, position)| self.ranges.iter().any(|range| range.contains(position)))
+            .map(|(item, _)| item)
+    }
 }
 
 /// Parses a comma-separated list of ranges such as `1`, `1-3`, `2-` or `-3`.
-fn ranges(at: usize, text: &str) -> Result<Vec<(usize, usize)>, RefusedCommand> {
-    let end = |text: &str, open: usize| match text {
-        "" => Some(open),
-        text => text.parse().ok().filter(|&number| number > 0),
-    };
-    let range = |part: &str| {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let range = (end(first, 1)?, end(last, usize::MAX)?);
-        (!part.is_empty() && part != "-" && range.0 <= range.1).then_some(range)
-    };
-    let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
+fn parse_ranges(index: usize, text: &str) -> Result<Vec<RangeInclusive<usize>>, RefusedCommand> {
+    let ranges: Option<Vec<_>> = text.split(',').map(parse_range).collect();
     ranges.ok_or_else(|| {
-        RefusedCommand::new(
-            at,
-            format!("invalid list `{text}`"),
-            "expected numbers or ranges, starting at 1",
-        )
+        let label = "expected numbers or ranges, starting at 1";
+        RefusedCommand::new(index, format!("invalid list `{text}`"), label)
     })
+}
+
+fn parse_range(text: &str) -> Option<RangeInclusive<usize>> {
+    if text.is_empty() || text == "-" {
+        return None;
+    }
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let first = if first.is_empty() { 1 } else { first.parse().ok()? };
+    let last = if last.is_empty() { usize::MAX } else { last.parse().ok()? };
+    if first == 0 || first > last { None } else { Some(first..=last) }
 }
 
 const AWK: [KnownOption; 1] = [value('F', "field-separator")];
@@ -127,37 +122,25 @@ enum FieldRef {
 
 impl Awk {
     pub(super) fn parse(words: &[String]) -> Result<Awk, RefusedCommand> {
-        let (mut separator, mut program) = (None, None);
-        for (at, given) in options::read(words, &AWK)? {
-            match given {
-                ParsedArg::Option(_, text) => match text.as_bytes() {
-                    b" " => separator = None,
-                    [byte] if !byte.is_ascii_alphabetic() && *byte != b'\\' => {
-                        separator = Some(*byte);
-                    }
-                    _ => {
-                        return Err(RefusedCommand::new(
-                            at,
-                            "invalid field separator",
-                            "expected a single character",
-                        ));
-                    }
-                },
-                ParsedArg::Operand(text) if program.is_none() => program = Some((at, text)),
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+        let mut separator = None;
+        let mut program = None;
+        for (index, arg) in options::read(words, &AWK)? {
+            match arg {
+                // `-F` is the only option.
+                ParsedArg::Option(_, text) => separator = parse_separator(index, text)?,
+                ParsedArg::Operand(text) if program.is_none() => program = Some((index, text)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
             }
         }
-        let Some((at, text)) = program else {
-            return Err(RefusedCommand::new(
-                0,
-                "`awk` needs a program",
-                "expected a program such as `'{print $1}'`",
-            ));
+
+        let Some((index, text)) = program else {
+            let label = "expected a program such as `'{print $1}'`";
+            return Err(RefusedCommand::new(0, "`awk` needs a program", label));
         };
-        let (lines, columns) = read_program(text).ok_or_else(|| {
+        let Some((lines, columns)) = parse_program(text) else {
             let label = "expected `{print $1, $2}`, optionally after `/PATTERN/`";
-            RefusedCommand::new(at, "unsupported awk program", label)
-        })?;
+            return Err(RefusedCommand::new(index, "unsupported awk program", label));
+        };
         Ok(Awk { lines, separator, columns })
     }
 
@@ -178,39 +161,60 @@ impl Awk {
                 parts.filter(|part| !part.is_empty()).collect()
             }
         };
-        let column = |column: &FieldRef| match column {
+
+        let selected = self.columns.iter().map(|column| match column {
             FieldRef::Whole => line,
             FieldRef::Number(number) => fields.get(number - 1).copied().unwrap_or_default(),
             // On a line without fields, `$NF` is `$0`.
             FieldRef::Last => fields.last().copied().unwrap_or(line),
-        };
-        self.columns.iter().map(column).collect::<Vec<_>>().join(&b' ')
+        });
+        selected.collect::<Vec<_>>().join(&b' ')
     }
 }
 
 /// Parses `/PATTERN/ {print $1, $NF}`. Either part may be omitted.
-fn read_program(text: &str) -> Option<(Option<Regex>, Vec<FieldRef>)> {
-    let mut rest = text.trim();
-    let mut lines = None;
-    if let Some(behind) = rest.strip_prefix('/') {
-        let (pattern, behind) = behind.split_once('/')?;
-        let pattern = pattern::translate(pattern, Syntax::Extended).ok()?;
-        lines = Some(Regex::new(&pattern).ok()?);
-        rest = behind.trim();
+fn parse_program(text: &str) -> Option<(Option<Regex>, Vec<FieldRef>)> {
+    let text = text.trim();
+    let Some(after_slash) = text.strip_prefix('/') else {
+        return Some((None, parse_action(text)?));
+    };
+
+    let (pattern, action) = after_slash.split_once('/')?;
+    let pattern = pattern::translate(pattern, Syntax::Extended).ok()?;
+    let regex = Regex::new(&pattern).ok()?;
+    let columns = match action.trim() {
+        "" => vec![FieldRef::Whole],
+        action => parse_action(action)?,
+    };
+    Some((Some(regex), columns))
+}
+
+/// Parses `{print}` or `{print $1, $NF}`.
+fn parse_action(text: &str) -> Option<Vec<FieldRef>> {
+    let statement = text.strip_prefix('{')?.strip_suffix('}')?;
+    let arguments = statement.trim().trim_end_matches([';', ' ']).strip_prefix("print")?;
+    if arguments.trim().is_empty() {
+        return Some(vec![FieldRef::Whole]);
     }
-    if rest.is_empty() {
-        return lines.is_some().then_some((lines, vec![FieldRef::Whole]));
-    }
-    let inner = rest.strip_prefix('{')?.strip_suffix('}')?;
-    let printed = inner.trim().trim_end_matches([';', ' ']).strip_prefix("print")?;
-    if printed.trim().is_empty() {
-        return Some((lines, vec![FieldRef::Whole]));
-    }
-    let column = |text: &str| match text.trim().strip_prefix('$')? {
+    arguments.split(',').map(parse_field).collect()
+}
+
+fn parse_field(text: &str) -> Option<FieldRef> {
+    match text.trim().strip_prefix('$')? {
         "0" => Some(FieldRef::Whole),
         "NF" => Some(FieldRef::Last),
         number => number.parse().ok().map(FieldRef::Number),
-    };
-    let columns: Option<Vec<FieldRef>> = printed.split(',').map(column).collect();
-    columns.map(|columns| (lines, columns))
+    }
+}
+
+/// Parses the value of `awk -F`. A space selects the default, which is any run of blanks.
+fn parse_separator(index: usize, text: &str) -> Result<Option<u8>, RefusedCommand> {
+    match text.as_bytes() {
+        b" " => Ok(None),
+        [byte] if !byte.is_ascii_alphabetic() && *byte != b'\\' => Ok(Some(*byte)),
+        _ => {
+            let label = "expected a single character";
+            Err(RefusedCommand::new(index, "invalid field separator", label))
+        }
+    }
 }

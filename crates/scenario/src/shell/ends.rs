@@ -61,9 +61,10 @@ impl Tail {
 
     pub(super) fn run(self, input: &[u8]) -> Vec<u8> {
         let TextPart { count, in_bytes, is_signed } = self.0;
-        let before = match is_signed {
-            true => count.saturating_sub(1),
-            false => total(input, in_bytes).saturating_sub(count),
+        let before = if is_signed {
+            count.saturating_sub(1)
+        } else {
+            total(input, in_bytes).saturating_sub(count)
         };
         input[offset(input, in_bytes, before)..].to_vec()
     }
@@ -128,8 +129,11 @@ impl WordCount {
                 ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
-        let usual = [true, true, false, true, false];
-        Ok(WordCount(if counts.contains(&true) { counts } else { usual }))
+
+        if !counts.contains(&true) {
+            counts = COUNTS.map(|option| matches!(option.name, "lines" | "words" | "bytes"));
+        }
+        Ok(WordCount(counts))
     }
 
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {

@@ -76,119 +76,136 @@ impl Grep {
             "fgrep" => Syntax::Fixed,
             _ => Syntax::Basic,
         };
+
         let mut style = Style { syntax, ..Style::default() };
-        let (mut patterns, mut operands) = (Vec::new(), Vec::new());
-        for (at, given) in options::read(words, &OPTIONS)? {
-            match given {
-                ParsedArg::Option("regexp", pattern) => patterns.push((at, pattern)),
+        let mut patterns = Vec::new();
+        let mut operands = Vec::new();
+        for (index, arg) in options::read(words, &OPTIONS)? {
+            match arg {
+                ParsedArg::Option("regexp", pattern) => patterns.push((index, pattern)),
                 ParsedArg::Option("color", "always") => {
                     let problem = "coloured output is not supported in a pipeline";
-                    return Err(RefusedCommand::new(at, problem, "remove this option"));
+                    return Err(RefusedCommand::new(index, problem, "remove this option"));
                 }
-                ParsedArg::Option(name, value) => style.set(at, name, value)?,
-                ParsedArg::Operand(word) => operands.push((at, word)),
+                ParsedArg::Option(name, value) => style.set(index, name, value)?,
+                ParsedArg::Operand(word) => operands.push((index, word)),
             }
         }
+
+        // Without `-e`, the first operand is the pattern. Any other operand would be a file.
         if patterns.is_empty() {
             if operands.is_empty() {
-                return Err(RefusedCommand::new(
-                    0,
-                    "`grep` needs a pattern",
-                    "expected a pattern after the options",
-                ));
+                let label = "expected a pattern after the options";
+                return Err(RefusedCommand::new(0, "`grep` needs a pattern", label));
             }
             patterns.push(operands.remove(0));
         }
-        if let Some((at, _)) = operands.first() {
-            return Err(RefusedCommand::file(*at));
+        if let Some((index, _)) = operands.first() {
+            return Err(RefusedCommand::file(*index));
         }
-        let mut either = Vec::new();
-        for &(at, pattern) in &patterns {
-            let translated = pattern::translate(pattern, style.syntax);
-            let wrong =
-                |problem: &str| RefusedCommand::new(at, "invalid or unsupported pattern", problem);
-            let translated = format!("(?:{})", translated.map_err(wrong)?);
-            regex(&translated, MatchKind::All)
-                .map_err(|_| wrong("the pattern is malformed or too large"))?;
-            either.push(translated);
+
+        Grep::compile(&patterns, style)
+    }
+
+    /// Combines the patterns into one expression. Each comes with its index in the command line.
+    fn compile(patterns: &[(usize, &str)], style: Style) -> Result<Grep, RefusedCommand> {
+        let mut alternatives = Vec::new();
+        for &(index, pattern) in patterns {
+            let translated = translate_checked(pattern, style.syntax).map_err(|label| {
+                RefusedCommand::new(index, "invalid or unsupported pattern", label)
+            })?;
+            alternatives.push(translated);
         }
-        let mut all = either.join("|");
+
+        let mut combined = alternatives.join("|");
         if style.whole_lines {
-            all = format!("^(?:{all})$");
+            combined = format!("^(?:{combined})$");
         } else if style.words {
-            all = format!(r"\b{{start-half}}(?:{all})\b{{end-half}}");
+            combined = format!(r"\b{{start-half}}(?:{combined})\b{{end-half}}");
         }
         if style.ignore_case {
-            all = format!("(?i:{all})");
+            combined = format!("(?i:{combined})");
         }
+
         let too_large = |_| RefusedCommand::new(0, "the combined patterns are too large", "");
-        let first = regex(&all, MatchKind::LeftmostFirst).map_err(too_large)?;
-        let longest = regex(&all, MatchKind::All).map_err(too_large)?;
+        let first = regex(&combined, MatchKind::LeftmostFirst).map_err(too_large)?;
+        let longest = regex(&combined, MatchKind::All).map_err(too_large)?;
         Ok(Grep { first, longest, style })
     }
 
+    /// Filters the input. The exit code is 1 if no line was selected.
     pub(super) fn run(&self, input: &[u8]) -> FilterOutput {
         let style = &self.style;
-        let mut page = GrepOutput { style, out: Vec::new(), shown: 0 };
         let lines = lines(input);
-        let (mut selected, mut pending) = (0, 0);
-        for (at, line) in lines.iter().enumerate() {
-            let is_selected = self.first.is_match(*line) != style.invert;
-            if style.max_count.is_some_and(|most| selected >= most) {
-                // Like GNU grep, keep printing trailing context after the `-m` limit is reached.
-                if pending == 0 {
-                    break;
-                }
-            } else if is_selected {
+        let mut printer = GrepOutput { style, out: Vec::new(), shown: 0 };
+        let mut selected = 0;
+        let mut context_left = 0;
+
+        for (index, line) in lines.iter().enumerate() {
+            let is_at_limit = style.max_count.is_some_and(|max| selected >= max);
+            let is_selected = !is_at_limit && self.first.is_match(*line) != style.invert;
+            if is_selected {
                 selected += 1;
                 if style.quiet {
                     break;
                 }
-                page.before(&lines, at);
-                self.show(&mut page, at, line);
-                pending = style.after.unwrap_or(0);
-                continue;
-            }
-            if pending > 0 {
-                pending -= 1;
-                page.context(at, line);
+                printer.leading_context(&lines, index);
+                self.print_selected(&mut printer, index, line);
+                context_left = style.after.unwrap_or(0);
+            } else if context_left > 0 {
+                // Like GNU grep, print trailing context even after the `-m` limit is reached.
+                context_left -= 1;
+                printer.context(index, line);
+            } else if is_at_limit {
+                break;
             }
         }
-        let output = match (style.quiet, style.count) {
-            (true, _) => Vec::new(),
-            (false, true) => format!("{selected}\n").into_bytes(),
-            (false, false) => page.out,
+
+        let output = if style.quiet {
+            Vec::new()
+        } else if style.count {
+            format!("{selected}\n").into_bytes()
+        } else {
+            printer.out
         };
         FilterOutput { output, code: ExitCode(u8::from(selected == 0)) }
     }
 
-    fn show(&self, page: &mut GrepOutput<'_>, at: usize, line: &[u8]) {
+    /// Prints a selected line or, with `-o`, each match in it.
+    fn print_selected(&self, printer: &mut GrepOutput<'_>, index: usize, line: &[u8]) {
         if !self.style.only_matching {
-            page.line(at, b':', line);
+            printer.line(index, b':', line);
             return;
         }
-        page.shown = at + 1;
-        let mut from = 0;
-        while !self.style.invert
-            && let Some(begin) = self.first.find(Input::new(line).range(from..))
-        {
-            let begin = begin.start();
-            let rest = Input::new(line).range(begin..).anchored(Anchored::Yes);
-            let end = self.longest.find(rest).map_or(begin, |found| found.end());
-            if end > begin {
-                page.line(at, b':', &line[begin..end]);
-            }
-            from = end.max(begin + 1);
-            if from > line.len() {
-                break;
+
+        // The line counts as shown even if it has no match to print.
+        printer.shown = index + 1;
+        if self.style.invert {
+            return;
+        }
+
+        let mut offset = 0;
+        while offset <= line.len() {
+            // POSIX requires the longest of the leftmost matches, which takes a second search.
+            let Some(leftmost) = self.first.find(Input::new(line).range(offset..)) else { break };
+            let start = leftmost.start();
+            let anchored = Input::new(line).range(start..).anchored(Anchored::Yes);
+            let end = self.longest.find(anchored).map_or(start, |longest| longest.end());
+
+            if end > start {
+                printer.line(index, b':', &line[start..end]);
+                offset = end;
+            } else {
+                // Step over an empty match.
+                offset = start + 1;
             }
         }
     }
 }
 
 impl Style {
-    fn set(&mut self, at: usize, name: &str, value: &str) -> Result<(), RefusedCommand> {
-        let lines = || number(at, value).map(Some);
+    /// Applies an option, given by its long name. `index` is its position in the command line.
+    fn set(&mut self, index: usize, name: &str, value: &str) -> Result<(), RefusedCommand> {
         match name {
             "extended-regexp" => self.syntax = Syntax::Extended,
             "fixed-strings" => self.syntax = Syntax::Fixed,
@@ -201,10 +218,14 @@ impl Style {
             "only-matching" => self.only_matching = true,
             "quiet" | "silent" => self.quiet = true,
             "line-number" => self.numbers = true,
-            "max-count" => self.max_count = lines()?,
-            "after-context" => self.after = lines()?,
-            "before-context" => self.before = lines()?,
-            "context" | NUMBER => (self.before, self.after) = (lines()?, lines()?),
+            "max-count" => self.max_count = Some(number(index, value)?),
+            "after-context" => self.after = Some(number(index, value)?),
+            "before-context" => self.before = Some(number(index, value)?),
+            "context" | NUMBER => {
+                self.before = Some(number(index, value)?);
+                self.after = self.before;
+            }
+            // The other options have no effect in a pipeline.
             _ => {}
         }
         Ok(())
@@ -221,7 +242,7 @@ struct GrepOutput<'a> {
 impl GrepOutput<'_> {
     /// Prints the context before a match, preceded by `--` if it is not adjacent to the previous
     /// output.
-    fn before(&mut self, lines: &[&[u8]], at: usize) {
+    fn leading_context(&mut self, lines: &[&[u8]], at: usize) {
         let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown);
         let has_context = self.style.before.is_some() || self.style.after.is_some();
         if has_context && self.shown > 0 && first > self.shown {
@@ -248,6 +269,13 @@ impl GrepOutput<'_> {
         self.out.extend(line);
         self.out.push(b'\n');
     }
+}
+
+/// Translates a pattern to a group, and checks that it compiles on its own.
+fn translate_checked(pattern: &str, syntax: Syntax) -> Result<String, &'static str> {
+    let group = format!("(?:{})", pattern::translate(pattern, syntax)?);
+    regex(&group, MatchKind::All).map_err(|_| "the pattern is malformed or too large")?;
+    Ok(group)
 }
 
 fn regex(pattern: &str, kind: MatchKind) -> Result<Regex, Box<regex_automata::meta::BuildError>> {

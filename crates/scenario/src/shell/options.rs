@@ -2,6 +2,7 @@
 //! values, options after operands, and abbreviated long names.
 
 use super::RefusedCommand;
+use crate::units::is_digits;
 
 /// An option that a program accepts.
 #[derive(Debug, Clone, Copy)]
@@ -50,66 +51,111 @@ pub(super) fn read<'w>(
     words: &'w [String],
     known: &[KnownOption],
 ) -> Result<Vec<(usize, ParsedArg<'w>)>, RefusedCommand> {
-    let mut found = Vec::new();
-    let mut rest = words.iter().map(String::as_str).enumerate().skip(1);
+    let accepts_number = known.iter().any(|option| option.name == NUMBER);
+    let mut parser = ArgParser { words, known, next: 1, parsed: Vec::new() };
     let mut only_operands = false;
-    while let Some((at, word)) = rest.next() {
-        let mut next_word = || match rest.next() {
-            Some((_, value)) => Ok(value),
-            None => Err(RefusedCommand::new(
-                at,
-                format!("`{word}` needs a value"),
-                "expected a value after this option",
-            )),
-        };
+
+    while let Some(word) = words.get(parser.next) {
+        let index = parser.next;
+        parser.next += 1;
+
         if only_operands || word == "-" || !word.starts_with('-') {
-            found.push((at, ParsedArg::Operand(word)));
+            parser.parsed.push((index, ParsedArg::Operand(word)));
         } else if word == "--" {
             only_operands = true;
-        } else if let Some(long) = word.strip_prefix("--") {
-            let (name, attached) = match long.split_once('=') {
-                Some((name, value)) => (name, Some(value)),
-                None => (long, None),
-            };
-            let option = long_option(known, name).ok_or_else(|| unknown(at, word))?;
-            let value = match (option.takes, attached) {
-                (OptionValue::Nothing, Some(_)) => return Err(unknown(at, word)),
-                (OptionValue::Value, None) => next_word()?,
-                (_, attached) => attached.unwrap_or_default(),
-            };
-            found.push((at, ParsedArg::Option(option.name, value)));
-        } else if word[1..].bytes().all(|byte| byte.is_ascii_digit())
-            && known.iter().any(|option| option.name == NUMBER)
-        {
-            found.push((at, ParsedArg::Option(NUMBER, &word[1..])));
+        } else if let Some(option) = word.strip_prefix("--") {
+            parser.parse_long(index, option)?;
+        } else if accepts_number && is_digits(&word[1..]) {
+            // A bare count, as in `head -5`.
+            parser.parsed.push((index, ParsedArg::Option(NUMBER, &word[1..])));
         } else {
-            for (letter_at, letter) in word.char_indices().skip(1) {
-                let option = known.iter().find(|option| option.letter == letter && letter != ' ');
-                let option = option.ok_or_else(|| unknown(at, &format!("-{letter}")))?;
-                if option.takes == OptionValue::Nothing {
-                    found.push((at, ParsedArg::Option(option.name, "")));
-                    continue;
-                }
-                let attached = &word[letter_at + letter.len_utf8()..];
-                let value = if attached.is_empty() { next_word()? } else { attached };
-                found.push((at, ParsedArg::Option(option.name, value)));
-                break;
-            }
+            parser.parse_short(index, &word[1..])?;
         }
     }
-    Ok(found)
+    Ok(parser.parsed)
+}
+
+struct ArgParser<'w, 'k> {
+    words: &'w [String],
+    known: &'k [KnownOption],
+    /// The index of the first word that has not been consumed.
+    next: usize,
+    parsed: Vec<(usize, ParsedArg<'w>)>,
+}
+
+impl<'w> ArgParser<'w, '_> {
+    /// Parses the `name` or `name=value` after `--`.
+    fn parse_long(&mut self, index: usize, text: &'w str) -> Result<(), RefusedCommand> {
+        let (name, attached) = match text.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (text, None),
+        };
+        let word = &self.words[index];
+        let option = long_option(self.known, name).ok_or_else(|| unknown(index, word))?;
+
+        let value = match (option.takes, attached) {
+            (OptionValue::Nothing, Some(_)) => return Err(unknown(index, word)),
+            (OptionValue::Value, None) => self.take_value(index)?,
+            (_, attached) => attached.unwrap_or_default(),
+        };
+        self.parsed.push((index, ParsedArg::Option(option.name, value)));
+        Ok(())
+    }
+
+    /// Parses the letters after `-`, as in `-in` or `-iA3`.
+    fn parse_short(&mut self, index: usize, letters: &'w str) -> Result<(), RefusedCommand> {
+        for (offset, letter) in letters.char_indices() {
+            // A space marks an option that has no short form.
+            let option = self.known.iter().find(|option| option.letter == letter && letter != ' ');
+            let option = option.ok_or_else(|| unknown(index, &format!("-{letter}")))?;
+            if option.takes == OptionValue::Nothing {
+                self.parsed.push((index, ParsedArg::Option(option.name, "")));
+                continue;
+            }
+
+            // The value is the rest of this word, or else the next word.
+            let attached = &letters[offset + letter.len_utf8()..];
+            let value = if attached.is_empty() { self.take_value(index)? } else { attached };
+            self.parsed.push((index, ParsedArg::Option(option.name, value)));
+            break;
+        }
+        Ok(())
+    }
+
+    /// Consumes the next word as the value of the option at `index`.
+    fn take_value(&mut self, index: usize) -> Result<&'w str, RefusedCommand> {
+        let Some(value) = self.words.get(self.next) else {
+            let problem = format!("`{}` needs a value", self.words[index]);
+            return Err(RefusedCommand::new(index, problem, "expected a value after this option"));
+        };
+        self.next += 1;
+        Ok(value)
+    }
 }
 
 /// Finds an option by its exact name or by an unambiguous prefix.
 fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
-    let mut near = known.iter().filter(|option| option.name.starts_with(name));
-    let exact = known.iter().find(|option| option.name == name);
-    exact.or_else(|| near.next().filter(|_| near.next().is_none())).copied()
+    if let Some(exact) = known.iter().find(|option| option.name == name) {
+        return Some(*exact);
+    }
+    let mut candidates = known.iter().filter(|option| option.name.starts_with(name));
+    match (candidates.next(), candidates.next()) {
+        (Some(only), None) => Some(*only),
+        _ => None,
+    }
 }
 
 fn unknown(at: usize, option: &str) -> RefusedCommand {
     let label = if option == "-P" { "use `-E` instead" } else { "not simulated" };
     RefusedCommand::new(at, format!("unsupported option `{option}`"), label)
+}
+
+/// Parses an option value that must be one byte. `name` describes the value in the error.
+pub(super) fn single_byte(index: usize, text: &str, name: &str) -> Result<u8, RefusedCommand> {
+    if let [byte] = text.as_bytes() {
+        return Ok(*byte);
+    }
+    Err(RefusedCommand::new(index, format!("invalid {name}"), "expected a single character"))
 }
 
 /// Parses the numeric value of an option.

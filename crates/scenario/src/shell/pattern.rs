@@ -41,12 +41,13 @@ pub(super) fn translate(pattern: &str, syntax: Syntax) -> Result<String, &'stati
         atom: None,
     };
     while let Some(token) = translator.token()? {
-        translator.take(token)?;
+        translator.emit(token)?;
     }
-    match translator.groups.is_empty() {
-        true => Ok(translator.out),
-        false => Err("unclosed parenthesis"),
+
+    if !translator.groups.is_empty() {
+        return Err("unclosed parenthesis");
     }
+    Ok(translator.out)
 }
 
 struct Translator<'p> {
@@ -91,7 +92,8 @@ impl Translator<'_> {
         }))
     }
 
-    fn take(&mut self, token: Token) -> Result<(), &'static str> {
+    /// Appends the translation of a token, and tracks the atom that a repetition would apply to.
+    fn emit(&mut self, token: Token) -> Result<(), &'static str> {
         let is_extended = self.syntax == Syntax::Extended;
         match token {
             Token::Literal(c) => self.literal(c),
@@ -163,71 +165,79 @@ impl Translator<'_> {
     /// Translates `{2}`, `{2,}`, `{,3}` or `{2,3}`. In an extended expression, any other `{` is a
     /// literal.
     fn interval(&mut self) -> Result<(), &'static str> {
-        const WRONG: &str = "invalid repetition count";
+        let is_extended = self.syntax == Syntax::Extended;
+        let closing = if is_extended { "}" } else { "\\}" };
         let rest: String = self.chars.clone().collect();
-        let close = if self.syntax == Syntax::Extended { "}" } else { "\\}" };
-        let inner = rest.split_once(close).map_or("", |(inner, _)| inner);
-        let (low, high) = inner.split_once(',').unwrap_or((inner, inner));
-        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        if inner.is_empty() || !is_number(low) || !is_number(high) {
-            return match self.syntax {
-                Syntax::Extended => {
-                    self.literal('{');
-                    Ok(())
-                }
-                _ => Err(WRONG),
-            };
+        let bounds = rest.split_once(closing).map_or("", |(bounds, _)| bounds);
+
+        let (min, max) = bounds.split_once(',').unwrap_or((bounds, bounds));
+        let is_numeric = min.bytes().chain(max.bytes()).all(|byte| byte.is_ascii_digit());
+        if bounds.is_empty() || !is_numeric {
+            if !is_extended {
+                return Err("invalid repetition count");
+            }
+            self.literal('{');
+            return Ok(());
         }
         if self.atom.is_none() {
             return Err("repetition operator without an expression");
         }
-        let least = if low.is_empty() { "0" } else { low };
-        let range = if inner.contains(',') {
-            format!("{{{least},{high}}}")
-        } else {
-            format!("{{{least}}}")
-        };
-        self.repeat(&range);
-        let taken = inner.chars().count() + close.len();
-        self.chars.by_ref().take(taken).for_each(drop);
+
+        // `{,3}` becomes `{0,3}`.
+        let implicit_min = if min.is_empty() { "0" } else { "" };
+        self.repeat(&format!("{{{implicit_min}{bounds}}}"));
+        self.skip(bounds.len() + closing.len());
         Ok(())
+    }
+
+    fn skip(&mut self, characters: usize) {
+        for _ in 0..characters {
+            self.chars.next();
+        }
     }
 
     /// Translates a bracket expression, starting after the `[`.
     fn bracket(&mut self) -> Result<String, &'static str> {
-        const OPEN: &str = "unclosed bracket";
         let mut class = String::from("[");
         if self.chars.next_if_eq(&'^').is_some() {
             class.push('^');
         }
+
+        // A `]` in the first position is a literal.
         let mut is_first = true;
         loop {
-            match self.chars.next().ok_or(OPEN)? {
-                ']' if !is_first => break,
-                '[' if matches!(self.chars.peek(), Some(':')) => {
-                    class.push_str(self.named_class()?)
-                }
-                '[' if matches!(self.chars.peek(), Some('.' | '=')) => {
-                    return Err("classes such as `[=a=]` are not supported");
-                }
-                low => {
-                    push_escaped(&mut class, low);
-                    let mut ahead = self.chars.clone();
-                    if ahead.next() == Some('-') && ahead.next().is_some_and(|c| c != ']') {
-                        self.chars.next();
-                        let high = self.chars.next().ok_or(OPEN)?;
-                        if high < low {
-                            return Err("invalid character range: the end is before the start");
-                        }
-                        class.push('-');
-                        push_escaped(&mut class, high);
-                    }
-                }
+            let c = self.chars.next().ok_or("unclosed bracket")?;
+            match (c, self.chars.peek()) {
+                (']', _) if !is_first => break,
+                ('[', Some(':')) => class.push_str(self.named_class()?),
+                ('[', Some('.' | '=')) => return Err("classes such as `[=a=]` are not supported"),
+                _ => self.character_or_range(c, &mut class)?,
             }
             is_first = false;
         }
+
         class.push(']');
         Ok(class)
+    }
+
+    /// Appends `low` to a bracket expression, along with the rest of a range that it starts.
+    fn character_or_range(&mut self, low: char, class: &mut String) -> Result<(), &'static str> {
+        push_escaped(class, low);
+
+        // A `-` just before the closing bracket is a literal.
+        let mut ahead = self.chars.clone();
+        let high = match (ahead.next(), ahead.next()) {
+            (Some('-'), Some(high)) if high != ']' => high,
+            _ => return Ok(()),
+        };
+        if high < low {
+            return Err("invalid character range: the end is before the start");
+        }
+
+        self.chars = ahead;
+        class.push('-');
+        push_escaped(class, high);
+        Ok(())
     }
 
     /// Translates a named class such as `[:alpha:]`, starting after its `[`.
@@ -246,11 +256,13 @@ impl Translator<'_> {
             ("graph", "[:graph:]"),
             ("print", "[:print:]"),
         ];
+
+        // The input continues with `:NAME:]`.
         let rest: String = self.chars.clone().skip(1).take_while(|&c| c != ']').collect();
         let name = rest.strip_suffix(':').ok_or("unclosed character class")?;
         let class = CLASSES.iter().find(|(known, _)| *known == name);
         let (_, class) = class.ok_or("unknown character class")?;
-        self.chars.by_ref().take(name.len() + 3).for_each(drop);
+        self.skip(":".len() + name.len() + ":]".len());
         Ok(class)
     }
 }

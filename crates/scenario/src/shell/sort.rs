@@ -38,62 +38,63 @@ struct SortKey {
 impl Sort {
     pub(super) fn parse(words: &[String]) -> Result<Sort, RefusedCommand> {
         let mut sort = Sort::default();
-        for (at, given) in options::read(words, &SORT)? {
-            match given {
+        for (index, arg) in options::read(words, &SORT)? {
+            match arg {
                 ParsedArg::Option("numeric-sort", _) => sort.numeric = true,
                 ParsedArg::Option("reverse", _) => sort.reverse = true,
                 ParsedArg::Option("unique", _) => sort.unique = true,
-                ParsedArg::Option("key", text) => sort.keys.push(key(text).ok_or_else(|| {
-                    RefusedCommand::new(
-                        at,
-                        format!("unsupported sort key `{text}`"),
-                        "expected a key such as `2` or `2,3nr`",
-                    )
-                })?),
-                ParsedArg::Option(_, text) => match text.as_bytes() {
-                    [byte] => sort.separator = Some(*byte),
-                    _ => {
-                        return Err(RefusedCommand::new(
-                            at,
-                            "invalid field separator",
-                            "expected a single character",
-                        ));
-                    }
-                },
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Option("key", text) => {
+                    let Some(key) = parse_key(text) else {
+                        let problem = format!("unsupported sort key `{text}`");
+                        let label = "expected a key such as `2` or `2,3nr`";
+                        return Err(RefusedCommand::new(index, problem, label));
+                    };
+                    sort.keys.push(key);
+                }
+                ParsedArg::Option(_, text) => {
+                    sort.separator = Some(options::single_byte(index, text, "field separator")?);
+                }
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
             }
         }
-        // Global flags apply only to keys that have no flags of their own.
-        let Sort { numeric, reverse, .. } = sort;
-        for key in sort.keys.iter_mut().filter(|key| !key.numeric && !key.reverse) {
-            (key.numeric, key.reverse) = (numeric, reverse);
-        }
+
+        // The default key is the whole line.
         if sort.keys.is_empty() {
-            sort.keys.push(SortKey { first: 1, last: None, numeric, reverse });
+            sort.keys.push(SortKey { first: 1, last: None, numeric: false, reverse: false });
+        }
+        // Global flags apply only to keys that have no flags of their own.
+        for key in sort.keys.iter_mut().filter(|key| !key.numeric && !key.reverse) {
+            key.numeric = sort.numeric;
+            key.reverse = sort.reverse;
         }
         Ok(sort)
     }
 
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {
         let mut lines = lines(input);
-        let by_keys = |a: &&[u8], b: &&[u8]| {
-            let orders = self.keys.iter().map(|key| self.compare(*key, a, b));
-            orders.fold(Ordering::Equal, Ordering::then)
-        };
         if self.unique {
-            lines.sort_by(by_keys);
-            lines.dedup_by(|a, b| by_keys(&&**a, &&**b).is_eq());
+            lines.sort_by(|a, b| self.compare_keys(a, b));
+            lines.dedup_by(|a, b| self.compare_keys(a, b).is_eq());
         } else {
-            let last_resort = |a: &&[u8], b: &&[u8]| reversed(self.reverse, a.cmp(b));
-            lines.sort_by(|a, b| by_keys(a, b).then_with(|| last_resort(a, b)));
+            // Lines with equal keys are ordered by their whole text.
+            lines.sort_by(|a, b| {
+                self.compare_keys(a, b).then_with(|| reversed(self.reverse, a.cmp(b)))
+            });
         }
         joined(lines)
     }
 
-    fn compare(&self, key: SortKey, a: &[u8], b: &[u8]) -> Ordering {
-        let (a, b) = (self.part(key, a), self.part(key, b));
-        let order = if key.numeric { compare_numbers(a, b) } else { a.cmp(b) };
-        reversed(key.reverse, order)
+    /// Compares two lines by the first key in which they differ.
+    fn compare_keys(&self, a: &[u8], b: &[u8]) -> Ordering {
+        for &key in &self.keys {
+            let a = self.part(key, a);
+            let b = self.part(key, b);
+            let order = if key.numeric { compare_numbers(a, b) } else { a.cmp(b) };
+            if order.is_ne() {
+                return reversed(key.reverse, order);
+            }
+        }
+        Ordering::Equal
     }
 
     /// Returns the part of `line` that `key` selects.
@@ -107,43 +108,45 @@ impl Sort {
 
     /// Returns the offset at which the first `fields` fields end.
     fn fields_end(&self, line: &[u8], fields: usize) -> usize {
-        let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
-        let mut at = 0;
+        let mut offset = 0;
         for field in 0..fields {
-            let rest = &line[at..];
-            at += match self.separator {
-                Some(separator) => {
-                    let begin = usize::from(field > 0 && !rest.is_empty());
-                    let length = rest[begin..].iter().position(|&byte| byte == separator);
-                    length.map_or(rest.len(), |length| begin + length)
+            if let Some(separator) = self.separator {
+                // Step over the separator that ended the previous field.
+                if field > 0 && offset < line.len() {
+                    offset += 1;
                 }
-                None => {
-                    let blanks = rest.iter().take_while(|byte| is_blank(byte)).count();
-                    blanks + rest[blanks..].iter().take_while(|byte| !is_blank(byte)).count()
-                }
-            };
+                offset += count_leading(&line[offset..], |&byte| byte != separator);
+            } else {
+                offset += count_leading(&line[offset..], |byte| matches!(byte, b' ' | b'\t'));
+                offset += count_leading(&line[offset..], |byte| !matches!(byte, b' ' | b'\t'));
+            }
         }
-        at
+        offset
     }
 }
 
 /// Parses a key such as `2`, `2,3` or `2,2nr`.
-fn key(text: &str) -> Option<SortKey> {
-    let numbers = text.trim_end_matches(['n', 'r']);
-    let letters = &text[numbers.len()..];
-    let field = |text: &str| text.parse().ok().filter(|&field: &usize| field > 0);
-    let (first, last) = match numbers.split_once(',') {
-        Some((first, last)) => (field(first.trim_end_matches(['n', 'r']))?, Some(field(last)?)),
-        None => (field(numbers)?, None),
+fn parse_key(text: &str) -> Option<SortKey> {
+    let (first, last) = match text.split_once(',') {
+        Some((first, last)) => (field_number(first)?, Some(field_number(last)?)),
+        None => (field_number(text)?, None),
     };
-    let opening = numbers.split_once(',').map_or("", |(first, _)| first);
-    let has = |letter: char| letters.contains(letter) || opening.contains(letter);
-    Some(SortKey { first, last, numeric: has('n'), reverse: has('r') })
+    Some(SortKey { first, last, numeric: text.contains('n'), reverse: text.contains('r') })
+}
+
+/// Parses one end of a key, ignoring the flags after it.
+fn field_number(text: &str) -> Option<usize> {
+    text.trim_end_matches(['n', 'r']).parse().ok().filter(|&field| field > 0)
+}
+
+fn count_leading(bytes: &[u8], matches: impl Fn(&u8) -> bool) -> usize {
+    bytes.iter().take_while(|byte| matches(byte)).count()
 }
 
 /// Compares two strings by their leading numbers. A string without a number counts as 0.
 fn compare_numbers(a: &[u8], b: &[u8]) -> Ordering {
-    let (a, b) = (Decimal::of(a), Decimal::of(b));
+    let a = Decimal::of(a);
+    let b = Decimal::of(b);
     match (a.is_negative, b.is_negative) {
         (false, false) => a.size().cmp(&b.size()),
         (true, true) => b.size().cmp(&a.size()),
@@ -160,17 +163,18 @@ struct Decimal<'t> {
 }
 
 impl Decimal<'_> {
+    /// Parses the number at the start of `text`.
     fn of(text: &[u8]) -> Decimal<'_> {
         let text = text.trim_ascii_start();
         let unsigned = text.strip_prefix(b"-").unwrap_or(text);
-        let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let (whole, rest) = unsigned.split_at(digits(unsigned));
+        let (whole, rest) = unsigned.split_at(count_leading(unsigned, u8::is_ascii_digit));
         let fraction = rest.strip_prefix(b".").unwrap_or_default();
-        let fraction = &fraction[..digits(fraction)];
-        let zeros = whole.iter().take_while(|&&digit| digit == b'0').count();
-        let is_zero = |digits: &[u8]| digits.iter().all(|&digit| digit == b'0');
-        let is_negative = unsigned.len() < text.len() && !(is_zero(whole) && is_zero(fraction));
-        Decimal { is_negative, whole: &whole[zeros..], fraction }
+        let fraction = &fraction[..count_leading(fraction, u8::is_ascii_digit)];
+
+        // Normalise `007` to `7`, and `-0` to `0`.
+        let whole = &whole[count_leading(whole, |&digit| digit == b'0')..];
+        let is_zero = whole.is_empty() && fraction.iter().all(|&digit| digit == b'0');
+        Decimal { is_negative: text.starts_with(b"-") && !is_zero, whole, fraction }
     }
 
     /// Returns a sort key based on the absolute value.

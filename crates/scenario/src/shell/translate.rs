@@ -8,49 +8,60 @@ const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repea
 /// A parsed `tr` command, with the replacement for each byte.
 #[derive(Debug, Clone)]
 pub(super) struct Translate {
-    to: Vec<Option<u8>>,
+    /// Indexed by the input byte. `None` deletes the byte.
+    replacements: Vec<Option<u8>>,
     /// The bytes whose repeats are squeezed (`-s`).
     squeezed: Vec<u8>,
 }
 
 impl Translate {
     pub(super) fn parse(words: &[String]) -> Result<Translate, RefusedCommand> {
-        let (mut delete, mut squeeze) = (false, false);
+        let mut delete = false;
+        let mut squeeze = false;
         let mut sets = Vec::new();
-        for (at, given) in options::read(words, &OPTIONS)? {
-            match given {
+        for (index, arg) in options::read(words, &OPTIONS)? {
+            match arg {
                 ParsedArg::Option("delete", _) => delete = true,
                 ParsedArg::Option(..) => squeeze = true,
-                ParsedArg::Operand(text) => sets.push(set(at, text)?),
+                ParsedArg::Operand(text) => {
+                    let set = expand_set(text).map_err(|reason| {
+                        let problem = format!("unsupported set `{text}`: {reason}");
+                        RefusedCommand::new(index, problem, "not simulated")
+                    })?;
+                    sets.push(set);
+                }
             }
         }
-        let mut to: Vec<Option<u8>> = (0..=u8::MAX).map(Some).collect();
-        let squeezed = match (sets.as_slice(), delete, squeeze) {
-            ([deleted], true, false) => {
-                deleted.iter().for_each(|&byte| to[usize::from(byte)] = None);
-                Vec::new()
-            }
-            ([set], false, true) => set.clone(),
-            ([from, into], false, _) if !into.is_empty() => {
-                // A shorter second set is padded with its last character.
-                let last = into.last().copied().unwrap_or_default();
-                let into_all = into.iter().copied().chain(std::iter::repeat(last));
-                for (&byte, into) in from.iter().zip(into_all) {
-                    to[usize::from(byte)] = Some(into);
+
+        // Start with a table that maps each byte to itself.
+        let mut replacements: Vec<Option<u8>> = (0..=u8::MAX).map(Some).collect();
+        match sets.as_slice() {
+            [deleted] if delete && !squeeze => {
+                for &byte in deleted {
+                    replacements[usize::from(byte)] = None;
                 }
-                if squeeze { into.clone() } else { Vec::new() }
+            }
+            [_] if squeeze && !delete => {}
+            [from, to] if !delete && !to.is_empty() => {
+                for (position, &byte) in from.iter().enumerate() {
+                    // A shorter second set is padded with its last character.
+                    replacements[usize::from(byte)] = to.get(position).or(to.last()).copied();
+                }
             }
             _ => {
                 let label = "expected two sets, or one set with `-d` or `-s`";
                 return Err(RefusedCommand::new(0, "invalid arguments for `tr`", label));
             }
-        };
-        Ok(Translate { to, squeezed })
+        }
+
+        // `-s` applies to the last set.
+        let squeezed = if squeeze { sets.pop().unwrap_or_default() } else { Vec::new() };
+        Ok(Translate { replacements, squeezed })
     }
 
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {
         let mut out: Vec<u8> = Vec::with_capacity(input.len());
-        for byte in input.iter().filter_map(|&byte| self.to[usize::from(byte)]) {
+        for byte in input.iter().filter_map(|&byte| self.replacements[usize::from(byte)]) {
             if out.last() != Some(&byte) || !self.squeezed.contains(&byte) {
                 out.push(byte);
             }
@@ -61,48 +72,59 @@ impl Translate {
 
 /// Expands a `tr` set into bytes. The set is either a character class or a list of characters and
 /// ranges.
-fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
-    let refused = |problem: &str| {
-        RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated")
-    };
-    let range = |low: u8, high: u8| (low..=high).collect::<Vec<u8>>();
+fn expand_set(text: &str) -> Result<Vec<u8>, &'static str> {
     match text {
-        "[:upper:]" => return Ok(range(b'A', b'Z')),
-        "[:lower:]" => return Ok(range(b'a', b'z')),
-        "[:digit:]" => return Ok(range(b'0', b'9')),
-        "[:space:]" => return Ok(b"\t\n\x0b\x0c\r ".to_vec()),
-        "[:blank:]" => return Ok(b"\t ".to_vec()),
+        "[:upper:]" => Ok((b'A'..=b'Z').collect()),
+        "[:lower:]" => Ok((b'a'..=b'z').collect()),
+        "[:digit:]" => Ok((b'0'..=b'9').collect()),
+        "[:space:]" => Ok(b"\t\n\x0b\x0c\r ".to_vec()),
+        "[:blank:]" => Ok(b"\t ".to_vec()),
         _ if text.contains("[:") || text.contains("[=") || text.contains("*]") => {
-            return Err(refused("a class must be the whole set"));
+            Err("a class must be the whole set")
         }
-        _ if !text.is_ascii() => return Err(refused("`tr` only handles single-byte characters")),
-        _ => {}
+        _ if !text.is_ascii() => Err("`tr` only handles single-byte characters"),
+        _ => expand_ranges(&unescape(text)),
     }
+}
+
+/// Resolves backslash escapes. A trailing backslash is literal.
+fn unescape(text: &str) -> Vec<u8> {
+    let mut unescaped = Vec::new();
     let mut bytes = text.bytes();
-    let mut next = || {
-        Some(match bytes.next()? {
-            b'\\' => match bytes.next() {
-                Some(b'n') => b'\n',
-                Some(b'r') => b'\r',
-                Some(b't') => b'\t',
-                Some(b'0') => 0,
-                other => other.unwrap_or(b'\\'),
-            },
-            byte => byte,
-        })
-    };
-    let all: Vec<u8> = std::iter::from_fn(&mut next).collect();
-    let (mut set, mut rest) = (Vec::new(), all.as_slice());
-    while let Some((&first, behind)) = rest.split_first() {
-        rest = behind;
-        match behind {
-            [b'-', last, behind @ ..] if *last >= first => {
-                set.extend(first..=*last);
-                rest = behind;
+    while let Some(byte) = bytes.next() {
+        if byte != b'\\' {
+            unescaped.push(byte);
+            continue;
+        }
+        unescaped.push(match bytes.next() {
+            Some(b'n') => b'\n',
+            Some(b'r') => b'\r',
+            Some(b't') => b'\t',
+            Some(b'0') => 0,
+            Some(other) => other,
+            None => b'\\',
+        });
+    }
+    unescaped
+}
+
+/// Replaces each range such as `a-f` with the bytes in it.
+fn expand_ranges(mut rest: &[u8]) -> Result<Vec<u8>, &'static str> {
+    let mut set = Vec::new();
+    loop {
+        match rest {
+            [first, b'-', last, after @ ..] => {
+                if last < first {
+                    return Err("the end of a range is before its start");
+                }
+                set.extend(*first..=*last);
+                rest = after;
             }
-            [b'-', _, ..] => return Err(refused("the end of a range is before its start")),
-            _ => set.push(first),
+            [byte, after @ ..] => {
+                set.push(*byte);
+                rest = after;
+            }
+            [] => return Ok(set),
         }
     }
-    Ok(set)
 }
