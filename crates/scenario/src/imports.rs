@@ -65,6 +65,17 @@ struct OutsideFile {
     named_at: ByteSpan,
 }
 
+impl OutsideFile {
+    fn contains(&self, offset: usize) -> bool {
+        (self.text.start..=self.text.end).contains(&offset)
+    }
+}
+
+fn cluster_version(file: &ScenarioFile) -> Option<Version> {
+    let name = file.cluster.as_ref()?.value.version.as_ref()?;
+    Some(Version::resolve(&name.value).ok()?.version)
+}
+
 impl<'a> Imports<'a> {
     pub(super) fn new(files: &'a dyn FileSource) -> Imports<'a> {
         Imports { files, reads: 0, bytes: 0, outside: Vec::new(), not_understood: Vec::new() }
@@ -78,13 +89,11 @@ impl<'a> Imports<'a> {
         source: &mut Source,
         errors: &mut Vec<Diagnostic>,
     ) -> Vec<String> {
-        let nodes = file.cluster.as_ref().and_then(|cluster| cluster.value.nodes.as_ref());
-        if let Some(nodes) = nodes {
+        if let Some(cluster) = &mut file.cluster
+            && let Some(nodes) = &mut cluster.value.nodes
+        {
             match self.text_of(nodes, listing::is_text(&nodes.value), source) {
-                Ok(text) => {
-                    let table = file.cluster.as_mut().map(|cluster| &mut cluster.value);
-                    table.into_iter().for_each(|table| table.nodes = Some(text.clone()));
-                }
+                Ok(text) => *nodes = text,
                 Err(error) => {
                     errors.push(error.about(Topic::Structure));
                     // Any further error about the cluster would only be a consequence of this one.
@@ -92,29 +101,41 @@ impl<'a> Imports<'a> {
                 }
             }
         }
+
+        self.resolve_redis_conf(file, source, errors)
+    }
+
+    /// Adds the directives of the scenario's redis.conf to `[config]`. Returns notes about those
+    /// that have no effect.
+    fn resolve_redis_conf(
+        &mut self,
+        file: &mut ScenarioFile,
+        source: &mut Source,
+        errors: &mut Vec<Diagnostic>,
+    ) -> Vec<String> {
         let Some(conf) = &file.redis_conf else { return Vec::new() };
-        let value = conf.value.trim();
+
         // File names can contain spaces too, so treat the value as inline text only if it has
         // several lines or cannot be read as a file.
+        let value = conf.value.trim();
         let is_text =
-            value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
-        match self.text_of(conf, is_text, source) {
-            Ok(text) => {
-                // An unknown version is reported when the nodes are built.
-                let name = file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
-                let resolved = name.and_then(|name| Version::resolve(&name.value).ok());
-                let version = resolved.map(|resolved| resolved.version).unwrap_or_default();
-                let mut settings = redis_conf::read(&text, version, source, self, errors);
-                settings.directives.append(&mut file.config.0);
-                file.config.0 = settings.directives;
-                self.not_understood = settings.not_understood;
-                settings.notes
-            }
+            value.contains('\n') || (value.contains(' ') && self.files.read(value).is_err());
+        let text = match self.text_of(conf, is_text, source) {
+            Ok(text) => text,
             Err(error) => {
                 errors.push(error);
-                Vec::new()
+                return Vec::new();
             }
-        }
+        };
+
+        // An unknown version is reported when the nodes are built.
+        let version = cluster_version(file).unwrap_or_default();
+        let settings = redis_conf::read(&text, version, source, self, errors);
+
+        // The directives in `[config]` come last, so that they take precedence.
+        file.config.0.splice(0..0, settings.directives);
+        self.not_understood = settings.not_understood;
+        settings.notes
     }
 
     /// Returns the text of a setting, which is either given inline or read from a file.
@@ -135,42 +156,43 @@ impl<'a> Imports<'a> {
         self.import(&setting.value, &source.inside_quotes(&setting.span), source)
     }
 
-    /// Reads the file `name`, which is referenced at `place`, and adds it to the source.
+    /// Reads the file `name`, which is referenced at `reference`, and adds it to the source.
     pub(super) fn import(
         &mut self,
         name: &str,
-        place: &ByteSpan,
+        reference: &ByteSpan,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
         const HINT: &str = "paths must be absolute or relative to the scenario's directory";
         if name.trim().is_empty() {
-            return Err(Diagnostic::new(
-                "missing file name",
-                place.clone(),
-                "expected a file name",
-            )
-            .hint(HINT));
+            let label = "expected a file name";
+            return Err(Diagnostic::new("missing file name", reference.clone(), label).hint(HINT));
         }
-        let bytes = self.read(name).map_err(|why| {
-            Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)
+        let bytes = self.read(name).map_err(|reason| {
+            Diagnostic::new(format!("cannot read {name}"), reference.clone(), reason).hint(HINT)
         })?;
-        match text::decode(&bytes) {
-            (text, Some(error)) if text.is_empty() => {
-                Err(Diagnostic::new(error.message, place.clone(), error.label)
-                    .maybe_hint(error.hint))
-            }
-            // Tolerate invalid UTF-8, since text in a legacy encoding is expected only in comments.
-            (text, _) => {
-                let start = source.add(name, text.clone());
-                let span = start..start + text.len();
-                if self.files.is_outside(name) {
-                    let parent = self.outside_at(place);
-                    let named_at = parent.map_or(place, |parent| &parent.named_at).clone();
-                    self.outside.push(OutsideFile { text: span.clone(), named_at });
-                }
-                Ok(Located { span, value: text })
-            }
+
+        // Fail only if nothing was decoded. Text in a legacy encoding is expected only in comments.
+        let (text, encoding_error) = text::decode(&bytes);
+        if text.is_empty()
+            && let Some(Diagnostic { message, label, hint, .. }) = encoding_error
+        {
+            return Err(Diagnostic::new(message, reference.clone(), label).maybe_hint(hint));
         }
+
+        let start = source.add(name, text.clone());
+        let span = start..start + text.len();
+
+        // Files outside the scenario's directory are never quoted, so record where to report their
+        // errors instead.
+        if self.files.is_outside(name) {
+            let named_at = match self.outside_at(reference) {
+                Some(including_file) => including_file.named_at.clone(),
+                None => reference.clone(),
+            };
+            self.outside.push(OutsideFile { text: span.clone(), named_at });
+        }
+        Ok(Located { span, value: text })
     }
 
     /// Reads a file or lists a directory, within the limits.
@@ -196,7 +218,7 @@ impl<'a> Imports<'a> {
     }
 
     fn outside_at(&self, span: &ByteSpan) -> Option<&OutsideFile> {
-        self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
+        self.outside.iter().find(|file| file.contains(span.start))
     }
 
     /// Redacts files outside the scenario's directory from the source and the errors. The errors in
@@ -206,7 +228,7 @@ impl<'a> Imports<'a> {
         let mut replacements = Vec::new();
         for file in &self.outside {
             let starts = errors.iter().map(|error| error.span.start);
-            let inside = starts.filter(|at| (file.text.start..=file.text.end).contains(at));
+            let inside = starts.filter(|&start| file.contains(start));
             let Some(first) = inside.min() else { continue };
             let location = source.location(first);
             let message = format!("error in line {} of {}", location.line, location.name);
@@ -214,11 +236,15 @@ impl<'a> Imports<'a> {
             let hint = "copy the file into the scenario's directory to see the details";
             replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
         }
+
         errors.retain(|error| !self.is_outside(&error.span));
         for error in errors.iter_mut() {
             error.context.retain(|(span, _)| !self.is_outside(span));
         }
         errors.extend(replacements);
-        self.outside.iter().for_each(|file| source.blank(file.text.start));
+
+        for file in &self.outside {
+            source.blank(file.text.start);
+        }
     }
 }

@@ -55,11 +55,30 @@ pub(super) fn read(
         has_cycle: false,
     };
     reader.read(text);
+
     let ConfReader { directives, not_modelled, not_understood, mut notes, .. } = reader;
     if !not_modelled.is_empty() {
         notes.insert(0, format!("redis.conf: not modelled: {}", not_modelled.join(", ")));
     }
     ConfSettings { directives, notes, not_understood }
+}
+
+/// Builds a directive whose name and value divide the span of their line.
+fn located_directive(name: String, value: String, line: ByteSpan) -> Directive {
+    let name_end = line.start + name.len().min(line.len());
+    let value_start = (name_end + 1).min(line.end);
+    Directive {
+        name: Located { value: name, span: line.start..name_end },
+        value: Located { value, span: value_start..line.end },
+    }
+}
+
+/// Returns true if a rejected value may be valid in a later version.
+fn may_be_valid_later(name: &str, value: &str) -> bool {
+    // The valid values of a newer directive are only known exactly if it is modelled.
+    let is_unchecked = config::later(name).is_some_and(|newer| newer.support != Support::Modelled);
+    is_unchecked
+        || config::find(name).is_some_and(|known| others::is_of_later_version(known, value))
 }
 
 struct ConfReader<'a, 'f> {
@@ -81,54 +100,60 @@ struct ConfReader<'a, 'f> {
 }
 
 impl ConfReader<'_, '_> {
+    /// Reads the directives of one file.
     fn read(&mut self, text: &Located<String>) {
-        let is_in_place = text.span.len() == text.value.len();
-        let (mut at, mut has_saved) = (0, false);
+        // Lines can only be located if the text appears verbatim in the source, without escapes.
+        let is_verbatim = text.span.len() == text.value.len();
+        let mut line_start = text.span.start;
+        let mut has_saved = false;
         for line in text.value.split_inclusive('\n') {
+            let indent = line.len() - line.trim_start().len();
+            let start = line_start + indent;
+            line_start += line.len();
+
             let content = line.trim();
-            let begin = text.span.start + at + (line.len() - line.trim_start().len());
-            at += line.len();
             if content.is_empty() || content.starts_with('#') {
                 continue;
             }
-            let span = if is_in_place { begin..begin + content.len() } else { text.span.clone() };
-            self.line(content, span, &mut has_saved);
+            let span = if is_verbatim { start..start + content.len() } else { text.span.clone() };
+            self.read_line(content, span, &mut has_saved);
         }
     }
 
     /// Parses one line. `has_saved` tracks whether a `save` line has already been seen in the
     /// current file.
-    fn line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
+    fn read_line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
-            let diagnostic =
-                Diagnostic::new("unbalanced quotes in redis.conf", span, "in this directive");
-            return self.errors.push(diagnostic);
+            let message = "unbalanced quotes in redis.conf";
+            self.errors.push(Diagnostic::new(message, span, "in this directive"));
+            return;
         };
         let mut words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
         let Some(name) = words.next().map(|name| name.to_lowercase()) else { return };
         let values: Vec<String> = words.collect();
+
         if name == "include" {
-            return values.iter().for_each(|file| self.include(file, &span));
-        }
-        let (name_end, value) = (span.start + name.len().min(span.len()), values.join(" "));
-        let name = Located { value: name, span: span.start..name_end };
-        let value_start = (name_end + 1).min(span.end);
-        let directive = Directive { name, value: Located { value, span: value_start..span.end } };
-        if NODE_SPECIFIC.contains(&directive.name.value.as_str()) {
+            for file in &values {
+                self.include(file, &span);
+            }
             return;
         }
-        let error =
-            Config::of(self.version).set(&directive.name.value, &directive.value.value).err();
-        match error {
-            None if directive.is("save") => {
-                self.save(directive, !*has_saved);
-                *has_saved = true;
-            }
-            None if !CREDENTIALS.contains(&directive.name.value.as_str()) => {
-                self.directives.push(directive);
-            }
-            None => self.ignore(&directive.name.value, &directive.name.span),
-            Some(error) => self.refused(directive, &error),
+        if NODE_SPECIFIC.contains(&name.as_str()) {
+            return;
+        }
+
+        // Validate the directive by applying it to a scratch configuration.
+        let directive = located_directive(name, values.join(" "), span);
+        let result = Config::of(self.version).set(&directive.name.value, &directive.value.value);
+        if let Err(error) = result {
+            self.handle_rejected(directive, &error);
+        } else if directive.is("save") {
+            self.save(directive, !*has_saved);
+            *has_saved = true;
+        } else if CREDENTIALS.contains(&directive.name.value.as_str()) {
+            self.ignore(&directive.name.value, &directive.name.span);
+        } else {
+            self.directives.push(directive);
         }
     }
 
@@ -150,42 +175,33 @@ impl ConfReader<'_, '_> {
     }
 
     /// Handles a directive that the simulated version would reject.
-    fn refused(&mut self, directive: Directive, error: &ConfigError) {
-        let (name, value) = (&directive.name, &directive.value.value);
+    fn handle_rejected(&mut self, directive: Directive, error: &ConfigError) {
+        let name = directive.name.value.as_str();
+        let value = directive.value.value.as_str();
+        let span = &directive.name.span;
         match error {
-            ConfigError::Unknown(_) if !others::is_name(&name.value) => {
-                let diagnostic = Diagnostic::new(
-                    "invalid line in redis.conf",
-                    name.span.clone(),
-                    "expected the name of a directive",
-                );
-                self.errors.push(diagnostic);
+            ConfigError::Unknown(_) => self.handle_unknown(name, span),
+            ConfigError::NotModelled(_) => self.ignore(name, span),
+            ConfigError::Value { .. } if CREDENTIALS.contains(&name) => self.ignore(name, span),
+            ConfigError::Value { .. } if may_be_valid_later(name, value) => {
+                self.ignore(&format!("{name} {value}"), span);
             }
-            ConfigError::Unknown(_) => match others::typo_of(&name.value) {
-                Some(near) => {
-                    let message = format!("unknown directive `{}`", name.value);
-                    let diagnostic =
-                        Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
-                    self.errors.push(diagnostic.hint(format!("did you mean `{near}`?")));
-                }
-                None => self.ignore(&directive.name.value, &directive.name.span),
-            },
-            ConfigError::NotModelled(_) => self.ignore(&directive.name.value, &directive.name.span),
-            _ if CREDENTIALS.contains(&name.value.as_str()) => {
-                self.ignore(&directive.name.value, &directive.name.span)
-            }
-            ConfigError::Value { .. } => {
-                let known = config::find(&name.value);
-                // The valid values of a newer directive are only known exactly if it is modelled.
-                let is_unchecked =
-                    config::later(&name.value).is_some_and(|it| it.support != Support::Modelled);
-                match is_unchecked || known.is_some_and(|it| others::is_of_later_version(it, value))
-                {
-                    true => self.ignore(&format!("{} {value}", name.value), &name.span),
-                    // Keep the directive, so that the error is reported when the nodes are built.
-                    false => self.directives.push(directive),
-                }
-            }
+            // Keep the directive, so that the error is reported when the nodes are built.
+            ConfigError::Value { .. } => self.directives.push(directive),
+        }
+    }
+
+    /// Reports a malformed or misspelt name. Any other may belong to a module or a later version.
+    fn handle_unknown(&mut self, name: &str, span: &ByteSpan) {
+        if !others::is_name(name) {
+            let label = "expected the name of a directive";
+            self.errors.push(Diagnostic::new("invalid line in redis.conf", span.clone(), label));
+        } else if let Some(near) = others::typo_of(name) {
+            let message = format!("unknown directive `{name}`");
+            let error = Diagnostic::new(message, span.clone(), "not a redis.conf directive");
+            self.errors.push(error.hint(format!("did you mean `{near}`?")));
+        } else {
+            self.ignore(name, span);
         }
     }
 
@@ -193,10 +209,12 @@ impl ConfReader<'_, '_> {
     fn ignore(&mut self, directive: &str, span: &ByteSpan) {
         // Do not name the directive if the file is outside the scenario's directory. Any word is
         // accepted as a module directive, so the note could leak the contents of an arbitrary file.
-        let entry = match self.imports.is_outside(span) {
-            true => format!("some lines of {}", self.source.piece(span.start).name),
-            false => directive.to_owned(),
+        let entry = if self.imports.is_outside(span) {
+            format!("some lines of {}", self.source.piece(span.start).name)
+        } else {
+            directive.to_owned()
         };
+
         if !others::is_routine(directive) {
             self.not_understood.push(entry.clone());
         }
@@ -211,6 +229,7 @@ impl ConfReader<'_, '_> {
         self.has_cycle || self.imports.is_exhausted()
     }
 
+    /// Reads the files of an `include` line. `file` is a name or a glob pattern.
     fn include(&mut self, file: &str, span: &ByteSpan) {
         if self.stops_including() {
             return;
@@ -218,7 +237,9 @@ impl ConfReader<'_, '_> {
         if !include::is_pattern(file) {
             return self.include_one(file, span);
         }
+
         match include::matching(file, &mut |directory| self.imports.read(directory)) {
+            // A note must not quote a file outside the scenario's directory.
             Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
                 self.ignore(file, span);
             }
@@ -226,7 +247,11 @@ impl ConfReader<'_, '_> {
                 self.notes.push(format!("redis.conf: no files match {file}"));
                 self.not_understood.push(format!("include {file}"));
             }
-            Ok(found) => found.iter().for_each(|file| self.include_one(file, span)),
+            Ok(found) => {
+                for file in &found {
+                    self.include_one(file, span);
+                }
+            }
             Err(why) => {
                 let message = format!("cannot expand the pattern {file}");
                 self.errors.push(Diagnostic::new(message, span.clone(), why));

@@ -12,28 +12,31 @@ pub(super) fn is_pattern(name: &str) -> bool {
 
 /// Returns the files that match `pattern`, sorted by name. The result may be empty.
 pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
-    let mut parts = pattern.split('/').peekable();
-    let mut directories = vec![String::new()];
-    while let Some(part) = parts.next_if(|part| !is_pattern(part)) {
-        directories[0].push_str(part);
-        directories[0].push('/');
+    // Start in the directory before the first wildcard.
+    let mut components = pattern.split('/').peekable();
+    let mut base = String::new();
+    while let Some(component) = components.next_if(|component| !is_pattern(component)) {
+        base.push_str(component);
+        base.push('/');
     }
-    while let Some(part) = parts.next() {
-        let mut found = Vec::new();
-        for directory in &directories {
+
+    // Descend one level per component. The last one matches files, the others directories.
+    let mut paths = vec![base];
+    while let Some(component) = components.next() {
+        let wants_directory = components.peek().is_some();
+        let mut matches = Vec::new();
+        for directory in &paths {
             for entry in entries(directory, files)? {
-                let (name, is_directory) = match entry.strip_suffix('/') {
-                    Some(name) => (name, true),
-                    None => (entry.as_str(), false),
-                };
-                if fits(part, name) && is_directory == parts.peek().is_some() {
-                    found.push(format!("{directory}{entry}"));
+                let is_directory = entry.ends_with('/');
+                let name = entry.strip_suffix('/').unwrap_or(&entry);
+                if is_directory == wants_directory && fits(component, name) {
+                    matches.push(format!("{directory}{entry}"));
                 }
             }
         }
-        directories = found;
+        paths = matches;
     }
-    Ok(directories)
+    Ok(paths)
 }
 
 /// Returns the entries of a directory, sorted by name.

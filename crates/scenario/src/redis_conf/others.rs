@@ -59,8 +59,10 @@ pub(super) fn is_name(word: &str) -> bool {
 /// cluster handles a fault. Passwords are checked separately.
 pub(super) fn is_routine(directive: &str) -> bool {
     let name = directive.split(' ').next().unwrap_or_default();
-    let support =
-        config::find(name).map(|it| it.support).or(config::later(name).map(|it| it.support));
+    let support = match config::find(name) {
+        Some(known) => Some(known.support),
+        None => config::later(name).map(|newer| newer.support),
+    };
     CREDENTIALS.contains(&name) || name.starts_with("tls-") || support == Some(Support::Irrelevant)
 }
 
@@ -94,20 +96,27 @@ fn is_same_word_by_word(name: &str, known: &str) -> bool {
 /// Returns true if a value that Redis 6.2 rejects could be valid in a later version and is safe to
 /// ignore.
 pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
-    let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
+    if value.is_empty() || value.contains(char::is_whitespace) {
+        return false;
+    }
     let is_listed = LATER_VALUES
         .iter()
         .any(|(name, later)| *name == directive.name && later.eq_ignore_ascii_case(value));
-    let is_number = || value.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit());
-    let may_grow = match directive.kind {
-        SettingKind::Choice(_) => true,
+    if is_listed {
+        return true;
+    }
+
+    let is_plausible = match directive.kind {
         // Later releases keep adding event classes.
-        SettingKind::Events => return is_word,
+        SettingKind::Events => return true,
+        SettingKind::Choice(_) => true,
         SettingKind::No => value.eq_ignore_ascii_case("yes"),
-        SettingKind::Integer(..) => is_number(),
+        SettingKind::Integer(..) => {
+            value.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit())
+        }
         _ => false,
     };
-    is_word && (is_listed || (may_grow && !directive.is_modelled()))
+    is_plausible && !directive.is_modelled()
 }
 
 #[cfg(test)]
