@@ -28,13 +28,15 @@ pub(super) fn normalise(root: &mut TreeTable<'_>, file_length: usize) -> Vec<Dia
     let mut errors = Vec::new();
     move_version_to_cluster(root, file_length);
     durations_to_numbers(root);
+
     if let Some(cluster) = table_mut(root, "cluster") {
         version_to_string(cluster);
         for (alias, canonical) in CLUSTER_KEYS {
             errors.extend(rename(cluster, alias, canonical));
         }
-        errors.extend(node_count(cluster));
+        errors.extend(expand_node_count(cluster));
     }
+
     if let Some(DeValue::Array(nodes)) = root.get_mut("node").map(Spanned::get_mut) {
         for node in nodes.iter_mut() {
             if let DeValue::Table(node) = node.get_mut() {
@@ -65,41 +67,47 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     if cluster.get(canonical).is_some() {
         return None;
     }
+    let count = integer(cluster, alias);
+    let value = cluster.remove(&key)?;
+
     // `masters = 3, replicas = 3` is ambiguous: it could mean three replicas in total or three per
     // master.
-    let counts = integer(cluster, "masters").zip(integer(cluster, alias));
-    let ambiguous = counts.filter(|&(masters, replicas)| {
-        matches!(alias, "replicas" | "slaves") && masters > 1 && replicas >= masters
-    });
-    let value = cluster.remove(&key)?;
-    if let Some((masters, replicas)) = ambiguous {
+    if matches!(alias, "replicas" | "slaves")
+        && let Some(replicas) = count
+        && let Some(masters) = integer(cluster, "masters")
+        && masters > 1
+        && replicas >= masters
+    {
+        let per_master = replicas / masters;
+        let total = per_master * masters;
         let message = format!("`{alias} = {replicas}` is ambiguous");
-        let error = Diagnostic::new(
-            message,
-            key.span(),
-            "this could be the total or the number per master",
+        let label = "this could be the total or the number per master";
+        let hint = format!("write `{PER_MASTER} = {per_master}` for {total} in total");
+        return Some(
+            Diagnostic::new(message, key.span(), label).hint(hint).about(Topic::Structure),
         );
-        let each = replicas / masters;
-        let hint = format!("write `{PER_MASTER} = {each}` for {} in total", each * masters);
-        return Some(error.hint(hint).about(Topic::Structure));
     }
+
     cluster.insert(Spanned::new(key.span(), canonical.into()), value);
     None
 }
 
 /// Expands a count such as `nodes = 6` into that many empty nodes. This is an error for a formed
 /// cluster, because the number of masters would be ambiguous.
-fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
+fn expand_node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
     let count = integer(cluster, "nodes")?;
     let key = cluster.keys().find(|key| key.get_ref() == "nodes")?.clone();
     let value = cluster.remove(&key)?;
-    let is_formed = cluster.get("formed").is_some_and(|it| it.get_ref().as_bool() != Some(false));
+
+    let is_formed =
+        cluster.get("formed").is_some_and(|formed| formed.get_ref().as_bool() != Some(false));
     if is_formed || cluster.get("masters").is_some() || cluster.get(PER_MASTER).is_some() {
         let message = format!("`nodes = {count}` can only be used for empty nodes");
         let error = Diagnostic::new(message, key.span(), "does not specify how many are masters");
         let hint = format!("use `masters = 3` and `{PER_MASTER} = 1`, for example");
         return Some(error.hint(hint).about(Topic::Structure));
     }
+
     cluster.insert(Spanned::new(key.span(), "masters".into()), value);
     let unformed = Spanned::new(key.span(), DeValue::Boolean(false));
     cluster.insert(Spanned::new(key.span(), "formed".into()), unformed);
@@ -110,19 +118,31 @@ fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
 /// place and later reported as an unknown key.
 fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
     let Some(key) = root.keys().find(|key| key.get_ref() == "version").cloned() else { return };
-    let start = |table: &TreeTable<'_>| table.get("version").map(|value| value.span().start);
-    let (outer, inner) = (start(root), table_mut(root, "cluster").and_then(|it| start(it)));
-    if inner.is_some() && outer.max(inner) <= Some(file_length) {
+    let top_level_offset = version_offset(root);
+    let cluster_offset = table_mut(root, "cluster").and_then(|cluster| version_offset(cluster));
+
+    // Command-line overrides have offsets past the end of the file.
+    let has_override = top_level_offset.max(cluster_offset) > Some(file_length);
+    if cluster_offset.is_some() && !has_override {
         return;
     }
+
     let Some(value) = root.remove(&key) else { return };
     if root.get("cluster").is_none() {
         let empty = Spanned::new(key.span(), DeValue::Table(TreeTable::new()));
         root.insert(Spanned::new(key.span(), "cluster".into()), empty);
     }
-    if let Some(cluster) = table_mut(root, "cluster").filter(|_| outer > inner) {
+
+    // If both are set, the later one wins.
+    if top_level_offset > cluster_offset
+        && let Some(cluster) = table_mut(root, "cluster")
+    {
         cluster.insert(key, value);
     }
+}
+
+fn version_offset(table: &TreeTable<'_>) -> Option<usize> {
+    table.get("version").map(|value| value.span().start)
 }
 
 /// Converts a numeric version such as `version = 8.10` to a string. The digits are copied from the

@@ -126,33 +126,38 @@ impl Diagnostic {
     #[doc(hidden)]
     #[must_use]
     pub fn explain_lookalikes(self, source: &Source) -> Diagnostic {
-        let piece = source.piece(self.span.start);
-        let begin = self.span.start.saturating_sub(piece.start);
-        let text = piece.text.get(begin..).unwrap_or_default();
-        // The TOML parser reports an empty span just before a character that it rejects.
-        let length = self.span.len().max(text.chars().next().map_or(0, char::len_utf8));
-        let word = text.get(..length).filter(|word| !word.contains([' ', '\n']));
-        let odd = word.and_then(|word| {
-            word.char_indices().find_map(|(at, c)| Some((at, c, characters::describe(c)?)))
-        });
-        let Some((at, c, (name, replacement))) = odd else { return self };
-        let hint = match replacement {
-            characters::NOTHING => "delete it".to_owned(),
-            plain => format!("write {plain}"),
-        };
-        let what = format!("this is {name} (U+{:04X})", u32::from(c));
-        if self.span.len() <= c.len_utf8() {
-            // An existing hint already refers to this character.
-            let is_named = self.hint.is_some();
-            return if is_named {
-                self
-            } else {
-                Diagnostic { label: what, hint: Some(hint), ..self }
+        let Some(word) = underlined_word(source, &self.span) else { return self };
+        for (offset, c) in word.char_indices() {
+            let Some((name, replacement)) = characters::describe(c) else { continue };
+            let label = format!("this is {name} (U+{:04X})", u32::from(c));
+            let hint = match replacement {
+                characters::NOTHING => "delete it".to_owned(),
+                plain => format!("write {plain}"),
             };
+
+            // Within a longer word, the character gets a label of its own.
+            if self.span.len() > c.len_utf8() {
+                let start = self.span.start + offset;
+                return self.see(start..start + c.len_utf8(), format!("{label}: {hint}"));
+            }
+
+            // Only this character is underlined, so an existing hint already refers to it.
+            if self.hint.is_some() {
+                return self;
+            }
+            return Diagnostic { label, hint: Some(hint), ..self };
         }
-        let at = piece.start + begin + at;
-        self.see(at..at + c.len_utf8(), format!("{what}: {hint}"))
+        self
     }
+}
+
+/// Returns the original text of `span`, if it is a single word.
+fn underlined_word<'s>(source: &'s Source, span: &ByteSpan) -> Option<&'s str> {
+    let piece = source.piece(span.start);
+    let text = piece.text.get(span.start - piece.start..)?;
+    // The TOML parser reports an empty span just before a character that it rejects.
+    let length = span.len().max(text.chars().next()?.len_utf8());
+    text.get(..length).filter(|word| !word.contains([' ', '\n']))
 }
 
 /// Prints the message, label and hint, without the location.
@@ -205,28 +210,30 @@ impl Rejected {
 /// Renders one diagnostic as text with ANSI colours.
 #[must_use]
 pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
-    let mut group = Group::with_title(Level::ERROR.primary_title(sanitised(&diagnostic.message)));
-    let home = source.piece(diagnostic.span.start);
-    let mut snippet = Snippet::source(&home.text).path(sanitised(&home.name)).annotation(
-        AnnotationKind::Primary
-            .span(local_span(&diagnostic.span, home.start, &home.text))
-            .label(sanitised(&diagnostic.label)),
-    );
-    let mut elsewhere = Vec::new();
+    let main_piece = source.piece(diagnostic.span.start);
+    let primary = AnnotationKind::Primary
+        .span(local_span(&diagnostic.span, main_piece.start, &main_piece.text))
+        .label(sanitised(&diagnostic.label));
+    let mut main_snippet =
+        Snippet::source(&main_piece.text).path(sanitised(&main_piece.name)).annotation(primary);
+
+    // A secondary span in another file needs a snippet of its own.
+    let mut other_snippets = Vec::new();
     for (span, label) in &diagnostic.context {
         let piece = source.piece(span.start);
         let annotation = AnnotationKind::Context
             .span(local_span(span, piece.start, &piece.text))
             .label(sanitised(label));
-        if piece.start == home.start {
-            snippet = snippet.annotation(annotation);
+        if piece.start == main_piece.start {
+            main_snippet = main_snippet.annotation(annotation);
         } else {
-            elsewhere.push(
-                Snippet::source(&piece.text).path(sanitised(&piece.name)).annotation(annotation),
-            );
+            let snippet = Snippet::source(&piece.text).path(sanitised(&piece.name));
+            other_snippets.push(snippet.annotation(annotation));
         }
     }
-    group = group.element(snippet).elements(elsewhere);
+
+    let title = Level::ERROR.primary_title(sanitised(&diagnostic.message));
+    let mut group = Group::with_title(title).element(main_snippet).elements(other_snippets);
     if let Some(hint) = &diagnostic.hint {
         group = group.element(Level::HELP.with_name("hint").message(sanitised(hint)));
     }

@@ -34,23 +34,24 @@ pub fn read_all<T>(
     read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,
 ) -> Result<T, Box<Rejected>> {
     let texts: Vec<String> = files.iter().map(|(_, bytes)| decode(bytes)).collect();
-    let mut source: Option<Source> = None;
-    let mut placed = Vec::new();
+
+    // Combine the files into one source, in which the first is the main file.
+    let mut source = Source::new("", "");
+    let mut texts_with_offsets = Vec::new();
     for ((name, _), text) in files.iter().zip(&texts) {
-        let start = match &mut source {
-            Some(source) => source.add(name.as_str(), text.as_str()),
-            None => {
-                source = Some(Source::new(name.as_str(), text.as_str()));
-                0
-            }
-        };
-        placed.push((start, text.as_str()));
+        if texts_with_offsets.is_empty() {
+            source = Source::new(name, text);
+            texts_with_offsets.push((0, text.as_str()));
+        } else {
+            let offset = source.add(name, text);
+            texts_with_offsets.push((offset, text.as_str()));
+        }
     }
-    read(&placed).or_else(|errors| {
+
+    read(&texts_with_offsets).or_else(|errors| {
         // Offsets are relative to the start of the first file.
-        let all = Located { span: 0..0, value: String::new() };
-        let source = source.unwrap_or_else(|| Source::new("", ""));
-        reject(source, listing_mistakes(&all, errors))
+        let origin = Located { span: 0..0, value: String::new() };
+        reject(source, listing_mistakes(&origin, errors))
     })
 }
 
@@ -78,6 +79,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
     let masters = nodes.iter().filter(|node| node.slots().is_some()).count();
     let hosts = cluster.machines();
     let counts = format!("{}, {}", plural(nodes.len(), "node"), plural(hosts.len(), "host"));
+
     let (title, steps) = match victim(cluster) {
         Some((victim, witness)) => {
             let title = format!("Failover after {} is killed", victim.display_name());
@@ -86,6 +88,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
         None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
     };
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
+
     format!(
         "# Generated from CLUSTER NODES: {masters} masters with slots, {counts}.\n\
          # Run this scenario with `sim run FILE`.\n\
@@ -109,20 +112,24 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
 fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     let nodes = &cluster.nodes;
     let masters: Vec<&ListedNode> = nodes.iter().filter(|node| node.slots().is_some()).collect();
-    let alive = masters.iter().filter(|master| master.is_up).count();
-    if alive.saturating_sub(1) < majority(masters.len()) {
+    let running: Vec<&ListedNode> = masters.iter().copied().filter(|node| node.is_up).collect();
+
+    // A failover needs votes from a majority of the masters.
+    let survivors = running.len().saturating_sub(1);
+    if survivors < majority(masters.len()) {
         return None;
     }
-    let replica_hosts = |master: &ListedNode| {
-        eligible_replicas(nodes, master).map(ListedNode::machine).collect::<Vec<_>>()
-    };
-    let has_remote_replica =
-        |master: &&&ListedNode| replica_hosts(master).iter().any(|host| *host != master.machine());
-    let has_replica = |master: &&&ListedNode| master.is_up && !replica_hosts(master).is_empty();
-    let candidates = || masters.iter().filter(has_replica);
-    let victim = *candidates().find(has_remote_replica).or_else(|| candidates().next())?;
-    let witness = masters.iter().find(|node| node.is_up && node.id != victim.id)?;
+
+    let victim = running
+        .iter()
+        .find(|master| has_remote_replica(nodes, master))
+        .or_else(|| running.iter().find(|master| eligible_replicas(nodes, master).count() > 0))?;
+    let witness = running.iter().find(|master| master.id != victim.id)?;
     Some((victim, witness))
+}
+
+fn has_remote_replica(nodes: &[ListedNode], master: &ListedNode) -> bool {
+    eligible_replicas(nodes, master).any(|replica| replica.machine() != master.machine())
 }
 
 fn eligible_replicas<'n>(
@@ -135,8 +142,10 @@ fn eligible_replicas<'n>(
         .filter(move |node| node.master() == Some(id) && node.is_up && !node.never_takes_over)
 }
 
+/// Returns the steps that kill `victim` and follow the failover from `witness`.
 fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) -> Vec<String> {
-    let (dead, observer) = (victim.display_name(), witness.display_name());
+    let dead = victim.display_name();
+    let observer = witness.display_name();
     let address = witness.address;
     let mut steps = vec![
         "wait 5s".to_owned(),
@@ -145,8 +154,11 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) 
         "wait until cluster ok within 1m".to_owned(),
         format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),
     ];
-    let mut replicas = eligible_replicas(&cluster.nodes, victim);
-    if let (Some(replica), None, Some(slots)) = (replicas.next(), replicas.next(), victim.slots())
+
+    // The new owner can only be predicted if there is a single candidate.
+    let replicas: Vec<_> = eligible_replicas(&cluster.nodes, victim).collect();
+    if let [replica] = replicas[..]
+        && let Some(slots) = victim.slots()
         && let Some((first, _)) = slots.runs().next()
     {
         steps.push(format!("expect slot {first} owner {}", replica.display_name()));
@@ -155,8 +167,9 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) 
 }
 
 fn inspection_steps(nodes: &[ListedNode]) -> Vec<String> {
-    let entry_node = nodes.iter().find(|node| node.is_up).map(|node| node.address);
-    let command =
-        entry_node.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
-    std::iter::once("wait 5s".to_owned()).chain(command).collect()
+    let mut steps = vec!["wait 5s".to_owned()];
+    if let Some(ListedNode { address, .. }) = nodes.iter().find(|node| node.is_up) {
+        steps.push(format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()));
+    }
+    steps
 }

@@ -31,24 +31,38 @@ impl NodeFile {
 /// The file names that are set in each node's configuration.
 #[derive(Debug, Clone, Default)]
 pub struct FileNames {
-    /// The names are absolute paths if the node's directory is known.
-    names: Vec<(NodeNo, NodeFile, String)>,
+    files: Vec<ConfiguredFile>,
+}
+
+#[derive(Debug, Clone)]
+struct ConfiguredFile {
+    node: NodeNo,
+    kind: NodeFile,
+    /// The path, which is absolute if the node's directory is known.
+    path: String,
+}
+
+impl ConfiguredFile {
+    fn base_name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
 }
 
 impl FileNames {
     /// Records the file names in a node's configuration.
     pub fn add(&mut self, node: NodeNo, config: &Config) {
-        let set = |directive| config.kept.get(directive).filter(|value| !value.is_empty());
-        let directory = set("dir").filter(|directory| directory.starts_with('/'));
-        for (directive, file) in DIRECTIVES {
-            let name = set(directive).map_or(file.default_name(), String::as_str);
-            match directory {
-                Some(directory) if !name.starts_with('/') => {
-                    let path = format!("{}/{name}", directory.trim_end_matches('/'));
-                    self.names.push((node, file, path));
-                }
-                _ if set(directive).is_some() => self.names.push((node, file, name.to_owned())),
-                _ => {}
+        let directory = config.kept.get("dir").filter(|directory| directory.starts_with('/'));
+        for (directive, kind) in DIRECTIVES {
+            let configured = config.kept.get(directive).filter(|name| !name.is_empty());
+            let name = configured.map_or(kind.default_name(), String::as_str);
+
+            if let Some(directory) = directory
+                && !name.starts_with('/')
+            {
+                let path = format!("{}/{name}", directory.trim_end_matches('/'));
+                self.files.push(ConfiguredFile { node, kind, path });
+            } else if configured.is_some() {
+                self.files.push(ConfiguredFile { node, kind, path: name.to_owned() });
             }
         }
     }
@@ -56,26 +70,28 @@ impl FileNames {
     /// Looks up a file by its absolute path.
     #[must_use]
     pub fn at(&self, path: &str) -> Option<(NodeNo, NodeFile)> {
-        let found = self.names.iter().find(|(.., name)| name.starts_with('/') && name == path);
-        found.map(|(node, file, _)| (*node, *file))
+        if !path.starts_with('/') {
+            return None;
+        }
+        let file = self.files.iter().find(|file| file.path == path)?;
+        Some((file.node, file.kind))
     }
 
     /// Looks up one of a node's files by its base name.
     #[must_use]
     pub fn of(&self, node: NodeNo, name: &str) -> Option<NodeFile> {
-        let usual = FILES.iter().find(|(known, _)| *known == name).map(|(_, file)| *file);
-        usual.or_else(|| {
-            let node_files = self.names.iter().filter(|(of, ..)| *of == node);
-            let has_name = |path: &str| path.rsplit('/').next() == Some(name);
-            node_files.into_iter().find(|(.., path)| has_name(path)).map(|(_, file, _)| *file)
-        })
+        if let Some(&(_, kind)) = FILES.iter().find(|(default, _)| *default == name) {
+            return Some(kind);
+        }
+        let file = self.files.iter().find(|file| file.node == node && file.base_name() == name)?;
+        Some(file.kind)
     }
 
     /// Returns all file names that are valid for `node`, for use in hints.
     #[must_use]
     pub fn names(&self, node: NodeNo) -> Vec<&str> {
-        let entries = self.names.iter().filter(|(of, ..)| *of == node);
-        let configured = entries.filter_map(|(.., path)| path.rsplit('/').next());
+        let entries = self.files.iter().filter(|file| file.node == node);
+        let configured = entries.map(ConfiguredFile::base_name);
         let usual = FILES.map(|(name, _)| name);
         usual.into_iter().chain(configured.filter(|name| !usual.contains(name))).collect()
     }

@@ -131,6 +131,7 @@ pub fn load_with_cluster(
     finish(file, source, errors, files)
 }
 
+/// Reads the files that a parsed scenario refers to, and validates the result.
 fn finish(
     mut file: ScenarioFile,
     mut source: Source,
@@ -139,6 +140,9 @@ fn finish(
 ) -> Result<Plan, Box<Rejected>> {
     let mut imports = Imports::new(files);
     let notes = imports.resolve(&mut file, &mut source, &mut errors);
+
+    // Either result holds the source text, which must not reveal files outside the scenario's
+    // directory.
     match plan::build(file, source, errors) {
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
@@ -164,35 +168,40 @@ pub fn parse(
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<ScenarioFile, Box<Rejected>> {
-    match read(name, bytes, overrides)? {
-        (mut file, source, errors) if errors.is_empty() => {
-            let steps = plan::split_sequences(&file.script.value.steps, &source);
-            plan::unformed::make_explicit(&mut file, source);
-            file.script.value.steps = steps;
-            Ok(file)
-        }
-        (_, source, errors) => reject(source, errors),
+    let (mut file, source, errors) = read(name, bytes, overrides)?;
+    if !errors.is_empty() {
+        return reject(source, errors);
     }
+
+    let steps = plan::split_sequences(&file.script.value.steps, &source);
+    plan::unformed::make_explicit(&mut file, source);
+    file.script.value.steps = steps;
+    Ok(file)
 }
 
 /// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
-    let named = diagnostics.into_iter().map(|error| error.explain_lookalikes(&source));
-    let mut diagnostics: Vec<Diagnostic> = named.collect();
+    let mut diagnostics: Vec<Diagnostic> =
+        diagnostics.into_iter().map(|error| error.explain_lookalikes(&source)).collect();
     diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
-    // An invalid value that several nodes share is reported once per node, so remove the
-    // duplicates.
+    // An invalid value that several nodes share is reported once per node.
     diagnostics.dedup();
+
     // The parser guesses the value after a syntax error, so any other errors on the same line would
     // be misleading.
-    let line =
-        |it: &Diagnostic| (source.piece(it.span.start).start, source.location(it.span.start).line);
-    let broken: Vec<_> =
-        diagnostics.iter().filter(|it| it.topic == Topic::Syntax).map(line).collect();
-    if !broken.is_empty() {
-        diagnostics.retain(|it| it.topic == Topic::Syntax || !broken.contains(&line(it)));
+    let syntax_errors = diagnostics.iter().filter(|error| error.topic == Topic::Syntax);
+    let broken_lines: Vec<_> = syntax_errors.map(|error| line_of(error, &source)).collect();
+    if !broken_lines.is_empty() {
+        diagnostics.retain(|error| {
+            error.topic == Topic::Syntax || !broken_lines.contains(&line_of(error, &source))
+        });
     }
     Err(Box::new(Rejected { source, diagnostics }))
+}
+
+/// Identifies the line of an error by the offset of its file and its line number.
+fn line_of(error: &Diagnostic, source: &Source) -> (usize, usize) {
+    (source.piece(error.span.start).start, source.location(error.span.start).line)
 }
 
 /// Parses the tables of a scenario. Invalid entries are dropped and returned as diagnostics.
@@ -234,35 +243,40 @@ fn normalised_tables<T: DeserializeOwned>(
     kind: &FileKind<'_>,
     normalise: fn(&mut TreeTable<'_>, usize) -> Vec<Diagnostic>,
 ) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let (text, encoding_error) = text::decode(bytes);
-    let mut source = Source::new(name, text);
-    let is_empty = source.file().text.trim().is_empty();
-    let empty = kind.if_empty.filter(|_| is_empty).map(|diagnostic| diagnostic());
-    if let Some(diagnostic) = encoding_error.or(empty) {
-        return reject(source, vec![diagnostic]);
-    }
+    let mut source = decode_source(name, bytes, kind)?;
+
+    // Parse the overrides and the file.
     let mut errors = Vec::new();
-    let mut pairs: Vec<tree::KeyOverride> = Vec::new();
+    let mut parsed_overrides = Vec::new();
     for pair in overrides {
-        pairs.extend(
-            tree::parse_override(&mut source, pair).map_err(|error| errors.push(error)).ok(),
-        );
+        match tree::parse_override(&mut source, pair) {
+            Ok(parsed) => parsed_overrides.push(parsed),
+            Err(error) => errors.push(error),
+        }
     }
     let text = source.file().toml.clone();
     let (mut table, syntax_errors) = tree::parse(&text);
     if !syntax_errors.iter().all(|error| tree::is_recoverable(&text, error)) {
-        return reject(source, errors.into_iter().chain(syntax_errors).collect());
+        errors.extend(syntax_errors);
+        return reject(source, errors);
     }
-    for pair in &pairs {
-        errors.extend(tree::apply_override(&mut table, pair).err());
+
+    for parsed in &parsed_overrides {
+        if let Err(error) = tree::apply_override(&mut table, parsed) {
+            errors.push(error);
+        }
     }
     // A failed override may leave any key missing or wrong, so treat these errors as structural.
-    let mut errors: Vec<Diagnostic> =
-        errors.into_iter().map(|it| it.about(Topic::Structure)).collect();
+    for error in &mut errors {
+        error.topic = Topic::Structure;
+    }
+
+    // The schema check removes invalid entries, so that the rest can still be deserialised.
     let end = text.trim_end().len();
     errors.extend(normalise(&mut table, text.len()));
     errors.extend(shape::check(&mut table, kind.schema, end..end, kind.description));
     errors.extend(syntax_errors);
+
     if kind.schema["properties"].get("script").is_some() {
         tree::ensure_script(&mut table);
     }
@@ -272,6 +286,21 @@ fn normalised_tables<T: DeserializeOwned>(
         Err(error) if errors.is_empty() => reject(source, vec![error]),
         Err(_) => reject(source, errors),
     }
+}
+
+/// Decodes a file. Fails if the encoding is invalid, or if the file is empty and must not be.
+fn decode_source(name: &str, bytes: &[u8], kind: &FileKind<'_>) -> Result<Source, Box<Rejected>> {
+    let (text, encoding_error) = text::decode(bytes);
+    let source = Source::new(name, text);
+    if let Some(error) = encoding_error {
+        return reject(source, vec![error]);
+    }
+    if let Some(empty_error) = kind.if_empty
+        && source.file().text.trim().is_empty()
+    {
+        return reject(source, vec![empty_error()]);
+    }
+    Ok(source)
 }
 
 /// Deserialises a table that has passed the schema check. This should not fail, but any error is

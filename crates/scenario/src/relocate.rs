@@ -34,57 +34,103 @@ pub fn relocate(
     overrides: &[String],
     options: &[OptionOrigin],
 ) -> Rejected {
-    let mut source = Source::new(name, text::decode(bytes).0);
+    let (text, _) = text::decode(bytes);
+    let mut original = Source::new(name, text);
+    let original_items = items_with_overrides(&mut original, overrides);
+    let (generated_table, _) = tree::parse(&generated.source.file().toml);
+    let mut mapper = SpanMapper {
+        generated: &generated.source,
+        generated_items: items(&generated_table),
+        original,
+        original_items,
+        options,
+    };
+
+    let mut diagnostics = generated.diagnostics.clone();
+    for Diagnostic { span, context, .. } in &mut diagnostics {
+        *span = mapper.map(span).unwrap_or(0..0);
+        for (span, _) in context {
+            *span = mapper.map(span).unwrap_or(0..0);
+        }
+    }
+    diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
+    Rejected { source: mapper.original, diagnostics }
+}
+
+/// Maps spans in the generated source to spans in the original one.
+struct SpanMapper<'a> {
+    generated: &'a Source,
+    generated_items: Vec<TomlItem>,
+    /// Imported files and options are appended as spans are mapped to them.
+    original: Source,
+    original_items: Vec<TomlItem>,
+    options: &'a [OptionOrigin],
+}
+
+impl SpanMapper<'_> {
+    /// Returns the origin of a span in the generated source, if it has one.
+    fn map(&mut self, span: &ByteSpan) -> Option<ByteSpan> {
+        let piece = self.generated.piece(span.start);
+        let is_imported = piece.start > 0;
+        if is_imported {
+            let new_start = self.original.adopt(piece);
+            return Some(rebase(span, piece.start, new_start));
+        }
+
+        // Find the innermost TOML item, whose key path identifies the origin.
+        let item = self
+            .generated_items
+            .iter()
+            .filter(|item| encloses(&item.span, span))
+            .min_by_key(|item| item.span.len())?;
+
+        for OptionOrigin { key, option } in self.options {
+            if item.path.starts_with(&format!("{key}.")) {
+                let start = self.original.add("the command line", option);
+                return Some(start..start + option.len());
+            }
+        }
+        self.map_within_item(span, item)
+    }
+
+    /// Maps a span inside a generated item to the corresponding item of the original.
+    fn map_within_item(&self, span: &ByteSpan, item: &TomlItem) -> Option<ByteSpan> {
+        // If a value is not in the original text, point to the closest enclosing table instead.
+        let origin = self
+            .original_items
+            .iter()
+            .filter(|origin| item.path.starts_with(&origin.path))
+            .max_by_key(|origin| (origin.path.len(), origin.is_key == item.is_key))?;
+
+        // A position inside a value only carries over if the text is the same.
+        let from = self.generated.inside_quotes(&item.span);
+        let to = self.original.inside_quotes(&origin.span);
+        if self.generated.text(&from) == self.original.text(&to) && encloses(&from, span) {
+            return Some(rebase(span, from.start, to.start));
+        }
+        Some(origin.span.clone())
+    }
+}
+
+fn encloses(outer: &ByteSpan, inner: &ByteSpan) -> bool {
+    outer.start <= inner.start && inner.end <= outer.end
+}
+
+fn rebase(span: &ByteSpan, old_base: usize, new_base: usize) -> ByteSpan {
+    new_base + span.start - old_base..new_base + span.end - old_base
+}
+
+/// Adds the overrides to `source`, and returns the items of its file with the overrides applied.
+fn items_with_overrides(source: &mut Source, overrides: &[String]) -> Vec<TomlItem> {
     // These overrides were already parsed when the text was generated, so parsing them again cannot
     // fail.
     let pairs: Vec<_> =
-        overrides.iter().flat_map(|pair| tree::parse_override(&mut source, pair)).collect();
-    let toml = source.file().toml.clone();
-    let mut table = tree::parse(&toml).0;
+        overrides.iter().flat_map(|pair| tree::parse_override(source, pair)).collect();
+    let (mut table, _) = tree::parse(&source.file().toml);
     for pair in &pairs {
         let _ = tree::apply_override(&mut table, pair);
     }
-    let originals = items(&table);
-    let copies = items(&tree::parse(&generated.source.file().toml).0);
-    let mut locate = |span: &ByteSpan| {
-        let piece = generated.source.piece(span.start);
-        if piece.start > 0 {
-            let start = source.adopt(piece);
-            return start + span.start - piece.start..start + span.end - piece.start;
-        }
-        let contains =
-            |item: &&TomlItem| item.span.start <= span.start && span.end <= item.span.end;
-        let Some(copy) = copies.iter().filter(contains).min_by_key(|item| item.span.len()) else {
-            return 0..0;
-        };
-        if let Some(value) =
-            options.iter().find(|it| copy.path.starts_with(&format!("{}.", it.key)))
-        {
-            let start = source.add("the command line", &value.option);
-            return start..start + value.option.len();
-        }
-        // If a value is not in the original text, point to the closest enclosing table instead.
-        let is_origin = |item: &&TomlItem| copy.path.starts_with(&item.path);
-        let rank = |item: &&TomlItem| (item.path.len(), item.is_key == copy.is_key);
-        let Some(original) = originals.iter().filter(is_origin).max_by_key(rank) else {
-            return 0..0;
-        };
-        let inside = |source: &Source, span| source.text(&source.inside_quotes(span)).to_owned();
-        let (from, to) =
-            (generated.source.inside_quotes(&copy.span), source.inside_quotes(&original.span));
-        let is_same = inside(&generated.source, &copy.span) == inside(&source, &original.span);
-        match is_same && from.start <= span.start && span.end <= from.end {
-            true => to.start + span.start - from.start..to.start + span.end - from.start,
-            false => original.span.clone(),
-        }
-    };
-    let mut diagnostics = generated.diagnostics.clone();
-    for Diagnostic { span, context, .. } in &mut diagnostics {
-        *span = locate(span);
-        context.iter_mut().for_each(|(span, _)| *span = locate(span));
-    }
-    diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
-    Rejected { source, diagnostics }
+    items(&table)
 }
 
 fn items(table: &TreeTable<'_>) -> Vec<TomlItem> {

@@ -205,6 +205,8 @@ impl Roster {
         if let Some(&node) = self.by_name.get(word) {
             return Ok(node);
         }
+
+        // An IP address or a port alone is enough if only one node has it.
         if let Ok(ip) = word.parse::<IpAddr>() {
             let mut nodes = self.all().filter(|&node| self.address(node).ip() == ip);
             return match (nodes.next(), nodes.next()) {

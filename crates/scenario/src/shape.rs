@@ -11,7 +11,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::DATE;
 use crate::source::ByteSpan;
 use crate::suggest;
-use crate::tree::{TreeTable, TreeValue, article};
+use crate::tree::{TreeKey, TreeTable, TreeValue, article};
 use sim_node::config;
 
 /// The keys that define the nodes and the script.
@@ -26,7 +26,7 @@ pub(super) fn check(
     description: &str,
 ) -> Vec<Diagnostic> {
     let mut shape = Shape { root: schema, errors: Vec::new() };
-    shape.table(table, schema, &end, description);
+    shape.check_table(table, schema, &end, description);
     shape.errors
 }
 
@@ -52,145 +52,206 @@ impl<'a> Shape<'a> {
     }
 
     /// Validates a value. Returns false if the caller should remove it.
-    fn value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
+    fn check_value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
         let alternatives = self.alternatives(schema);
         let kind = json_type(value.get_ref(), schema);
         let Some(&chosen) = alternatives.iter().find(|choice| types(choice).contains(&kind)) else {
-            self.wrong_type(value, schema, &alternatives, key);
+            self.report_wrong_type(value, schema, &alternatives, key);
             return false;
         };
+
         let span = value.span();
         match value.get_mut() {
-            DeValue::Table(table) => {
-                return self.table(table, chosen, &span, &format!("`{key}`"));
-            }
+            DeValue::Table(table) => self.check_table(table, chosen, &span, &format!("`{key}`")),
             DeValue::Array(items) => {
-                let all = std::mem::replace(items, DeArray::from_iter([])).into_iter();
-                let mut fits = |item: &mut TreeValue<'_>| self.value(item, &chosen["items"], key);
-                *items = all.filter_map(|mut item| fits(&mut item).then_some(item)).collect();
+                // Drop the invalid items, but keep the array.
+                for mut item in std::mem::replace(items, DeArray::new()) {
+                    let is_valid = self.check_value(&mut item, &chosen["items"], key);
+                    if is_valid {
+                        items.push(item);
+                    }
+                }
+                true
             }
             DeValue::Integer(number) => {
-                let wide = i128::from_str_radix(number.as_str(), number.radix());
-                return self.range(wide.ok(), span, chosen, key);
+                let number = i128::from_str_radix(number.as_str(), number.radix());
+                self.check_range(number.ok(), span, chosen, key)
             }
-            _ => {}
+            _ => true,
         }
-        true
     }
 
-    fn wrong_type(&mut self, value: &TreeValue<'_>, schema: &Json, choices: &[&Json], key: &str) {
-        let kinds = choices.iter().flat_map(|choice| types(choice)).filter(|kind| *kind != "null");
-        let kinds: Vec<&str> = kinds.collect();
-        let expected: Vec<&str> = kinds.iter().map(|kind| article(toml_type(kind))).collect();
+    /// Reports a value whose type matches none of the schemas in `choices`.
+    fn report_wrong_type(
+        &mut self,
+        value: &TreeValue<'_>,
+        schema: &Json,
+        choices: &[&Json],
+        key: &str,
+    ) {
+        let mut allowed: Vec<&str> = choices.iter().flat_map(|choice| types(choice)).collect();
+        allowed.retain(|kind| *kind != "null");
+
+        let expected: Vec<&str> = allowed.iter().map(|kind| article(toml_type(kind))).collect();
         let expected = suggest::join_list(&expected, "or");
         let found = article(value.get_ref().type_str());
         let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
-        let error = Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
-        let quoted = value.get_ref().as_str().filter(|text| {
-            let is_number = text.parse::<i64>().is_ok() && kinds.contains(&"integer");
-            is_number || matches!(*text, "true" | "false") && kinds.contains(&"boolean")
-        });
-        let unquoted = quoted.map(|text| format!("remove the quotes: `{text}`"));
-        self.errors.push(error.maybe_hint(unquoted));
+
+        let mut hint = meaning(key, schema);
+        if let Some(text) = value.get_ref().as_str() {
+            let is_quoted_integer = text.parse::<i64>().is_ok() && allowed.contains(&"integer");
+            let is_quoted_boolean =
+                matches!(text, "true" | "false") && allowed.contains(&"boolean");
+            if is_quoted_integer || is_quoted_boolean {
+                hint = Some(format!("remove the quotes: `{text}`"));
+            }
+        }
+        self.errors.push(Diagnostic::new(message, value.span(), label).maybe_hint(hint));
     }
 
-    /// Checks a table, and returns false if a required key is missing.
-    fn table(
+    /// Checks a table and removes its invalid entries. Returns false if that leaves it without a
+    /// required key.
+    fn check_table(
         &mut self,
         table: &mut TreeTable<'_>,
         schema: &'a Json,
         span: &ByteSpan,
         name: &str,
     ) -> bool {
-        let known = schema["properties"].as_object();
-        let names = || known.into_iter().flat_map(|known| known.keys().map(String::as_str));
-        let keys: Vec<_> = table.keys().cloned().collect();
-        let present: Vec<String> = keys.iter().map(|key| key.get_ref().to_string()).collect();
-        for key in keys {
-            let Some(value) = table.get_mut(&key) else { continue };
-            let word = key.get_ref().as_ref();
-            let before = self.errors.len();
-            let is_table = value.get_ref().is_table() || value.get_ref().is_array();
-            let fits = if let Some(property) = known.and_then(|known| known.get(word)) {
-                self.value(value, property, word)
-            } else if schema["additionalProperties"].is_object() {
-                self.value(value, &schema["additionalProperties"], word)
-            } else {
-                let message = format!("unknown key `{word}`");
-                let label = format!("not allowed in {name}");
-                let hint = self
-                    .misplaced(word)
-                    .or_else(|| suggest::hint(word, names().collect::<Vec<_>>()));
-                self.errors.push(Diagnostic::new(message, key.span(), label).maybe_hint(hint));
-                false
-            };
-            let is_unknown_table = is_table && known.is_some_and(|known| !known.contains_key(word));
-            if STRUCTURE.contains(&word) || is_unknown_table {
-                self.errors[before..].iter_mut().for_each(|it| it.topic = Topic::Structure);
-            }
-            if !fits {
-                table.remove(&key);
+        let written_keys: Vec<_> = table.keys().cloned().collect();
+        for key in &written_keys {
+            let Some(value) = table.get_mut(key) else { continue };
+            let is_valid = self.check_entry(key, value, schema, name);
+            if !is_valid {
+                table.remove(key);
             }
         }
-        let required = schema["required"].as_array().into_iter().flatten().filter_map(Json::as_str);
-        let mut complete = true;
-        for key in required {
-            complete &= table.get(key).is_some();
-            if !present.iter().any(|present| present == key) {
-                let meaning = meaning(key, &schema["properties"][key]);
-                // An array item is named after the array's key, which could produce "`steps` is
-                // missing `steps`".
-                let is_item = name == format!("`{key}`");
-                let message = format!(
-                    "{} is missing the key `{key}`",
-                    if is_item { "this table" } else { name }
-                );
-                let error = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
-                self.errors.push(error.maybe_hint(meaning));
+
+        let Some(required) = schema["required"].as_array() else { return true };
+        let mut is_complete = true;
+        for key in required.iter().filter_map(Json::as_str) {
+            if table.get(key).is_some() {
+                continue;
+            }
+            is_complete = false;
+            // A key that was removed above has already been reported.
+            if !written_keys.iter().any(|written| written.get_ref() == key) {
+                self.errors.push(missing_key(key, schema, span, name));
             }
         }
-        complete
+        is_complete
+    }
+
+    /// Checks an entry against the schema of its table. Returns false if it should be removed.
+    fn check_entry(
+        &mut self,
+        key: &TreeKey<'_>,
+        value: &mut TreeValue<'_>,
+        schema: &'a Json,
+        table_name: &str,
+    ) -> bool {
+        let name: &str = key.get_ref();
+        let properties = &schema["properties"];
+        let property = properties.get(name);
+        let first_new_error = self.errors.len();
+
+        let is_valid = if let Some(property) = property {
+            self.check_value(value, property, name)
+        } else if schema["additionalProperties"].is_object() {
+            self.check_value(value, &schema["additionalProperties"], name)
+        } else {
+            self.errors.push(self.unknown_key(key, properties, table_name));
+            false
+        };
+
+        // After a structural error, the checks that need all nodes and steps are skipped. An
+        // unknown table counts, because it may be a misspelt `[cluster]` or `[[node]]`.
+        let is_table = value.get_ref().is_table() || value.get_ref().is_array();
+        let is_unknown_table = is_table && properties.is_object() && property.is_none();
+        if STRUCTURE.contains(&name) || is_unknown_table {
+            for error in &mut self.errors[first_new_error..] {
+                error.topic = Topic::Structure;
+            }
+        }
+        is_valid
+    }
+
+    fn unknown_key(&self, key: &TreeKey<'_>, properties: &Json, table_name: &str) -> Diagnostic {
+        let name: &str = key.get_ref();
+        let hint = self.misplaced(name).or_else(|| {
+            let known: Vec<&str> = properties.as_object()?.keys().map(String::as_str).collect();
+            suggest::hint(name, known)
+        });
+        let label = format!("not allowed in {table_name}");
+        Diagnostic::new(format!("unknown key `{name}`"), key.span(), label).maybe_hint(hint)
     }
 
     /// Returns a hint that names the table in which an unknown key would be valid.
     fn misplaced(&self, key: &str) -> Option<String> {
-        let tables = self.root["properties"].as_object()?;
-        if tables
-            .get(key)
-            .is_some_and(|it| self.alternatives(it).iter().all(|it| !types(it).contains(&"object")))
-        {
+        let top_level = self.root["properties"].as_object()?;
+        if top_level.get(key).is_some_and(|schema| !self.allows_table(schema)) {
             return Some(format!("`{key}` belongs at the top of the file, before the first table"));
         }
-        let has_key = |schema: &'a Json| {
-            self.alternatives(schema).iter().any(|table| table["properties"].get(key).is_some())
-        };
-        let table = tables.iter().find_map(|(name, schema)| match has_key(&schema["items"]) {
-            true => Some(format!("[[{name}]]")),
-            false => has_key(schema).then(|| format!("[{name}]")),
-        });
-        table.map(|table| format!("`{key}` belongs in `{table}`")).or_else(|| {
-            let directive = config_directive(key).filter(|_| tables.contains_key("config"))?;
-            Some(format!("`{directive}` is a redis.conf directive and belongs in `[config]`"))
-        })
+
+        for (name, schema) in top_level {
+            if self.allows_key(&schema["items"], key) {
+                return Some(format!("`{key}` belongs in `[[{name}]]`"));
+            }
+            if self.allows_key(schema, key) {
+                return Some(format!("`{key}` belongs in `[{name}]`"));
+            }
+        }
+
+        if !top_level.contains_key("config") {
+            return None;
+        }
+        let directive = config_directive(key)?;
+        Some(format!("`{directive}` is a redis.conf directive and belongs in `[config]`"))
     }
 
-    fn range(&mut self, number: Option<i128>, span: ByteSpan, schema: &Json, key: &str) -> bool {
-        let bound = |name: &str| schema[name].as_i64().map(i128::from);
-        let unsigned = schema["format"].as_str().is_some_and(|format| format.starts_with("uint"));
-        let least = bound("minimum").unwrap_or(if unsigned { 0 } else { i128::from(i64::MIN) });
-        let most = bound("maximum").unwrap_or(match schema["format"].as_str() {
-            Some("uint32") => i128::from(u32::MAX),
-            Some("uint64") => i128::from(u64::MAX),
+    fn allows_table(&self, schema: &'a Json) -> bool {
+        self.alternatives(schema).iter().any(|choice| types(choice).contains(&"object"))
+    }
+
+    fn allows_key(&self, schema: &'a Json, key: &str) -> bool {
+        self.alternatives(schema).iter().any(|choice| choice["properties"].get(key).is_some())
+    }
+
+    /// Checks an integer against the bounds of its schema. `number` is `None` if it overflowed.
+    fn check_range(
+        &mut self,
+        number: Option<i128>,
+        span: ByteSpan,
+        schema: &Json,
+        key: &str,
+    ) -> bool {
+        let format = schema["format"].as_str().unwrap_or_default();
+        let type_min = if format.starts_with("uint") { 0 } else { i128::from(i64::MIN) };
+        let type_max = match format {
+            "uint32" => i128::from(u32::MAX),
+            "uint64" => i128::from(u64::MAX),
             _ => i128::from(i64::MAX),
-        });
-        let fits = number.is_some_and(|number| (least..=most).contains(&number));
-        if !fits {
-            let label = format!("must be between {least} and {most}");
+        };
+        let min = schema["minimum"].as_i64().map_or(type_min, i128::from);
+        let max = schema["maximum"].as_i64().map_or(type_max, i128::from);
+
+        let is_valid = number.is_some_and(|number| (min..=max).contains(&number));
+        if !is_valid {
+            let label = format!("must be between {min} and {max}");
             self.errors.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
         }
-        fits
+        is_valid
     }
+}
+
+fn missing_key(key: &str, schema: &Json, span: &ByteSpan, table_name: &str) -> Diagnostic {
+    // An array item is named after the array's key, which could produce "`steps` is missing
+    // `steps`".
+    let table = if table_name == format!("`{key}`") { "this table" } else { table_name };
+    let message = format!("{table} is missing the key `{key}`");
+    Diagnostic::new(message, span.clone(), format!("expected `{key}`"))
+        .maybe_hint(meaning(key, &schema["properties"][key]))
 }
 
 /// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.

@@ -10,7 +10,7 @@ use crate::source::Source;
 pub(super) type TreeValue<'t> = Spanned<DeValue<'t>>;
 /// A TOML table whose keys and values have spans.
 pub(super) type TreeTable<'t> = DeTable<'t>;
-type TreeKey<'t> = Spanned<DeString<'t>>;
+pub(super) type TreeKey<'t> = Spanned<DeString<'t>>;
 
 /// Parses TOML with error recovery, and returns the partial table along with the syntax errors.
 pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
@@ -19,12 +19,13 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     for error in errors {
         let span = error.span().unwrap_or(0..0);
         // A single typo often causes several errors on the same line, so keep only the first.
-        let same_line = |known: &Diagnostic| {
+        let line_has_error = diagnostics.iter().any(|known| {
             text.get(known.span.start..span.start).is_some_and(|between| !between.contains('\n'))
-        };
-        if diagnostics.iter().any(same_line) {
+        });
+        if line_has_error {
             continue;
         }
+
         let (title, label) = match error.message().split_once(", expected ") {
             Some((title, expected)) => (title, format!("expected {expected}")),
             None => (error.message(), String::new()),
@@ -42,10 +43,13 @@ pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
     let (before, after) = text.split_at_checked(error.span.start).unwrap_or((text, ""));
     let before = before.rsplit('\n').next().unwrap_or_default();
     let after = after.split(['\n', '#']).next().unwrap_or_default();
-    let is_plain = |part: &str| !part.contains(['"', '\'', '[', ']', '{', '}']);
-    let is_bare_value = before.contains('=') && is_plain(before) && is_plain(after);
-    is_bare_value
-        || error.message.contains("missing comma between array") && before.trim().is_empty()
+
+    const DELIMITERS: [char; 6] = ['"', '\'', '[', ']', '{', '}'];
+    let is_bare_value =
+        before.contains('=') && !before.contains(DELIMITERS) && !after.contains(DELIMITERS);
+    let lacks_comma_between_lines =
+        error.message.contains("missing comma between array") && before.trim().is_empty();
+    is_bare_value || lacks_comma_between_lines
 }
 
 /// Adds an empty script if `[script]` is missing or was removed by the schema check, so that the
@@ -84,6 +88,8 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
         )
         .hint("use the form `--set network.latency=5ms`"));
     };
+
+    // Try the value as TOML, and then as a string.
     let quoted = toml::Value::String(value.to_owned()).to_string();
     for value in [value, quoted.as_str()] {
         let text = format!("{key}={value}");
@@ -92,6 +98,7 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
             return Ok(KeyOverride { text, start });
         }
     }
+
     let start = source.add(name, pair);
     Err(Diagnostic::new(
         "invalid key in `--set`",
@@ -134,19 +141,19 @@ fn shift_value_spans(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
     Spanned::new(span.start + by..span.end + by, value)
 }
 
-fn merge<'t>(table: &mut TreeTable<'t>, over: TreeTable<'t>) -> Result<(), Diagnostic> {
-    for (key, value) in over {
+/// Merges `overrides` into `table`. Tables are merged recursively, and other values are replaced.
+fn merge<'t>(table: &mut TreeTable<'t>, overrides: TreeTable<'t>) -> Result<(), Diagnostic> {
+    for (key, value) in overrides {
         let span = value.span();
-        let old = table.get_mut(&key).map(Spanned::get_mut);
-        match (old, value.into_inner()) {
-            (Some(DeValue::Table(inside)), DeValue::Table(more)) => merge(inside, more)?,
-            (Some(DeValue::Array(list)), DeValue::Table(more)) if list.iter().all(is_table) => {
-                merge_into_list(&key, list, more)?;
+        let existing = table.get_mut(&key).map(Spanned::get_mut);
+        match (existing, value.into_inner()) {
+            (Some(DeValue::Table(subtable)), DeValue::Table(nested)) => merge(subtable, nested)?,
+            (Some(DeValue::Array(list)), DeValue::Table(nested)) if list.iter().all(is_table) => {
+                merge_into_list(&key, list, nested)?;
             }
-            (Some(old), DeValue::Table(_)) => {
-                return Err(inside_of(&key, old.type_str()));
-            }
+            (Some(other), DeValue::Table(_)) => return Err(not_a_table(&key, other.type_str())),
             (_, value) => {
+                // Remove the old key first, so that the entry gets the span of the new one.
                 table.remove(&key);
                 table.insert(key, Spanned::new(span, value));
             }
@@ -164,29 +171,27 @@ fn is_table(value: &TreeValue<'_>) -> bool {
 fn merge_into_list<'t>(
     list_key: &TreeKey<'t>,
     list: &mut DeArray<'t>,
-    over: TreeTable<'t>,
+    overrides: TreeTable<'t>,
 ) -> Result<(), Diagnostic> {
-    for (name, value) in over {
+    let list_name = list_key.get_ref();
+    for (key, value) in overrides {
+        let name: &str = key.get_ref();
         let names: Vec<_> = list.iter().map(|entry| entry_name(entry.get_ref())).collect();
-        let list_name = list_key.get_ref();
-        let Some(at) = names.iter().position(|known| known.as_deref() == Some(name.get_ref()))
-        else {
-            let message = format!("unknown {list_name} `{}`", name.get_ref());
-            let error = Diagnostic::new(message, name.span(), "not defined in this scenario");
+        let Some(index) = names.iter().position(|known| known.as_deref() == Some(name)) else {
+            let message = format!("unknown {list_name} `{name}`");
+            let error = Diagnostic::new(message, key.span(), "not defined in this scenario");
             let names: Vec<String> = names.into_iter().flatten().collect();
-            let hint = format!("use one of: {}", names.join(", "));
-            return Err(error.hint(hint));
+            return Err(error.hint(format!("use one of: {}", names.join(", "))));
         };
-        let DeValue::Table(more) = value.into_inner() else {
-            let message = format!("`{list_name}.{}` is a table", name.get_ref());
-            return Err(Diagnostic::new(
-                message,
-                name.span(),
-                "expected one of its keys after this",
-            ));
+
+        // An override sets keys of an entry. It cannot replace the whole entry.
+        let DeValue::Table(nested) = value.into_inner() else {
+            let message = format!("`{list_name}.{name}` is a table");
+            let label = "expected one of its keys after this";
+            return Err(Diagnostic::new(message, key.span(), label));
         };
-        if let Some(DeValue::Table(inside)) = list.get_mut(at).map(Spanned::get_mut) {
-            merge(inside, more)?;
+        if let Some(DeValue::Table(entry)) = list.get_mut(index).map(Spanned::get_mut) {
+            merge(entry, nested)?;
         }
     }
     Ok(())
@@ -202,7 +207,7 @@ fn entry_name(value: &DeValue<'_>) -> Option<String> {
     }
 }
 
-fn inside_of(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
+fn not_a_table(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
     let message = format!("`--set` cannot set a key inside `{}`", key.get_ref());
     Diagnostic::new(message, key.span(), format!("this is {}, not a table", article(kind)))
 }

@@ -82,18 +82,19 @@ impl<'de> Visitor<'de> for DirectivesVisitor {
 impl Serialize for Directives {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.0.len()))?;
-        for (number, Directive { name, value }) in self.0.iter().enumerate() {
-            if self.0[..number].iter().any(|before| before.name == *name) {
+        for (index, Directive { name, value }) in self.0.iter().enumerate() {
+            if self.0[..index].iter().any(|earlier| earlier.name == *name) {
                 return Err(S::Error::custom(format!("duplicate directive `{}`", name.value)));
             }
             map.serialize_key(&name.value)?;
-            let number = value.value.parse::<i64>();
+
+            // Use a boolean or an integer if it converts back to the same text.
             match value.value.as_str() {
                 "yes" => map.serialize_value(&true)?,
                 "no" => map.serialize_value(&false)?,
-                text => match number.ok().filter(|number| number.to_string() == text) {
-                    Some(number) => map.serialize_value(&number)?,
-                    None => map.serialize_value(text)?,
+                text => match text.parse::<i64>() {
+                    Ok(number) if number.to_string() == text => map.serialize_value(&number)?,
+                    _ => map.serialize_value(text)?,
                 },
             }
         }
