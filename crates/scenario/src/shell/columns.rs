@@ -201,9 +201,11 @@ fn parse_action(text: &str) -> Option<Vec<FieldRef>> {
 
 fn parse_field(text: &str) -> Option<FieldRef> {
     match text.trim().strip_prefix('$')? {
-        "0" => Some(FieldRef::Whole),
         "NF" => Some(FieldRef::Last),
-        number => number.parse().ok().map(FieldRef::Number),
+        digits => match digits.parse().ok()? {
+            0 => Some(FieldRef::Whole),
+            number => Some(FieldRef::Number(number)),
+        },
     }
 }
 

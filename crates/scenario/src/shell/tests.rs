@@ -97,3 +97,8 @@ fn only_grep_adds_a_final_newline() {
     assert_eq!(run("tail -1"), b"b");
     assert_eq!(run("wc -l"), b"1\n");
 }
+
+#[test]
+fn awk_field_zero_may_have_leading_zeros() {
+    assert_eq!(programs("awk '{print $00}'")[0].run(b"a b\n").output, b"a b\n");
+}
