@@ -1,6 +1,7 @@
 //! Exit codes, and the errors that abort a command.
 
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
@@ -69,29 +70,39 @@ impl CliError {
     /// Prints the error and returns the exit code.
     pub(super) fn report(&self, err: &mut dyn io::Write) -> ExitCode {
         // If stderr is closed, the exit code still reports the failure.
-        let _ = match self {
+        let _ = self.print(err);
+        match self {
+            CliError::ChildExited(code) | CliError::Partial(_, _, code) => ExitCode::from(*code),
+            _ => ExitStatus::Invalid.into(),
+        }
+    }
+
+    fn print(&self, err: &mut dyn io::Write) -> io::Result<()> {
+        match self {
             CliError::Read(name, error, hint) => {
                 print_error(err, &format!("cannot read {name}: {}", os_message(error)), hint)
             }
             CliError::Create(name, error) => {
                 print_error(err, &format!("cannot write {name}: {}", os_message(error)), "")
             }
-            CliError::Campaign(name, why) => {
-                print_error(err, &format!("{name} is not a campaign that can be resumed"), why)
+            CliError::Campaign(name, reason) => {
+                print_error(err, &format!("{name} is not a campaign that can be resumed"), reason)
             }
             CliError::Rejected(rejected) => write!(err, "{}", rejected.render()),
-            CliError::Usage(message, hint) => print_error(err, message, hint),
-            CliError::ChildExited(code) => return ExitCode::from(*code),
-            CliError::Partial(message, hint, code) => {
-                let _ = print_error(err, message, hint);
-                return ExitCode::from(*code);
+            CliError::Usage(message, hint) | CliError::Partial(message, hint, _) => {
+                print_error(err, message, hint)
             }
+            CliError::ChildExited(_) => Ok(()),
             CliError::Write(error) => {
                 print_error(err, &format!("cannot write the output: {}", os_message(error)), "")
             }
-        };
-        ExitStatus::Invalid.into()
+        }
     }
+}
+
+/// Returns a function for `map_err` that reports a failure to write `path`.
+pub(super) fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> CliError {
+    move |error| CliError::Create(path.display().to_string(), error)
 }
 
 /// Prints an `error:` line, followed by a `hint:` line unless the hint is empty.

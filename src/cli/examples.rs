@@ -30,17 +30,21 @@ fn list(out: &mut dyn io::Write) -> io::Result<()> {
 /// exists.
 pub(super) fn at(path: &Path) -> Option<CliResult<&'static [u8]>> {
     let name = path.to_str()?.strip_prefix('@')?;
-    (!path.exists()).then(|| text(name))
+    if path.exists() {
+        return None;
+    }
+    Some(text(name))
 }
 
 fn text(name: &str) -> CliResult<&'static [u8]> {
-    BuiltIn::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
-        let known: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
-        let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>());
-        let hint =
-            hint.unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
-        CliError::Usage(format!("no built-in scenario named `@{name}`"), hint)
-    })
+    if let Some(shipped) = BuiltIn::named(name) {
+        return Ok(shipped.text());
+    }
+
+    let known: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
+    let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>())
+        .unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
+    Err(CliError::Usage(format!("no built-in scenario named `@{name}`"), hint))
 }
 
 /// Suggests a built-in scenario for a missing file such as `scenarios/node_down.toml` or
@@ -51,15 +55,18 @@ pub(super) fn suggest_built_in(path: &Path) -> Option<String> {
     }
     let path = path.with_extension("").to_string_lossy().replace('\\', "/");
     let names: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
-    let matches = |name: &&String| {
-        let (name, path) = (format!("/{name}"), format!("/{path}"));
-        path.ends_with(&name) || name.ends_with(&path)
-    };
-    match names.iter().find(matches) {
-        Some(name) => Some(format!("use `@{name}` for the built-in scenario")),
-        None => suggest::nearest(&path, names.iter().map(String::as_str))
-            .map(|name| format!("did you mean the built-in scenario `@{name}`?")),
+
+    // The leading slashes ensure that only whole components match.
+    let rooted_path = format!("/{path}");
+    for name in &names {
+        let rooted_name = format!("/{name}");
+        if rooted_path.ends_with(&rooted_name) || rooted_name.ends_with(&rooted_path) {
+            return Some(format!("use `@{name}` for the built-in scenario"));
+        }
     }
+
+    let nearest = suggest::nearest(&path, names.iter().map(String::as_str))?;
+    Some(format!("did you mean the built-in scenario `@{nearest}`?"))
 }
 
 #[cfg(test)]

@@ -59,12 +59,16 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
 /// different path.
 pub(super) fn was_read(path: &Path) -> bool {
     let Ok(file) = Handle::from_path(path) else { return false };
-    let is_same = |input: &PathBuf| match is_stdin(input) {
-        true => Handle::stdin().is_ok_and(|input| input == file),
-        // Only check regular files, because reopening a pipe would block.
-        false => input.is_file() && Handle::from_path(input).is_ok_and(|input| input == file),
-    };
-    INPUTS.lock().unwrap_or_else(PoisonError::into_inner).iter().any(is_same)
+    let inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    inputs.iter().any(|input| is_same_file(input, &file))
+}
+
+fn is_same_file(input: &Path, file: &Handle) -> bool {
+    if is_stdin(input) {
+        return Handle::stdin().is_ok_and(|stdin| stdin == *file);
+    }
+    // Only check regular files, because reopening a pipe would block.
+    input.is_file() && Handle::from_path(input).is_ok_and(|input| input == *file)
 }
 
 /// Prints a note on stderr, unless it has been printed before. Many commands load a scenario more than once.
@@ -78,7 +82,9 @@ pub(super) fn warn(text: &str) {
 }
 
 fn print_once(label: &str, text: &str) {
-    if PRINTED_NOTES.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned()) {
+    let is_new =
+        PRINTED_NOTES.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned());
+    if is_new {
         // A note that cannot be written does not affect the result.
         let _ = writeln!(io::stderr(), "{label}: {}", Visible(text));
     }
@@ -115,11 +121,17 @@ impl ScenarioFiles {
         if literal.exists() && !self.is_denied(&literal) {
             return literal;
         }
-        let mut parts = Path::new(name).components();
-        let suffixes = std::iter::from_fn(|| parts.next().map(|_| parts.as_path().to_owned()));
-        let suffixes = suffixes.filter(|suffix| suffix.file_name().is_some());
-        let mut copies = suffixes.map(|suffix| self.directory.join(suffix));
-        copies.find(|copy| copy.exists() && self.contains(copy)).unwrap_or(literal)
+
+        // Drop one leading component at a time.
+        let mut components = Path::new(name).components();
+        while components.next().is_some() {
+            let suffix = components.as_path();
+            let copy = self.directory.join(suffix);
+            if suffix.file_name().is_some() && copy.exists() && self.contains(&copy) {
+                return copy;
+            }
+        }
+        literal
     }
 
     /// Returns true if the path is inside the directory once `..` and symbolic links are resolved.
@@ -147,10 +159,13 @@ impl FileSource for ScenarioFiles {
         if name.ends_with('/') {
             return Ok(entries(&path));
         }
+
         // Reading from a pipe or a terminal could block forever.
-        if !fs::metadata(&path).map_err(|error| os_message(&error))?.is_file() {
+        let metadata = fs::metadata(&path).map_err(|error| os_message(&error))?;
+        if !metadata.is_file() {
             return Err("not a regular file".to_owned());
         }
+
         if !self.contains(&path) {
             self.has_read_outside.set(true);
             note(&format!(

@@ -33,30 +33,35 @@ pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliRe
 
 /// Like [`load_text`], but does not print the scenario's notes.
 pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
-    let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
-    plan.map_err(|rejected| {
-        // A scenario may quote log lines, but a log has no script.
-        let has_script = || String::from_utf8_lossy(text).contains("steps");
-        if sim_advice::incident::is_log(text) && !has_script() {
+    match sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path)) {
+        Ok(plan) => Ok(plan),
+        Err(_) if is_server_log(text) => {
+            let message = format!("{} is a server log, not a scenario", name(path));
             let hint = "to explain a failover from logs, pass them to `sim diagnose`";
-            return CliError::usage(
-                format!("{} is a server log, not a scenario", name(path)),
-                hint,
-            );
+            Err(CliError::usage(message, hint))
         }
-        CliError::Rejected(rejected)
-    })
+        Err(rejected) => Err(CliError::Rejected(rejected)),
+    }
+}
+
+fn is_server_log(text: &[u8]) -> bool {
+    // A scenario may quote log lines, but a log has no script.
+    sim_advice::incident::is_log(text) && !String::from_utf8_lossy(text).contains("steps")
 }
 
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
     print_notes(&plan.notes);
-    plan.ignored_directives().iter().chain(&plan.retired_rules()).for_each(|text| warn(text));
+    for warning in plan.ignored_directives().iter().chain(&plan.retired_rules()) {
+        warn(warning);
+    }
 }
 
 /// Prints notes on stderr.
 pub(super) fn print_notes(notes: &[String]) {
-    notes.iter().for_each(|text| note(text));
+    for text in notes {
+        note(text);
+    }
 }
 
 /// Returns the name of a file for use in messages.
@@ -71,10 +76,12 @@ pub(super) fn load_changed(
     load_text: impl Fn(&Path, &[u8], &[String]) -> CliResult<Plan>,
 ) -> CliResult<[Plan; 2]> {
     let text = text(&args.file)?;
-    let load = |overrides: &[String]| load_text(&args.file, &text, overrides);
-    let overrides = args.overrides();
-    let changed: Vec<String> = overrides.iter().cloned().chain([change.to_owned()]).collect();
-    Ok([load(&overrides)?, load(&changed)?])
+    let mut overrides = args.overrides();
+    let unchanged = load_text(&args.file, &text, &overrides)?;
+
+    overrides.push(change.to_owned());
+    let changed = load_text(&args.file, &text, &overrides)?;
+    Ok([unchanged, changed])
 }
 
 /// Reads the text of a scenario from a file, standard input or the built-in collection.

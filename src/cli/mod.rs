@@ -66,30 +66,34 @@ use sim_scenario::visible::sanitised;
 /// Runs `sim` with the arguments of the current process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let args = match parse(std::env::args_os().collect()) {
-        Ok(args) => args,
-        Err(_) => {
-            let error = usage_error();
-            let printed = error.print().and_then(|()| io::stdout().flush());
-            return match printed {
-                // A usage error exits with 2 even if it could not be printed.
-                _ if error.use_stderr() => ExitStatus::Invalid.into(),
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-                Err(error) => CliError::from(error).report(&mut AutoStream::auto(io::stderr())),
-            };
-        }
-    };
+    let Ok(args) = parse(std::env::args_os().collect()) else { return print_usage() };
     let color = args.color.choice();
     let mut out = ClosablePipe::new(AutoStream::new(io::stdout().lock(), color));
     let mut err = ClosablePipe::new(AutoStream::new(io::stderr(), color));
-    let result = run(&args, &mut out, &mut err).and_then(|outcome| {
-        out.flush()?;
-        Ok(outcome)
-    });
-    match result {
-        Ok(outcome) => outcome.into(),
-        Err(error) => error.report(&mut err),
+
+    let status = match run(&args, &mut out, &mut err) {
+        Ok(status) => status,
+        Err(error) => return error.report(&mut err),
+    };
+    match out.flush() {
+        Ok(()) => status.into(),
+        Err(error) => CliError::from(error).report(&mut err),
+    }
+}
+
+/// Prints a usage error, the help or the version. Clap returns all three as errors.
+fn print_usage() -> ExitCode {
+    let message = usage_error();
+    let printed = message.print().and_then(|()| io::stdout().flush());
+
+    // A usage error exits with 2 even if it could not be printed.
+    if message.use_stderr() {
+        return ExitStatus::Invalid.into();
+    }
+    match printed {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Err(error) => CliError::from(error).report(&mut AutoStream::auto(io::stderr())),
     }
 }
 

@@ -9,16 +9,21 @@ use sim_scenario::suggest;
 
 /// Returns the named nodes, sorted and without duplicates.
 pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
-    let find = |name: &String| {
-        plan.roster.find(name).map_err(|_| {
-            let known = plan.roster.names();
-            let range =
-                || Some(format!("the nodes are named {} to {}", known.first()?, known.last()?));
-            let known_names = known.iter().map(String::as_str).collect::<Vec<_>>();
-            let hint = suggest::hint(name, known_names).or_else(range);
-            CliError::Usage(format!("`{option} {name}`: no such node"), hint.unwrap_or_default())
-        })
-    };
-    let nodes: CliResult<BTreeSet<NodeNo>> = names.iter().map(find).collect();
-    nodes.map(|nodes| nodes.into_iter().collect())
+    let mut nodes = BTreeSet::new();
+    for name in names {
+        let Ok(node) = plan.roster.find(name) else {
+            let hint = unknown_node_hint(name, plan).unwrap_or_default();
+            return Err(CliError::Usage(format!("`{option} {name}`: no such node"), hint));
+        };
+        nodes.insert(node);
+    }
+    Ok(nodes.into_iter().collect())
+}
+
+fn unknown_node_hint(name: &str, plan: &Plan) -> Option<String> {
+    let known = plan.roster.names();
+    if let Some(hint) = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>()) {
+        return Some(hint);
+    }
+    Some(format!("the nodes are named {} to {}", known.first()?, known.last()?))
 }

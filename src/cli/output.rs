@@ -40,43 +40,57 @@ impl OutputFile {
     /// Checks that a result can be written to `path`. Call it after the inputs are read and before the work starts.
     pub(super) fn at(path: &Path, kind: OutputKind) -> CliResult<OutputFile> {
         let name = path.display().to_string();
-        let failed = |error| CliError::Create(name.clone(), error);
-        let new = |is_stream| OutputFile {
-            name: name.clone(),
-            path: path.to_owned(),
-            is_stream,
-            has_previous: false,
-        };
-        let existing = match fs::metadata(path) {
-            Ok(existing) => existing,
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            Err(error) if name.is_empty() || name.ends_with('/') => return Err(failed(error)),
-            Err(_) => return temporary(path).map(|_| new(false)).map_err(failed),
-        };
-        if existing.is_dir() {
-            return Err(failed(io::ErrorKind::IsADirectory.into()));
+        let mut output =
+            OutputFile { name, path: path.to_owned(), is_stream: false, has_previous: false };
+        let has_file_name = !output.name.is_empty() && !output.name.ends_with('/');
+
+        match fs::metadata(path) {
+            Ok(existing) if existing.is_dir() => {
+                return Err(output.error(io::ErrorKind::IsADirectory.into()));
+            }
+            Ok(existing) if existing.is_file() => {
+                // Replace the target of a symbolic link, not the link.
+                output.path = fs::canonicalize(path).map_err(|error| output.error(error))?;
+                output.has_previous = output.check_replaceable(kind, existing.len())?;
+            }
+            Ok(_) => return Ok(OutputFile { is_stream: true, ..output }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound && has_file_name => {}
+            Err(error) => return Err(output.error(error)),
         }
-        if !existing.is_file() {
-            return Ok(new(true));
+
+        // Creating a temporary file shows that the directory is writable.
+        temporary(&output.path).map_err(|error| output.error(error))?;
+        Ok(output)
+    }
+
+    /// Fails unless the existing file may be replaced. Returns true if it is not empty.
+    fn check_replaceable(&self, kind: OutputKind, length: u64) -> CliResult<bool> {
+        if input::was_read(&self.path) {
+            return Err(self.refusal("is an input of this command and would be overwritten"));
         }
-        // Replace the target of a symbolic link, not the link.
-        let path = fs::canonicalize(path).map_err(failed)?;
-        let refused = |why: &str| {
-            let hint = "choose another path, or remove the file".to_owned();
-            Err(CliError::Usage(format!("{name} {why}"), hint))
-        };
-        if input::was_read(&path) {
-            return refused("is an input of this command and would be overwritten");
-        }
+
         // Open the file for writing to check its permissions. A rename would succeed even if the
         // file were read-only.
-        let file = File::options().read(true).write(true).open(&path).map_err(failed)?;
-        let excerpt = excerpt(&file, existing.len()).map_err(failed)?;
-        if !excerpt.is_empty() && !(kind.matches)(&excerpt) {
-            return refused(&format!("exists and is not {}", kind.name));
+        let opened = File::options().read(true).write(true).open(&self.path);
+        let file = opened.map_err(|error| self.error(error))?;
+        let excerpt = excerpt(&file, length).map_err(|error| self.error(error))?;
+
+        let has_content = !excerpt.is_empty();
+        if has_content && !(kind.matches)(&excerpt) {
+            return Err(self.refusal(&format!("exists and is not {}", kind.name)));
         }
-        temporary(&path).map_err(failed)?;
-        Ok(OutputFile { path, has_previous: !excerpt.is_empty(), ..new(false) })
+        Ok(has_content)
+    }
+
+    fn error(&self, error: io::Error) -> CliError {
+        CliError::Create(self.name.clone(), error)
+    }
+
+    fn refusal(&self, reason: &str) -> CliError {
+        CliError::usage(
+            format!("{} {reason}", self.name),
+            "choose another path, or remove the file",
+        )
     }
 
     /// Returns true if writing would replace an earlier result.
@@ -88,11 +102,12 @@ impl OutputFile {
         &self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> CliResult<()> {
-        let written = match self.is_stream {
-            true => File::create(&self.path).and_then(|file| fill(&file, write)),
-            false => replace(&self.path, write),
+        let written = if self.is_stream {
+            File::create(&self.path).and_then(|file| fill(&file, write))
+        } else {
+            replace(&self.path, write)
         };
-        written.map_err(|error| CliError::Create(self.name.clone(), error))
+        written.map_err(|error| self.error(error))
     }
 }
 

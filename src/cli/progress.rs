@@ -134,45 +134,29 @@ impl Progress {
 
     /// Spawns the thread that draws the line. If spawning fails, no progress is shown.
     fn draw(&mut self, delay: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
-        let draw = move || {
-            let mut state = line.lock();
-            while !state.is_over {
-                let left = delay.saturating_sub(state.quiet.elapsed());
-                if left.is_zero() && !state.mid_line {
-                    let text = describe(reached.load(Ordering::Relaxed));
-                    state.show(&format!("running for {} s: {text}", began.elapsed().as_secs()));
-                }
-                let pause = if left.is_zero() { REFRESH } else { left };
-                let woken = line.end.wait_timeout(state, pause);
-                state = woken.unwrap_or_else(PoisonError::into_inner).0;
-            }
-        };
-        self.thread = thread::Builder::new().spawn(draw).ok();
+        let line = Arc::clone(&self.line);
+        let message = self.message(describe);
+        self.thread =
+            thread::Builder::new().spawn(move || line.draw_until_over(delay, message)).ok();
     }
 
     /// Spawns a thread that logs progress at exponentially increasing intervals.
     fn log(&mut self, first: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
-        let log = move || {
-            let (mut state, mut pause) = (line.lock(), first);
-            let mut next = first;
-            while !state.is_over {
-                let left = next.saturating_sub(began.elapsed());
-                if left.is_zero() {
-                    let text = describe(reached.load(Ordering::Relaxed));
-                    let line = format!("running for {} s: {text}", began.elapsed().as_secs());
-                    // Failing to show progress is not an error.
-                    let _ = writeln!(state.terminal, "{line}");
-                    next = began.elapsed() + pause;
-                    pause = (pause * 2).min(PAUSE_MAX);
-                    continue;
-                }
-                let woken = line.end.wait_timeout(state, left);
-                state = woken.unwrap_or_else(PoisonError::into_inner).0;
-            }
-        };
-        self.thread = thread::Builder::new().spawn(log).ok();
+        let line = Arc::clone(&self.line);
+        let message = self.message(describe);
+        let watch = Stopwatch::start();
+        self.thread =
+            thread::Builder::new().spawn(move || line.log_until_over(watch, first, message)).ok();
+    }
+
+    /// Returns a function that formats the elapsed time and the current position.
+    fn message<F: Fn(u64) -> String>(&self, describe: F) -> impl Fn() -> String + use<F> {
+        let position = Arc::clone(&self.position);
+        let watch = Stopwatch::start();
+        move || {
+            let text = describe(position.load(Ordering::Relaxed));
+            format!("running for {} s: {text}", watch.elapsed().as_secs())
+        }
     }
 
     /// Sets the current position.
@@ -205,11 +189,60 @@ impl Drop for Progress {
         drop(state);
         self.line.end.notify_all();
         // Ignore a panic in the drawing thread; it has already been reported.
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
 impl ProgressLine {
+    /// Redraws the line whenever there has been no output for `delay`.
+    fn draw_until_over(&self, delay: Duration, message: impl Fn() -> String) {
+        let mut state = self.lock();
+        while !state.is_over {
+            let until_due = delay.saturating_sub(state.quiet.elapsed());
+            if !until_due.is_zero() {
+                state = self.sleep(state, until_due);
+                continue;
+            }
+
+            if !state.mid_line {
+                state.show(&message());
+            }
+            state = self.sleep(state, REFRESH);
+        }
+    }
+
+    /// Logs a line when `watch` reaches `first`, and then at doubling intervals.
+    fn log_until_over(&self, watch: Stopwatch, first: Duration, message: impl Fn() -> String) {
+        let mut state = self.lock();
+        let mut interval = first;
+        let mut due = first;
+        while !state.is_over {
+            let until_due = due.saturating_sub(watch.elapsed());
+            if !until_due.is_zero() {
+                state = self.sleep(state, until_due);
+                continue;
+            }
+
+            // Failing to show progress is not an error.
+            let _ = writeln!(state.terminal, "{}", message());
+            due = watch.elapsed() + interval;
+            interval = (interval * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// Releases the lock for up to `duration`, or until the work is finished.
+    fn sleep<'a>(
+        &self,
+        state: MutexGuard<'a, ProgressState>,
+        duration: Duration,
+    ) -> MutexGuard<'a, ProgressState> {
+        let (state, _) =
+            self.end.wait_timeout(state, duration).unwrap_or_else(PoisonError::into_inner);
+        state
+    }
+
     fn lock(&self) -> MutexGuard<'_, ProgressState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

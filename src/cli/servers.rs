@@ -39,39 +39,47 @@ impl ServerArgs {
         let servers = Servers::new(&default, &labelled).map_err(program_error)?;
         Ok(Some(RealServers {
             servers,
-            options: self.server.iter().map(|it| server_option(it)).collect(),
+            options: self.server.iter().map(|value| server_option(value)).collect(),
         }))
     }
 
     /// Returns the program without a label, and those with labels.
     fn programs(&self) -> CliResult<(PathBuf, Vec<(String, PathBuf)>)> {
-        let (mut default, mut labelled) = (None, Vec::<(String, PathBuf)>::new());
+        let mut default = None;
+        let mut labelled: Vec<(String, PathBuf)> = Vec::new();
         for value in &self.server {
-            let pair = value.to_str().and_then(|value| value.split_once('='));
-            match pair.filter(|(label, _)| is_group_name(label)) {
-                Some((label, _)) if labelled.iter().any(|(other, _)| other == label) => {
-                    let message = format!("two `--server` options have the label `{label}`");
-                    return Err(CliError::usage(message, "give each program its own label"));
-                }
-                Some((label, "")) => {
-                    let message = format!("`--server {label}=` has no program");
-                    return Err(CliError::usage(message, "expected `--server LABEL=PROGRAM`"));
-                }
-                Some((label, path)) => labelled.push((label.to_owned(), path.into())),
-                None if default.is_some() => {
+            let Some((label, path)) = split_label(value) else {
+                if default.is_some() {
                     let hint = "label the others, as in `--server old=PROGRAM`, and select them \
                         with `server = \"old\"` in a `[[node]]` table";
                     return Err(CliError::usage("only one `--server` can have no label", hint));
                 }
-                None => default = Some(PathBuf::from(value)),
+                default = Some(PathBuf::from(value));
+                continue;
+            };
+
+            if labelled.iter().any(|(other, _)| other == label) {
+                let message = format!("two `--server` options have the label `{label}`");
+                return Err(CliError::usage(message, "give each program its own label"));
             }
+            if path.is_empty() {
+                let message = format!("`--server {label}=` has no program");
+                return Err(CliError::usage(message, "expected `--server LABEL=PROGRAM`"));
+            }
+            labelled.push((label.to_owned(), path.into()));
         }
-        let hint = "add `--server PROGRAM` for the nodes that do not select a label";
-        Ok((
-            default.ok_or_else(|| CliError::usage("every `--server` has a label", hint))?,
-            labelled,
-        ))
+
+        let Some(default) = default else {
+            let hint = "add `--server PROGRAM` for the nodes that do not select a label";
+            return Err(CliError::usage("every `--server` has a label", hint));
+        };
+        Ok((default, labelled))
     }
+}
+
+/// Splits `LABEL=PROGRAM`. Returns `None` if the value does not start with a valid label.
+fn split_label(value: &OsStr) -> Option<(&str, &str)> {
+    value.to_str()?.split_once('=').filter(|(label, _)| is_group_name(label))
 }
 
 /// The checked programs of `--server`.
@@ -123,23 +131,31 @@ impl RealServers {
         // Errors are reported below, together with those of the later checks.
         let file = sim_scenario::parse(&name(path), text, overrides).unwrap_or_default();
         let cluster = file.cluster.map(|cluster| cluster.value).unwrap_or_default();
-        let mut overrides = overrides.to_vec();
+
         // Rules may be invalid for another version, which would hide that they are unsupported.
-        if cluster.rules.is_none() && file.node.iter().all(|node| node.value.rules.is_none()) {
+        let sets_rules =
+            cluster.rules.is_some() || file.node.iter().any(|node| node.value.rules.is_some());
+        let mut overrides = overrides.to_vec();
+        if !sets_rules {
             overrides.push(version_key(self.servers.version()));
         }
         let plan = load_quietly(path, text, &overrides)?;
+
         print_notes(&plan.notes);
-        let is_other = |version: &String| {
-            Version::resolve(version)
-                .ok()
-                .is_none_or(|it| it.version.series_name() != self.servers.series())
-        };
-        if let Some(version) = cluster.version.map(|version| version.value).filter(is_other) {
-            let (file, title) = (name(path), self.servers.default_title());
-            note(&format!("{file} is written for version `{version}`, but runs on {title}"));
+        if let Some(version) = cluster.version {
+            self.note_version_mismatch(path, &version.value);
         }
         Ok(plan)
+    }
+
+    fn note_version_mismatch(&self, path: &Path, version: &str) {
+        let is_same_series = Version::resolve(version)
+            .is_ok_and(|resolved| resolved.version.series_name() == self.servers.series());
+        if !is_same_series {
+            let file = name(path);
+            let title = self.servers.default_title();
+            note(&format!("{file} is written for version `{version}`, but runs on {title}"));
+        }
     }
 
     pub(super) fn run(

@@ -39,6 +39,7 @@ impl Signals {
         let signals = Signals::default();
         let Signals { number, is_fatal } = &signals;
         for signal in [SIGINT, SIGTERM] {
+            // The handlers run in this order, so the first signal arms the shutdown for the second.
             // If registration fails, the first signal kills the process, leaving the last saved
             // state on disk.
             let code = i32::from(SIGNAL_EXIT_BASE) + signal;
@@ -46,6 +47,8 @@ impl Signals {
             let _ = flag::register(signal, is_fatal.clone());
             let _ = flag::register_usize(signal, number.clone(), signal as usize);
         }
+
+        // A watchdog thread enforces the grace period.
         let watched = signals.clone();
         thread::spawn(move || {
             loop {
@@ -88,7 +91,8 @@ impl Signal {
 
     /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
-        let (seconds, name) = (GRACE_PERIOD.as_secs(), self.name());
+        let seconds = GRACE_PERIOD.as_secs();
+        let name = self.name();
         // Print from a separate thread, so that we still exit if stderr is blocked.
         thread::spawn(move || {
             writeln!(io::stderr(), "error: still busy {seconds} s after {name}; exiting")

@@ -21,21 +21,26 @@ pub(super) fn without_each(
     version: Version,
     name: fn(Rule) -> &'static str,
 ) -> CliResult<Vec<(String, String)>> {
-    let changes = version
-        .changes()
-        .map(|(rule, has)| format!("\"{}{}\"", if has { '+' } else { '-' }, rule.name()));
-    let changes: Vec<String> = changes.collect();
-    let added = |rule: &Rule| version.changes().any(|(other, has)| other == *rule && has);
-    let rules = Rule::ALL.iter().filter(|rule| version.has(**rule) && !added(rule));
-    let key = |rule: &Rule| {
-        let all: Vec<String> =
-            changes.iter().cloned().chain([format!("\"-{}\"", rule.name())]).collect();
-        (format!("-{}", name(*rule)), format!("cluster.rules=[{}]", all.join(",")))
-    };
-    let keys: Vec<(String, String)> = rules.map(key).collect();
-    if keys.is_empty() {
+    // An override replaces the whole list, so each one must repeat the scenario's own changes.
+    let mut existing_changes = String::new();
+    for (rule, is_enabled) in version.changes() {
+        let sign = if is_enabled { '+' } else { '-' };
+        existing_changes += &format!("\"{sign}{}\",", rule.name());
+    }
+
+    let mut cases = Vec::new();
+    for &rule in Rule::ALL.iter() {
+        let is_added_by_scenario = version.changes().any(|change| change == (rule, true));
+        if version.has(rule) && !is_added_by_scenario {
+            let label = format!("-{}", name(rule));
+            let setting = format!("cluster.rules=[{existing_changes}\"-{}\"]", rule.name());
+            cases.push((label, setting));
+        }
+    }
+
+    if cases.is_empty() {
         let message = format!("{} has no version rules to disable", version.title());
         return Err(CliError::usage(message, "select a later version with `--as`"));
     }
-    Ok(keys)
+    Ok(cases)
 }

@@ -88,6 +88,9 @@ pub(in crate::cli) enum FaultFormat {
 }
 
 fn timeout(text: &str) -> Result<Span, String> {
-    let is_long_enough = |span: &Span| *span >= Span::secs(1);
-    Some(duration(text)?).filter(is_long_enough).ok_or_else(|| "expected at least 1s".to_owned())
+    let timeout = duration(text)?;
+    if timeout < Span::secs(1) {
+        return Err("expected at least 1s".to_owned());
+    }
+    Ok(timeout)
 }

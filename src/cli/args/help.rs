@@ -44,18 +44,14 @@ Exit codes:
 /// Returns the command-line definition with grouped help.
 pub(in crate::cli) fn command() -> Command {
     let command = CliArgs::command();
-    let (header, literal) =
-        (*command.get_styles().get_header(), *command.get_styles().get_literal());
-    let mut template = StyledStr::new();
+    let header = *command.get_styles().get_header();
+    let literal = *command.get_styles().get_literal();
+
     // Writing to a string cannot fail.
+    let mut template = StyledStr::new();
     let _ = write!(template, "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n");
     for (heading, names) in GROUPS {
-        let about = |name: &str| match name {
-            "help" => Some(HELP_ABOUT.to_owned()),
-            // Some commands exist only on Unix.
-            _ => command.find_subcommand(name)?.get_about().map(ToString::to_string),
-        };
-        let rows = names.iter().filter_map(|name| Some((name, about(name)?)));
+        let rows = names.iter().filter_map(|name| Some((name, description(&command, name)?)));
         for (index, (name, about)) in rows.enumerate() {
             if index == 0 {
                 let _ = writeln!(template, "\n{header}{heading}:{header:#}");
@@ -64,7 +60,16 @@ pub(in crate::cli) fn command() -> Command {
         }
     }
     let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+
     command.help_template(template)
+}
+
+/// Returns the description of a subcommand, or `None` if this platform lacks the subcommand.
+fn description(command: &Command, name: &str) -> Option<String> {
+    if name == "help" {
+        return Some(HELP_ABOUT.to_owned());
+    }
+    command.find_subcommand(name)?.get_about().map(ToString::to_string)
 }
 
 #[cfg(test)]

@@ -60,10 +60,10 @@ pub(in crate::cli) struct VerifyArgs {
 fn seeds(text: &str) -> Result<Seeds, String> {
     let range = if text.contains("..") { text.to_owned() } else { format!("1..{text}") };
     let seeds = range.parse::<Seeds>().map_err(|error| error.to_string())?;
-    match (50..=100_000).contains(&seeds.count()) {
-        true => Ok(seeds),
-        false => Err("expected 50 to 100,000 seeds, for example `1..200`".to_owned()),
+    if !(50..=100_000).contains(&seeds.count()) {
+        return Err("expected 50 to 100,000 seeds, for example `1..200`".to_owned());
     }
+    Ok(seeds)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
