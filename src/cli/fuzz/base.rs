@@ -8,44 +8,67 @@ use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
+use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 
 /// Loads the scenario at `path`, checks that its promises hold without faults, and prints how its
 /// steps are used.
 pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<BaseScenario> {
-    let (name, text, files) = (load::name(path), load::text(path)?, ScenarioFiles::of(path));
-    let mut file = sim_scenario::parse(&name, &text, set).map_err(CliError::Rejected)?;
-    let overrides: Vec<_> = set.iter().cloned().chain(profile.version.map(version_key)).collect();
+    let name = load::name(path);
+    let text = load::text(path)?;
+    let files = ScenarioFiles::of(path);
+    let file = sim_scenario::parse(&name, &text, set).map_err(CliError::Rejected)?;
+
+    // Also load the scenario as `sim run` would, for diagnostics that point into the user's file.
+    let mut overrides = set.to_vec();
+    overrides.extend(profile.version.map(version_key));
     let loaded = sim_scenario::load_from(&name, &text, &overrides, &files);
-    // The version determines which directives of a redis.conf apply. A stored campaign of the first
-    // generator has the scenario as it was written.
-    let version = profile.version.filter(|_| !profile.is_first_generator());
-    if let (Some(cluster), Some(version)) = (&mut file.cluster, version) {
-        cluster.value.version = Some(Located::new(version.to_owned()));
-    }
-    let base = embed_files(file, &files)
-        .ok_or(InvalidBaseScenario::Invalid)
-        .and_then(BaseScenario::of)
-        .and_then(|base| match base.has_invalid_script(profile) {
-            true => Err(InvalidBaseScenario::Invalid),
-            false => Ok(base),
-        });
-    let (base, source) = match (base, loaded) {
-        (Err(InvalidBaseScenario::Invalid), Err(rejected)) => {
-            return Err(CliError::Rejected(rejected));
-        }
-        (Err(error), _) => {
+
+    let base = match to_base(file, &files, profile) {
+        Ok(base) => base,
+        Err(error) => {
+            if matches!(error, InvalidBaseScenario::Invalid)
+                && let Err(rejected) = loaded
+            {
+                return Err(CliError::Rejected(rejected));
+            }
             let message = format!("cannot use {name} as the base scenario for fuzzing");
             return Err(CliError::Usage(message, error.to_string()));
         }
-        (Ok(base), Ok(plan)) => {
+    };
+
+    let source = match loaded {
+        Ok(plan) => {
             load::print_diagnostics(&plan);
-            (base, plan.source)
+            plan.source
         }
         // Unlike `sim run`, the fuzzer accepts an empty script and workloads that are not started.
-        (Ok(base), Err(rejected)) => (base, rejected.source),
+        Err(rejected) => rejected.source,
     };
     base.check(profile, &source).map_err(CliError::Rejected)?;
     load::print_notes(&base.notes(profile, &source));
+    Ok(base)
+}
+
+/// Turns a parsed scenario into a base scenario that refers to no other files.
+fn to_base(
+    mut file: ScenarioFile,
+    files: &ScenarioFiles,
+    profile: &Profile,
+) -> Result<BaseScenario, InvalidBaseScenario> {
+    // The version determines which directives of a redis.conf apply. A stored campaign of the first
+    // generator has the scenario as it was written.
+    if let Some(version) = profile.version
+        && !profile.is_first_generator()
+        && let Some(cluster) = &mut file.cluster
+    {
+        cluster.value.version = Some(Located::new(version.to_owned()));
+    }
+
+    let file = embed_files(file, files).ok_or(InvalidBaseScenario::Invalid)?;
+    let base = BaseScenario::of(file)?;
+    if base.has_invalid_script(profile) {
+        return Err(InvalidBaseScenario::Invalid);
+    }
     Ok(base)
 }

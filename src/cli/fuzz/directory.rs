@@ -3,46 +3,27 @@
 //!
 //! Files are replaced atomically, so an interrupted campaign can always resume.
 
-use std::collections::BTreeMap;
+mod format;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-
-use crate::cli::error::{CliError, CliResult};
+use crate::cli::error::{CliError, CliResult, cannot_write};
+use crate::cli::fuzz::directory::format::{CampaignFile, VERSION};
 use crate::cli::fuzz::on_server::{self, ServerRecord};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::fuzz::{HTML_REPORT, TEXT_REPORT};
 use crate::cli::output;
-use sim_engine::invariants::Harm;
-use sim_fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
-use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use sim_fuzz::exhaustive::{Numbering, SearchBounds};
-use sim_fuzz::on_server::ServerEvidence;
+use sim_fuzz::BaseScenario;
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::exhaustive::SearchBounds;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay::{self, Replay};
 use sim_fuzz::report::{ReplayCache, directory_name_in};
-use sim_fuzz::shrink::Shrunk;
 use sim_fuzz::tally::Tally;
-use sim_fuzz::{BaseScenario, Signature, harm};
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
 use sim_store::rng::Seed;
-use sim_store::rules::Version;
-
-/// The format version of [`STATE`]. Increase it whenever a test case can get another verdict: older
-/// versions are still accepted, but their results are kept apart (see [`super::earlier`]). Version 1
-/// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
-/// the faults that overlapped it.
-/// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
-/// Up to version 5, several checks had false alarms, and a finding had the harm of its whole run.
-const VERSION: u32 = 6;
-/// The last format version whose exhaustive searches use [`Numbering::Original`].
-const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
-/// The program version. Seeds and results are not comparable across versions.
-const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
 const STATE: &str = "campaign.json";
 const PROFILE: &str = "profile.toml";
@@ -59,7 +40,7 @@ pub(super) struct CampaignState {
     exhaustive: Option<SearchBounds>,
     tried: Vec<TriedSeeds>,
     pub(super) tally: Tally,
-    pub(super) cut: ShrinkCache,
+    pub(super) shrink_cache: ShrinkCache,
     /// The real server on which the test cases ran, or `None` for the model.
     pub(super) server: Option<ServerRecord>,
 }
@@ -76,10 +57,10 @@ impl CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
         CampaignState {
             version: VERSION,
-            exhaustive: campaign.profile.exhaustive.as_ref().map(|it| it.bounds().clone()),
+            exhaustive: campaign.profile.exhaustive.as_ref().map(|space| space.bounds().clone()),
             tried,
             tally: Tally::default(),
-            cut: ShrinkCache::new(),
+            shrink_cache: ShrinkCache::new(),
             server: None,
         }
     }
@@ -134,7 +115,7 @@ impl CampaignState {
     /// from the cached results, so that an interruption does not change the outcome.
     pub(super) fn begin_shrinking(&mut self) {
         if self.is_bounded() {
-            self.cut.found.clear();
+            self.shrink_cache.found.clear();
         }
     }
 
@@ -143,165 +124,29 @@ impl CampaignState {
         self.tried[0].count += count as u64;
         self.tally.merge(tally);
     }
-}
 
-/// The serialised form of [`CampaignState`].
-#[derive(Serialize, Deserialize)]
-struct CampaignFile {
-    v: u32,
-    program: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    exhaustive: Option<SearchBounds>,
-    tried: Vec<TriedSeeds>,
-    tally: Tally,
-    cut: Vec<StoredShrink>,
-    #[serde(default)]
-    likely: Vec<StoredTriage<Option<RuleChange>>>,
-    /// Missing in files written by older builds.
-    #[serde(default)]
-    explained: Option<Vec<StoredTriage<bool>>>,
-    #[serde(default)]
-    found: Vec<StoredFinding>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    server: Option<ServerRecord>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct StoredShrink {
-    seed: u64,
-    breaks: Signature,
-    /// The shrunk scenario, or `None` if the violation could not be reproduced.
-    left: Option<String>,
-    proposals: u64,
-    /// Missing in files written by older builds, in which case the cause is recomputed.
-    #[serde(default)]
-    cause: Option<ViolationCause>,
-    #[serde(default)]
-    versions: Vec<String>,
-    /// Missing in files written by older builds, in which case the scenario is run again.
-    #[serde(default)]
-    harm: Option<Harm>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    on_server: Option<ServerEvidence>,
-}
-
-impl StoredShrink {
-    fn shrunk(&self, mut file: ScenarioFile) -> Shrunk {
-        // The stored title may contain an older wording of the violation message.
-        file.title = Some(Located::new(self.breaks.to_string()));
-        let ViolationOrigin { cause, versions } = match self.cause.clone() {
-            Some(cause) => {
-                let names = Version::with_patches().map(|(name, _)| name);
-                let versions = names.filter(|name| self.versions.iter().any(|it| it == name));
-                ViolationOrigin { cause, versions: versions.collect() }
-            }
-            None => ViolationOrigin::of(&file, &self.breaks),
-        };
-        let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
-        Shrunk {
-            file,
-            proposals: self.proposals,
-            cause,
-            versions,
-            harm,
-            on_server: self.on_server.clone(),
-        }
+    /// Returns the first seed and the shard of each seed range.
+    fn shards(&self) -> impl Iterator<Item = (u64, SeedShard)> {
+        self.tried.iter().map(|tried| (tried.first, tried.part))
     }
-}
 
-/// A stored triage result: either the likely fix for a violation, or a flag that says whether
-/// earlier findings explain it.
-#[derive(Serialize, Deserialize)]
-struct StoredTriage<T> {
-    seed: u64,
-    breaks: Signature,
-    ends: T,
-}
-
-impl<T: Copy> StoredTriage<T> {
-    fn list(ends: &BTreeMap<Hit, T>) -> Vec<Self> {
-        ends.iter().map(|(hit, &ends)| Self { seed: hit.1, breaks: hit.0.clone(), ends }).collect()
+    /// Returns true if both campaigns have tried the same seed.
+    fn overlaps(&self, other: &CampaignState) -> bool {
+        self.tried.iter().any(|left| other.tried.iter().any(|right| left.overlaps(*right)))
     }
-}
 
-/// A stored finding, identified by its seed and signature.
-#[derive(Serialize, Deserialize)]
-struct StoredFinding {
-    seed: u64,
-    breaks: Signature,
-    also: Vec<Signature>,
-}
+    /// Adds the results of another shard of the same campaign.
+    fn merge(&mut self, shard: CampaignState) {
+        self.tried.extend(shard.tried);
+        self.tally.merge(&shard.tally);
+        self.shrink_cache.shrunk.extend(shard.shrink_cache.shrunk);
+        self.shrink_cache.likely.extend(shard.shrink_cache.likely);
 
-impl From<&CampaignState> for CampaignFile {
-    fn from(state: &CampaignState) -> CampaignFile {
-        let cut = state.cut.shrunk.iter().map(|((breaks, seed), shrunk)| StoredShrink {
-            seed: *seed,
-            breaks: breaks.clone(),
-            left: shrunk.as_ref().map(|shrunk| replay::text(&shrunk.file)),
-            proposals: shrunk.as_ref().map_or(0, |shrunk| shrunk.proposals),
-            harm: shrunk.as_ref().map(|shrunk| shrunk.harm),
-            on_server: shrunk.as_ref().and_then(|shrunk| shrunk.on_server.clone()),
-            cause: shrunk.as_ref().map(|shrunk| shrunk.cause.clone()),
-            versions: shrunk
-                .iter()
-                .flat_map(|it| &it.versions)
-                .map(|it| (*it).to_owned())
-                .collect(),
-        });
-        let found = state.cut.found.iter().map(|((breaks, seed), also)| StoredFinding {
-            seed: *seed,
-            breaks: breaks.clone(),
-            also: also.clone(),
-        });
-        CampaignFile {
-            // Violations are always written as IDs, which version 1 lacks.
-            v: state.generation(),
-            program: PROGRAM.to_owned(),
-            exhaustive: state.exhaustive.clone(),
-            tried: state.tried.clone(),
-            tally: state.tally.clone(),
-            cut: cut.collect(),
-            likely: StoredTriage::list(&state.cut.likely),
-            explained: Some(StoredTriage::list(&state.cut.explained)),
-            found: found.collect(),
-            server: state.server.clone(),
-        }
-    }
-}
-
-impl From<CampaignFile> for CampaignState {
-    fn from(written: CampaignFile) -> CampaignState {
-        let shrunk = written.cut.into_iter().filter_map(|cut| {
-            let shrunk = match &cut.left {
-                None => None,
-                // Drop entries that no longer parse, so that they are shrunk again.
-                Some(text) => {
-                    let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
-                    Some(cut.shrunk(file))
-                }
-            };
-            Some(((cut.breaks, cut.seed), shrunk))
-        });
-        let shrunk: BTreeMap<Hit, Option<Shrunk>> = shrunk.collect();
-        let likely = written.likely.into_iter().map(|it| ((it.breaks, it.seed), it.ends));
-        let likely: BTreeMap<Hit, Option<RuleChange>> = likely.collect();
-        let explained = match written.explained {
-            Some(entries) => {
-                entries.into_iter().map(|it| ((it.breaks, it.seed), it.ends)).collect()
-            }
-            // Older builds did not store this field. Treat all violations triaged by those builds
-            // as unexplained.
-            None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
-        };
-        let found = written.found.into_iter().map(|it| ((it.breaks, it.seed), it.also)).collect();
-        let cut = ShrinkCache { shrunk, likely, explained, found };
-        CampaignState {
-            version: written.v,
-            exhaustive: written.exhaustive,
-            tried: written.tried,
-            tally: written.tally,
-            cut,
-            server: written.server,
+        if self.is_of_earlier_checker() {
+            // These findings cannot be rebuilt, because that would run the current checker.
+            self.shrink_cache.found.extend(shard.shrink_cache.found);
+        } else {
+            self.shrink_cache.reset_findings();
         }
     }
 }
@@ -324,67 +169,42 @@ impl CampaignDir {
             dir.save(&new)?;
             return Ok((Some(dir), new));
         }
-        let (mut before, mut state) = read(path)?;
-        on_server::check_same(path, state.server.as_ref(), new.server.as_ref())?;
-        state.server.clone_from(&new.server);
-        let differs = |what: &str| {
-            let message = format!("{} contains a campaign with a different {what}", path.display());
-            CliError::usage(message, "use a new `--out` directory for this campaign")
-        };
-        if state.exhaustive != new.exhaustive {
-            return Err(differs("`--exhaustive` setting or different bounds"));
-        }
-        if before.ground != campaign.ground {
-            return Err(differs("scenario"));
-        }
-        // The bounds are equal, but an earlier release numbered the schedules differently.
-        before.profile.exhaustive.clone_from(&campaign.profile.exhaustive);
-        if before.profile != campaign.profile {
-            let message =
-                format!("{} contains a campaign with a different profile", path.display());
-            let own = path.join(PROFILE);
-            let hint = format!(
-                "resume it with `--profile {}`, or use a new `--out` directory",
-                own.display()
-            );
-            return Err(CliError::Usage(message, hint));
-        }
-        let key = |state: &CampaignState| {
-            state.tried.iter().map(|one| (one.first, one.part)).collect::<Vec<_>>()
-        };
-        if key(&state) != key(&new) {
-            return Err(differs("first seed or shard"));
-        }
+
+        let dir = CampaignDir(path.to_owned());
+        let mut state = read_matching(path, campaign, &new)?;
         if state.is_of_earlier_checker() {
-            let (kept, dir) = (set_aside(path, state.version)?, CampaignDir(path.to_owned()));
+            let archive = set_aside(path, state.version)?;
             dir.save(&new)?;
             // The message is only informational, so ignore write errors.
             let _ = writeln!(
                 err,
                 "the simulator has changed, so all test cases run again; the earlier \
                  results are now in {}",
-                kept.display()
+                archive.display()
             );
             return Ok((Some(dir), new));
         }
-        // A resumed campaign may have a different last seed.
-        for (tried, new) in state.tried.iter_mut().zip(&new.tried) {
-            tried.last = new.last;
+
+        // A resumed campaign may have a different path to the server, and a different last seed.
+        state.server = new.server;
+        for (tried, requested) in state.tried.iter_mut().zip(&new.tried) {
+            tried.last = requested.last;
         }
-        Ok((Some(CampaignDir(path.to_owned())), state))
+        Ok((Some(dir), state))
     }
 
     /// Creates a campaign directory. Fails if `path` exists and is not empty.
     pub(super) fn create(path: &Path, campaign: &Campaign) -> CliResult<CampaignDir> {
-        let named = |error| CliError::Create(path.display().to_string(), error);
-        fs::create_dir_all(path).map_err(named)?;
-        if fs::read_dir(path).map_err(named)?.next().is_some() {
+        fs::create_dir_all(path).map_err(cannot_write(path))?;
+        let mut entries = fs::read_dir(path).map_err(cannot_write(path))?;
+        if entries.next().is_some() {
             let message = format!(
                 "cannot start a campaign in {}: the directory is not empty",
                 path.display()
             );
             return Err(CliError::usage(message, "use a new or empty directory"));
         }
+
         let dir = CampaignDir(path.to_owned());
         dir.write(PROFILE, &campaign.profile.to_toml())?;
         if let Some(base) = &campaign.ground {
@@ -409,11 +229,10 @@ impl CampaignDir {
     /// Writes a file atomically, creating its parent directories.
     pub(super) fn write(&self, name: &str, text: &str) -> CliResult<()> {
         let path = self.0.join(name);
-        let named = |error: io::Error| CliError::Create(path.display().to_string(), error);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(named)?;
+            fs::create_dir_all(parent).map_err(cannot_write(&path))?;
         }
-        output::replace(&path, |file| file.write_all(text.as_bytes())).map_err(named)
+        output::replace(&path, |file| file.write_all(text.as_bytes())).map_err(cannot_write(&path))
     }
 
     /// Appends a line to the comment header of a finding's scenario.
@@ -421,12 +240,11 @@ impl CampaignDir {
     pub(super) fn annotate(&self, finding: &str, line: &str) -> CliResult<()> {
         let name = format!("{FINDINGS}/{finding}/scenario.toml");
         let path = self.0.join(&name);
-        let named = |error| CliError::Create(path.display().to_string(), error);
-        let text = fs::read_to_string(&path).map_err(named)?;
-        let is_comment = |text: &&str| text.starts_with('#');
-        let header_len: usize =
-            text.split_inclusive('\n').take_while(is_comment).map(str::len).sum();
-        self.write(&name, &[&text[..header_len], line, &text[header_len..]].concat())
+        let text = fs::read_to_string(&path).map_err(cannot_write(&path))?;
+
+        let comments = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
+        let (header, body) = text.split_at(comments.map(str::len).sum());
+        self.write(&name, &[header, line, body].concat())
     }
 
     pub(super) fn save(&self, state: &CampaignState) -> CliResult<()> {
@@ -445,27 +263,37 @@ impl CampaignDir {
         is_end: bool,
     ) -> CliResult<()> {
         let names: Vec<String> =
-            findings.iter().map(|it| self.finding_name(it, findings)).collect();
-        for old in fs::read_dir(self.findings()).into_iter().flatten().flatten() {
-            let is_ours = old.path().join("scenario.toml").exists();
-            if is_end
-                && is_ours
-                && !names.iter().any(|name| *name == old.file_name().to_string_lossy())
-            {
-                let _ = fs::remove_dir_all(old.path());
-            }
+            findings.iter().map(|finding| self.finding_name(finding, findings)).collect();
+        if is_end {
+            self.remove_findings_except(&names);
         }
-        let is_due = |name: &str| is_end || !self.findings().join(name).exists();
-        for (finding, name) in findings.iter().zip(&names).filter(|(_, name)| is_due(name)) {
+
+        for (finding, name) in findings.iter().zip(&names) {
+            if !is_end && self.findings().join(name).exists() {
+                continue;
+            }
+
             let hits = &state.tally.broken[&finding.signature];
-            let plans = (hits.count, state.tally.plans);
-            let Replay { scenario, timeline } = replay::explained_with(finding, plans, replays);
+            let frequency = (hits.count, state.tally.plans);
+            let Replay { scenario, timeline } = replay::explained_with(finding, frequency, replays);
             self.write(&format!("{FINDINGS}/{name}/scenario.toml"), &scenario)?;
             self.write(&format!("{FINDINGS}/{name}/timeline.txt"), &timeline)?;
-            let first = replay::text(&campaign.plan(finding.seed));
-            self.write(&format!("{FINDINGS}/{name}/first.toml"), &first)?;
+
+            let unshrunk = replay::text(&campaign.plan(finding.seed));
+            self.write(&format!("{FINDINGS}/{name}/first.toml"), &unshrunk)?;
         }
         Ok(())
+    }
+
+    fn remove_findings_except(&self, names: &[String]) {
+        let Ok(entries) = fs::read_dir(self.findings()) else { return };
+        for entry in entries.flatten() {
+            let is_finding = entry.path().join("scenario.toml").exists();
+            let is_current = names.iter().any(|name| *name == entry.file_name().to_string_lossy());
+            if is_finding && !is_current {
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
     }
 }
 
@@ -474,27 +302,36 @@ impl CampaignDir {
 /// The state file is copied and stays in place until the caller replaces it, so an interrupted move
 /// is simply repeated.
 fn set_aside(dir: &Path, version: u32) -> CliResult<PathBuf> {
-    let mut kept = dir.join(EARLIER);
+    let mut archive = dir.join(EARLIER);
     // A campaign can outlive several releases.
-    if read(&kept).is_ok_and(|(_, state)| state.version != version) {
-        kept = dir.join(format!("{EARLIER}-{version}"));
+    if read(&archive).is_ok_and(|(_, state)| state.version != version) {
+        archive = dir.join(format!("{EARLIER}-{version}"));
     }
+    fs::create_dir_all(&archive).map_err(cannot_write(&archive))?;
 
-    let named = |error: io::Error| CliError::Create(kept.display().to_string(), error);
-    fs::create_dir_all(&kept).map_err(named)?;
-    for name in [STATE, PROFILE, BASE_SCENARIO].into_iter().filter(|it| dir.join(it).exists()) {
-        let (bytes, copy) = (fs::read(dir.join(name)).map_err(named)?, kept.join(name));
+    // Copy the files that define the campaign.
+    for name in [STATE, PROFILE, BASE_SCENARIO] {
+        let original = dir.join(name);
+        if !original.exists() {
+            continue;
+        }
+        let bytes = fs::read(original).map_err(cannot_write(&archive))?;
+        let copy = archive.join(name);
         if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
-            let message = format!("{} contains another campaign", kept.display());
+            let message = format!("{} contains another campaign", archive.display());
             return Err(CliError::usage(message, "move it elsewhere, then resume again"));
         }
-        output::replace(&copy, |file| file.write_all(&bytes)).map_err(named)?;
+        output::replace(&copy, |file| file.write_all(&bytes)).map_err(cannot_write(&archive))?;
     }
-    for name in [FINDINGS, HTML_REPORT, TEXT_REPORT].into_iter().filter(|it| dir.join(it).exists())
-    {
-        output::rename(&dir.join(name), &kept.join(name)).map_err(named)?;
+
+    // Move the results.
+    for name in [FINDINGS, HTML_REPORT, TEXT_REPORT] {
+        let original = dir.join(name);
+        if original.exists() {
+            output::rename(&original, &archive.join(name)).map_err(cannot_write(&archive))?;
+        }
     }
-    Ok(kept)
+    Ok(archive)
 }
 
 /// Returns the profile of the campaign in `path`, if there is one.
@@ -505,107 +342,112 @@ pub(super) fn profile(path: &Path) -> Option<Profile> {
 
 /// Loads the campaign in `path` and its saved state.
 fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
-    let invalid = |what: String| CliError::Campaign(path.display().to_string(), what);
-    let text = fs::read_to_string(path.join(STATE)).map_err(|error| invalid(error.to_string()))?;
-    /// The version fields, which are checked before parsing the rest of the file.
-    #[derive(Deserialize)]
-    struct FormatHead {
-        v: u32,
-        program: String,
-    }
-    let head: FormatHead =
-        serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-    if !(1..=VERSION).contains(&head.v) {
-        return Err(invalid(format!("its format version {} is not supported", head.v)));
-    }
-    if head.program != PROGRAM {
-        let what = format!("it was created by sim {}, but this is sim {PROGRAM}", head.program);
-        return Err(invalid(what));
-    }
-    let written: CampaignFile =
-        serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+    let text = fs::read_to_string(path.join(STATE)).map_err(|error| not_resumable(path, error))?;
+    let stored = CampaignFile::parse(&text).map_err(|error| not_resumable(path, error))?;
+
     let profile_path = path.join(PROFILE);
-    let bytes = fs::read(&profile_path).map_err(|error| invalid(error.to_string()))?;
-    let profile = Profile::read(&profile_path.display().to_string(), &bytes);
-    let base = match fs::read(path.join(BASE_SCENARIO)) {
-        Ok(bytes) => {
-            let file =
-                sim_scenario::parse(BASE_SCENARIO, &bytes, &[]).map_err(CliError::Rejected)?;
-            Some(BaseScenario::of(file).map_err(|error| invalid(error.to_string()))?)
-        }
-        Err(_) => None,
-    };
-    let mut campaign = Campaign { profile: profile.map_err(CliError::Rejected)?, ground: base };
-    if let Some(bounds) = written.exhaustive.clone() {
-        let numbering = if written.v <= LAST_WITH_ORIGINAL_NUMBERING {
-            Numbering::Original
-        } else {
-            Numbering::Current
-        };
+    let profile_bytes = fs::read(&profile_path).map_err(|error| not_resumable(path, error))?;
+    let base = read_base_scenario(path)?;
+    let profile = Profile::read(&profile_path.display().to_string(), &profile_bytes)
+        .map_err(CliError::Rejected)?;
+
+    let mut campaign = Campaign { profile, ground: base };
+    if let Some(bounds) = stored.exhaustive.clone() {
         campaign = campaign
-            .exhaustive_with(bounds, numbering)
-            .map_err(|error| invalid(error.to_string()))?;
+            .exhaustive_with(bounds, stored.numbering())
+            .map_err(|error| not_resumable(path, error))?;
     }
-    Ok((campaign, written.into()))
+    Ok((campaign, stored.into()))
+}
+
+fn read_base_scenario(path: &Path) -> CliResult<Option<BaseScenario>> {
+    let Ok(bytes) = fs::read(path.join(BASE_SCENARIO)) else { return Ok(None) };
+    let file = sim_scenario::parse(BASE_SCENARIO, &bytes, &[]).map_err(CliError::Rejected)?;
+    let base = BaseScenario::of(file).map_err(|error| not_resumable(path, error))?;
+    Ok(Some(base))
+}
+
+fn not_resumable(path: &Path, reason: impl ToString) -> CliError {
+    CliError::Campaign(path.display().to_string(), reason.to_string())
+}
+
+/// Loads the saved state in `path`. Fails unless its settings equal those of `campaign` and `new`.
+fn read_matching(
+    path: &Path,
+    campaign: &Campaign,
+    new: &CampaignState,
+) -> CliResult<CampaignState> {
+    let (mut stored, state) = read(path)?;
+    on_server::check_same(path, state.server.as_ref(), new.server.as_ref())?;
+    if state.exhaustive != new.exhaustive {
+        return Err(mismatch(path, "`--exhaustive` setting or different bounds"));
+    }
+    if stored.ground != campaign.ground {
+        return Err(mismatch(path, "scenario"));
+    }
+
+    // The bounds are equal, but an earlier release numbered the schedules differently.
+    stored.profile.exhaustive.clone_from(&campaign.profile.exhaustive);
+    if stored.profile != campaign.profile {
+        let message = format!("{} contains a campaign with a different profile", path.display());
+        let hint = format!(
+            "resume it with `--profile {}`, or use a new `--out` directory",
+            path.join(PROFILE).display()
+        );
+        return Err(CliError::Usage(message, hint));
+    }
+
+    if !state.shards().eq(new.shards()) {
+        return Err(mismatch(path, "first seed or shard"));
+    }
+    Ok(state)
+}
+
+fn mismatch(path: &Path, setting: &str) -> CliError {
+    let message = format!("{} contains a campaign with a different {setting}", path.display());
+    CliError::usage(message, "use a new `--out` directory for this campaign")
 }
 
 /// Merges the shards in `folders` into one campaign.
 pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)> {
-    let mut all: Option<(Campaign, CampaignState)> = None;
-    for path in folders {
-        let (campaign, state) = read(path)?;
-        let Some((first, joint)) = &mut all else {
-            all = Some((campaign, state));
-            continue;
-        };
-        on_server::check_same(path, state.server.as_ref(), joint.server.as_ref())?;
-        let fail = |what: &str, hint: &str| {
-            let message = format!("{} {what}", path.display());
-            Err(CliError::usage(message, hint))
-        };
-        if state.generation() != joint.generation() {
-            let earlier = if state.generation() < joint.generation() { path } else { &folders[0] };
-            let message = format!(
-                "{} has results of an earlier version of sim, which cannot be merged with later ones",
-                earlier.display()
-            );
-            return Err(CliError::usage(
-                message,
-                "rerun the command of that shard, then merge again",
-            ));
+    const SAME_CAMPAIGN: &str = "only shards of the same campaign can be merged";
+
+    let Some((first_path, other_paths)) = folders.split_first() else {
+        let hint = "pass one or more campaign directories";
+        return Err(CliError::usage("no campaigns to merge", hint));
+    };
+    let (campaign, mut merged) = read(first_path)?;
+
+    for path in other_paths {
+        let (settings, shard) = read(path)?;
+
+        on_server::check_same(path, shard.server.as_ref(), merged.server.as_ref())?;
+        if shard.generation() != merged.generation() {
+            let earlier = if shard.generation() < merged.generation() { path } else { first_path };
+            let problem =
+                "has results of an earlier version of sim, which cannot be merged with later ones";
+            let hint = "rerun the command of that shard, then merge again";
+            return Err(cannot_merge(earlier, problem, hint));
         }
-        if state.exhaustive != joint.exhaustive {
-            return fail(
-                "has a different `--exhaustive` setting or different bounds",
-                "only shards of the same campaign can be merged",
-            );
+        if shard.exhaustive != merged.exhaustive {
+            let problem = "has a different `--exhaustive` setting or different bounds";
+            return Err(cannot_merge(path, problem, SAME_CAMPAIGN));
         }
-        if (&campaign.profile, &campaign.ground) != (&first.profile, &first.ground) {
-            return fail(
-                "has a different profile or scenario",
-                "only shards of the same campaign can be merged",
-            );
+        if settings.profile != campaign.profile || settings.ground != campaign.ground {
+            return Err(cannot_merge(path, "has a different profile or scenario", SAME_CAMPAIGN));
         }
-        let is_known = |one: &TriedSeeds| joint.tried.iter().any(|other| one.overlaps(*other));
-        if state.tried.iter().any(is_known) {
-            return fail(
-                "has seeds that overlap with another directory",
-                "pass each shard only once",
-            );
+        if shard.overlaps(&merged) {
+            let problem = "has seeds that overlap with another directory";
+            return Err(cannot_merge(path, problem, "pass each shard only once"));
         }
-        joint.tried.extend(state.tried);
-        joint.tally.merge(&state.tally);
-        joint.cut.shrunk.extend(state.cut.shrunk);
-        joint.cut.likely.extend(state.cut.likely);
-        match joint.is_of_earlier_checker() {
-            // These findings cannot be rebuilt, because that would run the current checker.
-            true => joint.cut.found.extend(state.cut.found),
-            false => joint.cut.reset_findings(),
-        }
+
+        merged.merge(shard);
     }
-    let mut all = all.ok_or_else(|| {
-        CliError::usage("no campaigns to merge", "pass one or more campaign directories")
-    })?;
-    all.1.tried.sort_by_key(|tried| (tried.first, tried.part.number));
-    Ok(all)
+
+    merged.tried.sort_by_key(|tried| (tried.first, tried.part.number));
+    Ok((campaign, merged))
+}
+
+fn cannot_merge(path: &Path, problem: &str, hint: &str) -> CliError {
+    CliError::usage(format!("{} {problem}", path.display()), hint)
 }

@@ -16,21 +16,29 @@ pub(super) const NOTE: [&str; 2] = [
 
 /// Returns the stored findings of an earlier checker, or `None` if the results are current.
 pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
-    let cache = state.is_of_earlier_checker().then_some(&state.cut)?;
+    if !state.is_of_earlier_checker() {
+        return None;
+    }
+
+    let cache = &state.shrink_cache;
     let mut stored = cache.found.clone();
     if stored.is_empty() {
         // The first release stored only the shrunk test cases.
         stored.extend(cache.shrunk.keys().map(|hit| (hit.clone(), Vec::new())));
     }
+
     let mut findings: Vec<Finding> = Vec::new();
     for (hit, also) in stored {
         let Some(Some(shrunk)) = cache.shrunk.get(&hit).cloned() else { continue };
-        let ((signature, seed), cause) = (hit, shrunk.cause.clone());
+        let (signature, seed) = hit;
+        let cause = shrunk.cause.clone();
+
         // Merged shards can list a finding several times.
-        if !findings.iter().any(|it| it.covers(&signature) && it.cause == cause) {
-            let kinds = Kinds::of(&shrunk.file);
-            findings.push(Finding { signature, also, kinds, seed: Seed(seed), shrunk, cause });
+        if findings.iter().any(|finding| finding.covers(&signature) && finding.cause == cause) {
+            continue;
         }
+        let kinds = Kinds::of(&shrunk.file);
+        findings.push(Finding { signature, also, kinds, seed: Seed(seed), shrunk, cause });
     }
     Some(findings)
 }

@@ -17,78 +17,105 @@ use sim_store::time::Span;
 
 /// How long to run sample test cases for the time estimate.
 const SAMPLE_TIME: Duration = Duration::from_millis(250);
+/// Sampling also stops after one in this many of the remaining test cases.
+const SAMPLE_RATIO: u64 = 64;
 /// The distance between sampled test cases. It is a prime larger than any search, so the sample
 /// does not follow a pattern in the numbering.
 const SAMPLE_STRIDE: u64 = 2_654_435_761;
 
 /// Turns `campaign` into an exhaustive search if `--exhaustive` is given.
 pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
-    fn replace<T: Copy + Ord>(default: &mut BTreeSet<T>, given: &[T]) {
-        if !given.is_empty() {
-            *default = given.iter().copied().collect();
-        }
-    }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
-    let mut bounds = SearchBounds::up_to(partitions);
-    let must_heal = campaign.ground.iter().any(|base| base.needs_all_nodes());
+
+    let must_heal = campaign.ground.as_ref().is_some_and(|base| base.needs_all_nodes());
     if must_heal && args.durations.contains(&PartitionDuration::Forever) {
         let message = "a permanent partition would fail an `expect` step that checks the nodes";
         return Err(CliError::usage(message, "remove that step, or `forever` from `--durations`"));
     }
+
+    let mut bounds = SearchBounds::up_to(partitions);
     for grid in &mut bounds.grids {
-        grid.durations.retain(|&duration| !must_heal || duration != PartitionDuration::Forever);
-        replace(&mut grid.durations, &args.durations);
+        if must_heal {
+            grid.durations.remove(&PartitionDuration::Forever);
+        }
+        override_if_given(&mut grid.durations, &args.durations);
         grid.runs = args.runs.unwrap_or(grid.runs);
     }
-    replace(&mut bounds.shapes, &args.shapes);
-    replace(&mut bounds.gaps, &args.gaps);
+    override_if_given(&mut bounds.shapes, &args.shapes);
+    override_if_given(&mut bounds.gaps, &args.gaps);
     bounds.unit = args.between.unwrap_or(bounds.unit);
-    campaign.exhaustive(bounds).map_err(|error| {
-        let hint = match error {
-            InvalidSearch::Rejected(rejected) => return CliError::Rejected(rejected),
-            InvalidSearch::Length | InvalidSearch::TooManyPartitions { .. } => {
-                "lower `--exhaustive`, pass `--shapes two-way`, or keep nodes together with \
-                 `--between hosts` or `--between zones`"
-            }
-            InvalidSearch::TooManyCases => "pass fewer `--durations`, `--gaps` or `--runs`",
-            InvalidSearch::NoTiming(_) => {
-                "only the last partition can be permanent, so add a finite value to `--durations`"
-            }
-            InvalidSearch::NoPartition(_) => "a partition needs two sides, and a bridge is a third",
-            InvalidSearch::Unassigned(_) => {
-                "set `host` or `zone` for every node in the scenario, or pass `--between nodes`"
-            }
-            InvalidSearch::Base(_) => "choose a different cluster size in the profile",
-        };
-        CliError::usage(error.to_string(), hint)
-    })
+
+    campaign.exhaustive(bounds).map_err(search_error)
+}
+
+fn override_if_given<T: Copy + Ord>(default: &mut BTreeSet<T>, given: &[T]) {
+    if !given.is_empty() {
+        *default = given.iter().copied().collect();
+    }
+}
+
+fn search_error(error: InvalidSearch) -> CliError {
+    let hint = match error {
+        InvalidSearch::Rejected(rejected) => return CliError::Rejected(rejected),
+        InvalidSearch::Length | InvalidSearch::TooManyPartitions { .. } => {
+            "lower `--exhaustive`, pass `--shapes two-way`, or keep nodes together with \
+             `--between hosts` or `--between zones`"
+        }
+        InvalidSearch::TooManyCases => "pass fewer `--durations`, `--gaps` or `--runs`",
+        InvalidSearch::NoTiming(_) => {
+            "only the last partition can be permanent, so add a finite value to `--durations`"
+        }
+        InvalidSearch::NoPartition(_) => "a partition needs two sides, and a bridge is a third",
+        InvalidSearch::Unassigned(_) => {
+            "set `host` or `zone` for every node in the scenario, or pass `--between nodes`"
+        }
+        InvalidSearch::Base(_) => "choose a different cluster size in the profile",
+    };
+    CliError::usage(error.to_string(), hint)
 }
 
 /// Prints the size of an exhaustive search, and an estimate of the time that this process needs for
 /// its remaining test cases.
 pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<()> {
     let Some(space) = &run.campaign.profile.exhaustive else { return Ok(()) };
-    let (cases, left) = (space.cases(), run.state.remaining(space.cases() - 1));
-    let own = if left < cases { format!(", {left} to run here") } else { String::new() };
+    let cases = space.cases();
+    let remaining = run.state.remaining(cases - 1);
+
     let schedules = plural(space.schedules() as usize, "schedule");
-    // The messages are only informational, so ignore write errors.
-    let _ = writeln!(err, "{schedules} in {}{own}", plural(cases as usize, "test case"));
-    let (watch, threads) = (Stopwatch::start(), run.jobs.current_num_threads() as u64);
-    let mut sampled = 0;
-    while sampled < left.div_ceil(64) && watch.elapsed() < SAMPLE_TIME {
-        // Growing batches keep all threads busy, as they are during the search.
-        let size = threads.max(sampled / 2);
-        let sample = (sampled + 1..=sampled + size).map(|at| Seed(at * SAMPLE_STRIDE % cases));
-        run.run_batch(sample.collect())?;
-        sampled += size;
+    let mut size = format!("{schedules} in {}", plural(cases as usize, "test case"));
+    if remaining < cases {
+        size += &format!(", {remaining} to run here");
     }
-    if sampled > 0 {
-        let micros = watch.elapsed().as_micros() as f64 / sampled as f64 * left as f64;
-        let time = approx_duration(Span(micros as u64).max(Span::secs(1)));
-        let jobs = plural(threads as usize, "job");
+    // The messages are only informational, so ignore write errors.
+    let _ = writeln!(err, "{size}");
+
+    if let Some(estimate) = estimate_time(run, cases, remaining)? {
+        let time = approx_duration(estimate.max(Span::secs(1)));
+        let jobs = plural(run.jobs.current_num_threads(), "job");
         let _ = writeln!(err, "estimated time: {time} with {jobs}, plus the analysis of failures");
     }
     Ok(())
+}
+
+/// Runs a sample of all `cases`, and extrapolates its duration to the `remaining` ones.
+fn estimate_time(run: &CampaignRun, cases: u64, remaining: u64) -> CliResult<Option<Span>> {
+    let watch = Stopwatch::start();
+    let threads = run.jobs.current_num_threads() as u64;
+
+    let mut sampled = 0;
+    while sampled < remaining.div_ceil(SAMPLE_RATIO) && watch.elapsed() < SAMPLE_TIME {
+        // Growing batches keep all threads busy, as they are during the search.
+        let batch_size = threads.max(sampled / 2);
+        let indices = sampled + 1..=sampled + batch_size;
+        run.run_batch(indices.map(|index| Seed(index * SAMPLE_STRIDE % cases)).collect())?;
+        sampled += batch_size;
+    }
+    if sampled == 0 {
+        return Ok(None);
+    }
+
+    let micros_per_case = watch.elapsed().as_micros() as f64 / sampled as f64;
+    Ok(Some(Span((micros_per_case * remaining as f64) as u64)))
 }
 
 /// Returns the options in `args` that were given, each with its value.

@@ -20,7 +20,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
+use crate::cli::args::{
+    FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs,
+};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
 use crate::cli::fuzz::on_server::ServerRecord;
@@ -79,6 +81,7 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
     }
 }
 
+/// Runs `sim fuzz` without a subcommand.
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     if let Some(id) = &args.show {
         return show::run(id, args, out, err);
@@ -89,38 +92,101 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         note_slow_build();
         return with_each(&campaign, args, out);
     }
+
+    // Validate the remaining options before the campaign's directory is touched.
     #[cfg(unix)]
-    let servers = real::servers(args)?;
-    let part = SeedShard::of(args.shard.as_deref(), variable)?;
-    let first = args.seeds.map_or(0, |seeds| seeds.first().0);
-    let time = args.time.as_deref().map(|text| {
-        units::positive(text).map(|span| Duration::from_micros(span.as_micros())).map_err(|error| {
-            let message = format!("invalid `--for {text}`: {}", error.problem);
-            CliError::Usage(message, error.hint.unwrap_or_default())
-        })
-    });
-    let last_case = exhaustive::last_case(&campaign);
-    let limits = Limits {
-        time: time.transpose()?,
-        last: match (last_case.or(args.seeds.map(|seeds| seeds.last().0)), &args.time) {
-            (Some(last), _) => last,
-            (None, Some(_)) => u64::MAX,
-            (None, None) => DEFAULT_CASES - 1,
-        },
-    };
-    let signals = Signals::watch();
-    let last = last_case.or(limits.time.is_none().then_some(limits.last));
-    let mut new = CampaignState::new(&campaign, part, first, last);
-    new.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
-    let (dir, state) = match &args.out {
-        Some(path) => CampaignDir::open(path, &campaign, new, err)?,
-        None => (None, new),
-    };
+    let replay_servers = real::servers(args)?;
+    let shard = SeedShard::of(args.shard.as_deref(), variable)?;
+    let limits = limits(args, &campaign)?;
+
+    let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
+    show::note_unsaved_input(args);
+    exhaustive::announce(&run, err)?;
+    if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
+        note_slow_build();
+    }
+
     let mut replay = show::command(args);
-    replay.run_args.extend(state.server.iter().flat_map(ServerRecord::run_args));
+    if let Some(server) = &run.state.server {
+        replay.run_args.extend(server.run_args());
+    }
     let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
-    let is_detailed = printer.is_detailed() || dir.is_some();
-    let mut run = CampaignRun {
+    let (findings, interruption) = run.search(&limits, &mut printer, err)?;
+    let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
+
+    #[cfg(unix)]
+    if let Some(dir) = &run.dir
+        && !replay_servers.is_empty()
+    {
+        out.flush()?;
+        // Everything is saved, so a signal may now end the process at once.
+        let earlier_signal = run.signals.release();
+        if let Some(signal) = earlier_signal {
+            if interruption.is_none() {
+                return Err(CliError::ChildExited(signal.exit_code()));
+            }
+        } else if args.format == FuzzFormat::Json {
+            real::try_all(&replay_servers, &findings, dir, err)?;
+        } else {
+            real::try_all(&replay_servers, &findings, dir, out)?;
+        }
+    }
+
+    if let Some(interruption) = interruption {
+        return Err(interruption.error(run.dir.is_some()));
+    }
+    if status == ExitStatus::Success {
+        on_server::check_completed(&run.state.tally)?;
+    }
+    Ok(status)
+}
+
+/// Determines where the search ends from `--for`, `--exhaustive` and `--seeds`.
+fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
+    let time = args.time.as_deref().map(parse_time_limit).transpose()?;
+    let last = if let Some(last_case) = exhaustive::last_case(campaign) {
+        last_case
+    } else if let Some(seeds) = args.seeds {
+        seeds.last().0
+    } else if time.is_some() {
+        u64::MAX
+    } else {
+        DEFAULT_CASES - 1
+    };
+    Ok(Limits { time, last })
+}
+
+fn parse_time_limit(text: &str) -> CliResult<Duration> {
+    let span = units::positive(text).map_err(|error| {
+        let message = format!("invalid `--for {text}`: {}", error.problem);
+        CliError::Usage(message, error.hint.unwrap_or_default())
+    })?;
+    Ok(Duration::from_micros(span.as_micros()))
+}
+
+/// Starts a new campaign, or resumes the one in `--out`.
+fn open_campaign(
+    args: &SearchArgs,
+    campaign: Campaign,
+    server: Option<FuzzedServer>,
+    shard: SeedShard,
+    limits: &Limits,
+    err: &mut dyn io::Write,
+) -> CliResult<CampaignRun> {
+    let signals = Signals::watch();
+
+    let is_bounded = campaign.profile.exhaustive.is_some() || limits.time.is_none();
+    let first_seed = args.seeds.map_or(0, |seeds| seeds.first().0);
+    let last_seed = if is_bounded { Some(limits.last) } else { None };
+    let mut new_state = CampaignState::new(&campaign, shard, first_seed, last_seed);
+    new_state.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
+
+    let (dir, state) = match &args.out {
+        Some(path) => CampaignDir::open(path, &campaign, new_state, err)?,
+        None => (None, new_state),
+    };
+    let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
+    Ok(CampaignRun {
         campaign,
         server,
         state,
@@ -130,41 +196,15 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         is_detailed,
         answer: PromiseAnswer::default(),
         replays: ReplayCache::default(),
-    };
-    show::note_unsaved_input(args);
-    exhaustive::announce(&run, err)?;
-    if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
-        note_slow_build();
-    }
-    let (findings, interruption) = run.search(&limits, &mut printer, err)?;
-    let outcome = report(&run, &findings, interruption.is_some(), &mut printer)?;
-    #[cfg(unix)]
-    if let Some(folder) = run.dir.as_ref().filter(|_| !servers.is_empty()) {
-        out.flush()?;
-        match run.signals.release() {
-            None if args.format == crate::cli::args::FuzzFormat::Json => {
-                real::try_all(&servers, &findings, folder, err)?
-            }
-            None => real::try_all(&servers, &findings, folder, out)?,
-            Some(signal) if interruption.is_none() => {
-                return Err(CliError::ChildExited(signal.exit_code()));
-            }
-            Some(_) => {}
-        }
-    }
-    match interruption {
-        Some(interruption) => Err(interruption.error(run.dir.is_some())),
-        None if outcome == ExitStatus::Success => {
-            on_server::check_completed(&run.state.tally).map(|()| outcome)
-        }
-        None => Ok(outcome),
-    }
+    })
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
 fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) -> CliResult {
-    let (first, last) = args.seeds.map_or((0, WITH_EACH - 1), |it| (it.first().0, it.last().0));
-    let seeds: Vec<Seed> = (first..=last).map(Seed).collect();
+    let seeds: Vec<Seed> = match args.seeds {
+        Some(seeds) => (seeds.first().0..=seeds.last().0).map(Seed).collect(),
+        None => (0..WITH_EACH).map(Seed).collect(),
+    };
     let effects =
         jobs::pool(&args.jobs)?.install(|| campaign.effects(&seeds)).map_err(CliError::Rejected)?;
     effects::write(&effects, out)?;
@@ -187,42 +227,29 @@ fn uses_first_default(dir: &Path) -> bool {
 
 /// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
-    let mut profile = match Profile::named(&args.profile) {
-        Some(_)
-            if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) =>
-        {
-            Profile::first_default()
-        }
-        Some(profile) => profile,
-        None => {
-            let path = Path::new(&args.profile);
-            let bytes = input::read(path).map_err(|_| {
-                let names = Profile::NAMED.map(|(name, what)| format!("`{name}` ({what})"));
-                let message =
-                    format!("`{}` is neither a built-in profile nor a readable file", args.profile);
-                CliError::Usage(
-                    message,
-                    format!("use {}, or the path of a profile file", names.join(", ")),
-                )
-            })?;
-            Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)?
-        }
-    };
-    if let Some(name) = &args.version {
-        profile.version = Some(versions::named(name)?.0);
+    let mut profile = load_profile(args)?;
+    if let Some(text) = &args.version {
+        let (name, _) = versions::named(text)?;
+        profile.version = Some(name);
     }
     for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
         input::warn(&change.rule.retirement_warning());
     }
+
     // A stored campaign keeps the generator that it was started with.
-    if args.out.as_deref().and_then(directory::profile).is_some_and(|it| it.is_first_generator()) {
+    let stored_profile = args.out.as_deref().and_then(directory::profile);
+    if stored_profile.is_some_and(|stored| stored.is_first_generator()) {
         profile.use_first_generator();
     }
     if let Some(server) = server {
         on_server::restrict(server, &mut profile)?;
     }
-    let base = args.scenario.as_ref().map(|path| base::load(path, &args.set, &profile));
-    let mut campaign = Campaign { profile, ground: base.transpose()? };
+
+    let base = match &args.scenario {
+        Some(path) => Some(base::load(path, &args.set, &profile)?),
+        None => None,
+    };
+    let mut campaign = Campaign { profile, ground: base };
     if let Some(server) = server {
         on_server::check(server, &campaign)?;
     }
@@ -232,18 +259,41 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     exhaustive::apply(&args.schedules, campaign)
 }
 
+/// Resolves `--profile`, which names a built-in profile or a file.
+fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
+    if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) {
+        return Ok(Profile::first_default());
+    }
+    if let Some(profile) = Profile::named(&args.profile) {
+        return Ok(profile);
+    }
+
+    let Ok(bytes) = input::read(Path::new(&args.profile)) else {
+        let names = Profile::NAMED.map(|(name, description)| format!("`{name}` ({description})"));
+        let message =
+            format!("`{}` is neither a built-in profile nor a readable file", args.profile);
+        let hint = format!("use {}, or the path of a profile file", names.join(", "));
+        return Err(CliError::Usage(message, hint));
+    };
+    Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)
+}
+
 /// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.
 fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     // An upgrade would discard the rule overrides.
     campaign.profile.set_weight(FaultKind::Upgrade, 0);
+
     // The effective rules depend on the version, the profile and the scenario, so read them from a
     // generated test case.
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
-    let is_overridden =
-        |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
-    let fixes = RuleChange::fixes(version).into_iter().filter(|change| !is_overridden(change));
-    campaign.profile.rules.extend(fixes);
+    for fix in RuleChange::fixes(version) {
+        let is_overridden = version.changes().any(|(rule, _)| rule == fix.rule);
+        if !is_overridden {
+            campaign.profile.rules.push(fix);
+        }
+    }
+
     // Enable AOF. Without it, a master can restart empty before any replica is elected, and no
     // protocol fix can prevent that data loss.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
@@ -262,96 +312,136 @@ fn report(
 ) -> CliResult {
     let CampaignRun { campaign, state, answer, replays, .. } = run;
     let tally = &state.tally;
-    let details = run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT));
-    let context =
-        &ReportContext { replay: printer.replay.clone(), details, ..context(campaign, state) };
-    let first = answer.counterexample.as_ref();
-    let campaign = replayable(campaign, state);
-    let report =
-        CampaignReport { tally, findings, context, replays, campaign, counterexample: first };
+    let context = ReportContext {
+        replay: printer.replay.clone(),
+        details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),
+        ..context(campaign, state)
+    };
+    let report = CampaignReport {
+        tally,
+        findings,
+        context: &context,
+        replays,
+        campaign: replayable(campaign, state),
+        counterexample: answer.counterexample.as_ref(),
+    };
 
-    let folder = run.dir.as_ref().map(CampaignDir::findings);
     if let Some(dir) = &run.dir {
-        let mut opening = String::new();
-        opening.extend(first.map(|first| counterexample::text(first, &context.replay, replays)));
-        opening.extend(answer.remedy.as_ref().map(remedy::text));
-        dir.write(HTML_REPORT, &page::render(&report, &opening))?;
-
-        let mut text = opening.into_bytes();
-        report.write_full(folder.as_deref(), &mut text)?;
-        dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?;
+        save_reports(dir, &report, answer)?;
     }
-
+    let findings_dir = run.dir.as_ref().map(CampaignDir::findings);
     let is_complete = !was_interrupted && state.gaps().is_empty() && tally.incomplete.is_empty();
-    printer.results(&report, folder.as_deref(), is_complete)?;
+    printer.results(&report, findings_dir.as_deref(), is_complete)?;
+
     if !context.failed_promises.is_empty() {
         return Ok(ExitStatus::Failure);
     }
-    Ok(FuzzReport { tally, findings }.worst_new().map_or(ExitStatus::Success, ExitStatus::from))
+    let worst_violation = FuzzReport { tally, findings }.worst_new();
+    Ok(worst_violation.map_or(ExitStatus::Success, ExitStatus::from))
+}
+
+/// Saves the full report as HTML and as text. Both begin with the counterexample and its remedy.
+fn save_reports(
+    dir: &CampaignDir,
+    report: &CampaignReport<'_>,
+    answer: &PromiseAnswer,
+) -> CliResult<()> {
+    let mut opening = String::new();
+    if let Some(finding) = &answer.counterexample {
+        opening += &counterexample::text(finding, &report.context.replay, report.replays);
+    }
+    if let Some(remedy) = &answer.remedy {
+        opening += &remedy::text(remedy);
+    }
+    dir.write(HTML_REPORT, &page::render(report, &opening))?;
+
+    let mut text = opening.into_bytes();
+    report.write_full(Some(&dir.findings()), &mut text)?;
+    dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))
 }
 
 /// Returns the campaign if its results come from the current model.
 fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
-    (state.server.is_none() && !state.is_of_earlier_checker()).then_some(campaign)
+    if state.server.is_some() || state.is_of_earlier_checker() {
+        return None;
+    }
+    Some(campaign)
 }
 
 /// Returns the context that all forms of the report share.
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
-    let is_promised =
-        |it: &&Signature| it.is_crash() || campaign.ground.iter().any(|base| base.promises(it));
-    let failed_promises: Vec<Signature> =
-        state.tally.broken.keys().filter(is_promised).cloned().collect();
-    let has_promises = campaign.ground.iter().any(|base| base.has_promises());
-    let notes = match &campaign.profile.exhaustive {
-        _ if state.is_of_earlier_checker() => earlier::NOTE.map(str::to_owned).into(),
-        Some(space) => verdict(space, &state.tally),
-        None if has_promises && failed_promises.is_empty() => {
-            vec!["The scenario's `expect` steps did not fail in any test case.".to_owned()]
+    let base = campaign.ground.as_ref();
+    let mut failed_promises: Vec<Signature> = Vec::new();
+    for violation in state.tally.broken.keys() {
+        if violation.is_crash() || base.is_some_and(|base| base.promises(violation)) {
+            failed_promises.push(violation.clone());
         }
-        None => Vec::new(),
-    };
-    let notes =
-        [state.server.iter().flat_map(|it| it.notes(&state.tally)).collect(), notes].concat();
+    }
+
+    let mut notes = Vec::new();
+    if let Some(server) = &state.server {
+        notes.extend(server.notes(&state.tally));
+    }
+    if state.is_of_earlier_checker() {
+        notes.extend(earlier::NOTE.map(str::to_owned));
+    } else if let Some(space) = &campaign.profile.exhaustive {
+        notes.extend(verdict(space, &state.tally));
+    } else if base.is_some_and(|base| base.has_promises()) && failed_promises.is_empty() {
+        notes.push("The scenario's `expect` steps did not fail in any test case.".to_owned());
+    }
     ReportContext { notes, failed_promises, ..ReportContext::default() }
 }
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
+    let mut run = open_merged(args)?;
+
+    // Any shard can rebuild a finding, because they all have the same settings.
+    let mut replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
+    if let Some(server) = &run.state.server {
+        replay.run_args.extend(server.run_args());
+    }
+    let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
+
+    let gaps = run.state.gaps();
+    let lacks_shards = !gaps.is_empty();
+    run.show_counterexample(None, &mut printer)?;
+    let (findings, interruption) = run.analyse(lacks_shards, None, &mut printer)?;
+    let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
+
+    if let Some(interruption) = interruption {
+        return Err(interruption.error(false));
+    }
+    if lacks_shards {
+        return Err(incomplete(&gaps));
+    }
+    if status == ExitStatus::Success {
+        on_server::check_completed(&run.state.tally)?;
+    }
+    Ok(status)
+}
+
+/// Loads the shards as one campaign, and creates the directory of `--out` for it.
+fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let (campaign, mut state) = directory::merged(&args.from)?;
+
     let server = on_server::probe(args.on_server.as_ref())?;
     let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
     on_server::check_same(&args.from[0], state.server.as_ref(), record.as_ref())?;
     state.server = record;
+
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
-    let jobs = jobs::pool(&args.jobs)?;
-    let mut search = CampaignRun {
+    Ok(CampaignRun {
         campaign,
         server,
         state,
         dir,
-        jobs,
+        jobs: jobs::pool(&args.jobs)?,
         signals: Signals::watch(),
         is_detailed: true,
         answer: PromiseAnswer::default(),
         replays: ReplayCache::default(),
-    };
-    // Any shard can rebuild a finding, because they all have the same settings.
-    let mut replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
-    replay.run_args.extend(search.state.server.iter().flat_map(ServerRecord::run_args));
-    let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
-
-    let gaps = search.state.gaps();
-    search.show_counterexample(None, &mut printer)?;
-    let (findings, interruption) = search.analyse(!gaps.is_empty(), None, &mut printer)?;
-    let outcome = report(&search, &findings, interruption.is_some(), &mut printer)?;
-    match interruption {
-        Some(interruption) => Err(interruption.error(false)),
-        None if gaps.is_empty() && outcome == ExitStatus::Success => {
-            on_server::check_completed(&search.state.tally).map(|()| outcome)
-        }
-        None if gaps.is_empty() => Ok(outcome),
-        None => Err(incomplete(&gaps)),
-    }
+    })
 }
 
 /// Runs `sim fuzz report`.
@@ -359,19 +449,8 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
     let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let output = OutputFile::at(&path, REPORTS)?;
-    let is_complete = Cell::new(true);
-    let findings = earlier::findings(&state).unwrap_or_else(|| {
-        state.begin_shrinking();
-        if state.server.is_some() {
-            let (findings, are_all) = FuzzedServer::stored_findings(&state.tally, &mut state.cut);
-            is_complete.set(are_all);
-            return findings;
-        }
-        campaign.findings(&state.tally, &mut state.cut, || {
-            is_complete.set(false);
-            false
-        })
-    });
+
+    let (findings, is_complete) = stored_findings(&campaign, &mut state);
     let report = CampaignReport {
         tally: &state.tally,
         findings: &findings,
@@ -380,10 +459,11 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
         campaign: replayable(&campaign, &state),
         counterexample: None,
     };
-    let text = page::render(&report, "");
-    output.write(|file| file.write_all(text.as_bytes()))?;
+    let html = page::render(&report, "");
+    output.write(|file| file.write_all(html.as_bytes()))?;
+
     writeln!(out, "{}", path.display())?;
-    if !is_complete.get() {
+    if !is_complete {
         writeln!(
             out,
             "the report is incomplete because some failures have not been shrunk; rerun the \
@@ -391,6 +471,25 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
         )?;
     }
     Ok(ExitStatus::Success)
+}
+
+/// Returns the findings that need no further shrinking, and whether they cover all failures.
+fn stored_findings(campaign: &Campaign, state: &mut CampaignState) -> (Vec<Finding>, bool) {
+    if let Some(findings) = earlier::findings(state) {
+        return (findings, true);
+    }
+    state.begin_shrinking();
+    if state.server.is_some() {
+        return FuzzedServer::stored_findings(&state.tally, &mut state.shrink_cache);
+    }
+
+    // The callback declines all work that the cache lacks.
+    let is_complete = Cell::new(true);
+    let findings = campaign.findings(&state.tally, &mut state.shrink_cache, || {
+        is_complete.set(false);
+        false
+    });
+    (findings, is_complete.get())
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
@@ -408,21 +507,25 @@ fn incomplete(gaps: &[Gap]) -> CliError {
 fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
     let text = load::text(&args.file)?;
+    // Validate the original text first, so that errors point into the user's file.
     load::load_quietly(&args.file, &text, &[])?;
+
     let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
     let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);
     let plan = trial::load(&file).map_err(CliError::Rejected)?;
-    let Some(target) = &trial::first_failure(&plan) else {
+    let Some(failure) = trial::first_failure(&plan) else {
         let message = format!("{name} does not violate any invariant or expectation");
-        let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant that its last `expect invariants` step checks";
+        let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant \
+                    that its last `expect invariants` step checks";
         return Err(CliError::usage(message, hint));
     };
+
     note_slow_build();
-    let shrunk = jobs::pool(&args.jobs)?.install(|| shrink::shrink(&file, target));
-    let text = match shrunk {
-        Some(shrunk) => replay::diagnosed(&shrunk, target),
-        None => replay::annotated(&file, target),
+    let shrunk = jobs::pool(&args.jobs)?.install(|| shrink::shrink(&file, &failure));
+    let scenario = match shrunk {
+        Some(shrunk) => replay::diagnosed(&shrunk, &failure),
+        None => replay::annotated(&file, &failure),
     };
-    out.write_all(text.as_bytes())?;
+    out.write_all(scenario.as_bytes())?;
     Ok(ExitStatus::Success)
 }

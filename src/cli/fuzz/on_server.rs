@@ -46,10 +46,10 @@ impl ServerRecord {
     pub(super) fn notes(&self, tally: &Tally) -> Vec<String> {
         let faults = FuzzedServer::UNSUPPORTED.map(FaultKind::name).join(", ");
         let mut notes = vec![format!("on {}, without the faults {faults}", self.identity)];
-        notes.extend(tally.incomplete.first_key_value().map(|(seed, error)| {
+        if let Some((seed, error)) = tally.incomplete.first_key_value() {
             let count = plural(tally.incomplete.len(), "test case");
-            format!("{count} could not be completed, first seed {seed}: {error}")
-        }));
+            notes.push(format!("{count} could not be completed, first seed {seed}: {error}"));
+        }
         notes
     }
 }
@@ -80,21 +80,33 @@ pub(super) fn check_same(
     stored: Option<&ServerRecord>,
     expected: Option<&ServerRecord>,
 ) -> CliResult<()> {
-    let [stored, expected] = [stored, expected].map(|record| record.map(|it| &it.identity));
+    let stored = stored.map(|record| &record.identity);
+    let expected = expected.map(|record| &record.identity);
     if stored == expected {
         return Ok(());
     }
-    let name = |it: Option<&ServerIdentity>| it.map_or("the model".into(), ToString::to_string);
-    let (dir, stored, expected) = (dir.display(), name(stored), name(expected));
-    let message = format!("{dir} contains a campaign that ran on {stored}, not on {expected}");
+
+    let message = format!(
+        "{} contains a campaign that ran on {}, not on {}",
+        dir.display(),
+        target_name(stored),
+        target_name(expected)
+    );
     Err(CliError::usage(message, "pass the same build to `--on-server` for the whole campaign"))
+}
+
+fn target_name(server: Option<&ServerIdentity>) -> String {
+    server.map_or("the model".into(), ToString::to_string)
 }
 
 /// Fails if any run had no result, because such a search must not count as a pass.
 pub(super) fn check_completed(tally: &Tally) -> CliResult<()> {
+    if tally.incomplete.is_empty() {
+        return Ok(());
+    }
+
     let seeds: Vec<String> = tally.incomplete.keys().take(10).map(u64::to_string).collect();
     let count = plural(tally.incomplete.len(), "test case");
     let hint = format!("replay them with `--show SEED`; the first seeds are {}", seeds.join(", "));
-    let error = CliError::Partial(format!("{count} could not be completed"), hint, INCOMPLETE);
-    if seeds.is_empty() { Ok(()) } else { Err(error) }
+    Err(CliError::Partial(format!("{count} could not be completed"), hint, INCOMPLETE))
 }

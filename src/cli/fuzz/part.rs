@@ -23,31 +23,34 @@ impl SeedShard {
         shard: Option<&str>,
         variable: impl Fn(&str) -> Option<String>,
     ) -> CliResult<SeedShard> {
+        const EXAMPLE: &str = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
+
         let Some(text) = shard else { return Ok(SeedShard { number: 0, of: 1 }) };
-        let fail = |problem: &str, hint: &str| {
-            Err(CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint))
+        let Some((index, count)) = text.split_once('/') else {
+            return Err(Self::invalid(text, "expected INDEX/COUNT", EXAMPLE));
         };
-        let hint = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
-        let Some((number, of)) = text.split_once('/') else {
-            return fail("expected INDEX/COUNT", hint);
+
+        let index = if !index.is_empty() {
+            index.to_owned()
+        } else if let Some(value) = INDEX_VARIABLES.into_iter().find_map(variable) {
+            value
+        } else {
+            let hint = format!("pass an index, or set one of {}", INDEX_VARIABLES.join(", "));
+            return Err(Self::invalid(text, "the index is missing", &hint));
         };
-        let given = match number {
-            "" => INDEX_VARIABLES.iter().find_map(|name| variable(name)),
-            _ => Some(number.to_owned()),
+
+        let (Ok(number), Ok(count)) = (index.parse::<u64>(), count.parse::<u64>()) else {
+            let problem = "the index and the count must be non-negative integers";
+            return Err(Self::invalid(text, problem, EXAMPLE));
         };
-        let Some(number) = given else {
-            return fail(
-                "the index is missing",
-                &format!("pass an index, or set one of {}", INDEX_VARIABLES.join(", ")),
-            );
-        };
-        match (number.parse(), of.parse()) {
-            (Ok(number), Ok(of)) if number < of => Ok(SeedShard { number, of }),
-            (Ok::<u64, _>(_), Ok::<u64, _>(_)) => {
-                fail(&format!("index {number} is out of range"), hint)
-            }
-            _ => fail("the index and the count must be non-negative integers", hint),
+        if number >= count {
+            return Err(Self::invalid(text, &format!("index {index} is out of range"), EXAMPLE));
         }
+        Ok(SeedShard { number, of: count })
+    }
+
+    fn invalid(text: &str, problem: &str, hint: &str) -> CliError {
+        CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint)
     }
 }
 

@@ -16,11 +16,6 @@ pub(super) struct ResultPrinter<'a> {
 }
 
 impl ResultPrinter<'_> {
-    /// Returns true if the output includes the affected versions and the rules that end findings.
-    pub(super) fn is_detailed(&self) -> bool {
-        self.is_full || self.format == FuzzFormat::Json
-    }
-
     pub(super) fn counterexample(
         &mut self,
         first: &Finding,

@@ -60,18 +60,19 @@ impl CampaignRun {
 
         // On the model, the result lacks the analysis that a detailed report needs.
         if self.server.is_some() || !self.is_detailed {
-            self.state.cut.shrunk.insert((signature, seed), Some(shrunk));
+            self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
         }
         Ok(())
     }
 
+    /// Shrinks the test case of `seed`. Returns `None` if that fails or is cut short.
     fn shrink_one(
         &self,
         target: &Signature,
         seed: Seed,
         limit: Option<Duration>,
     ) -> Option<Shrunk> {
-        if let Some(stored) = self.state.cut.shrunk.get(&(target.clone(), seed.0)) {
+        if let Some(stored) = self.state.shrink_cache.shrunk.get(&(target.clone(), seed.0)) {
             return stored.clone();
         }
         let is_cancelled = self.cancellation(limit);
@@ -83,8 +84,10 @@ impl CampaignRun {
         if let Some(server) = &self.server {
             let file = self.campaign.plan(seed);
             let shrunk = self.jobs.install(|| server.shrink(&file, target, &is_cancelled));
-            return shrunk.filter(|_| !is_cancelled());
+            return if is_cancelled() { None } else { shrunk };
         }
+
+        // On the model, shrinking cannot be cancelled, so it works on copies and may be abandoned.
         let campaign = self.campaign.clone();
         let target = target.clone();
         self.abandon_after(limit, move || campaign.shrink_and_name(seed, &target))?
@@ -105,9 +108,11 @@ impl CampaignRun {
 
         let is_cut_short = matches!(report.verdict, RemedyVerdict::CutShort(_));
         self.answer.remedy = Some(report);
-        let signal = self.signals.caught().filter(|_| is_cut_short);
-        let left = "the search for a remedy is unfinished".to_owned();
-        Ok(signal.map(|signal| Interruption { signal, left }))
+        if is_cut_short && let Some(signal) = self.signals.caught() {
+            let unfinished = "the search for a remedy is unfinished".to_owned();
+            return Ok(Some(Interruption { signal, unfinished }));
+        }
+        Ok(None)
     }
 
     fn find_remedy(&self, lacks_shards: bool, limit: Option<Duration>) -> RemedyReport {

@@ -1,5 +1,6 @@
 //! Replays findings on real servers to check that they reproduce outside the simulator.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,8 +30,7 @@ const WALL_CLOCK_RUNS: usize = 3;
 
 /// Probes the server binaries given with `--server`.
 pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<RealServer>> {
-    let ask = |path| RealServer::probe(path, None).map_err(CliError::from);
-    args.server.iter().map(|path| ask(path)).collect()
+    args.server.iter().map(|path| RealServer::probe(path, None).map_err(CliError::from)).collect()
 }
 
 /// Replays each finding on each server and records the outcome in the finding's scenario file.
@@ -40,79 +40,108 @@ pub(super) fn try_all(
     dir: &CampaignDir,
     out: &mut dyn io::Write,
 ) -> CliResult<()> {
-    let of = plural(findings.len(), "finding");
-    let progress = Progress::start(move |done| format!("{done} of {of} replayed on real servers"));
-    let next = AtomicUsize::new(0);
-    let work = || {
+    let outcomes = replay_in_parallel(servers, findings)?;
+
+    writeln!(out, "\non real servers")?;
+    for (index, outcome) in outcomes {
+        let name = dir.finding_name(&findings[index], findings);
+        dir.annotate(&name, &format!("# Real servers: {outcome}\n"))?;
+        writeln!(out, "  {name}: {outcome}")?;
+    }
+    Ok(())
+}
+
+/// Returns the outcome of each finding, keyed by its index.
+fn replay_in_parallel(
+    servers: &[RealServer],
+    findings: &[Finding],
+) -> CliResult<BTreeMap<usize, String>> {
+    let total = plural(findings.len(), "finding");
+    let progress =
+        Progress::start(move |done| format!("{done} of {total} replayed on real servers"));
+
+    // Each worker claims the next finding until none is left.
+    let next_index = AtomicUsize::new(0);
+    let worker = || -> CliResult<Vec<(usize, String)>> {
         let mut outcomes = Vec::new();
         loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some(finding) = findings.get(number) else { return Ok(outcomes) };
-            let seen = servers.iter().map(|server| replay(finding, server));
-            outcomes.push((number, seen.collect::<CliResult<Vec<String>>>()?));
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
+            let Some(finding) = findings.get(index) else { return Ok(outcomes) };
+            outcomes.push((index, replay_on_each(finding, servers)?));
             progress.increment();
         }
     };
-    let mut outcomes: Vec<(usize, Vec<String>)> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..CONCURRENCY).map(|_| scope.spawn(work)).collect();
-        let outcomes = threads.into_iter().map(|thread| {
-            thread.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
-        });
-        outcomes.collect::<CliResult<Vec<_>>>()
-    })?
-    .concat();
-    drop(progress);
-    outcomes.sort_by_key(|(number, _)| *number);
-    writeln!(out, "\non real servers")?;
-    for (number, seen) in outcomes {
-        let name = dir.finding_name(&findings[number], findings);
-        dir.annotate(&name, &format!("# Real servers: {}\n", seen.join("; ")))?;
-        writeln!(out, "  {name}: {}", seen.join("; "))?;
+
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..CONCURRENCY).map(|_| scope.spawn(worker)).collect();
+        let mut outcomes = BTreeMap::new();
+        for thread in threads {
+            let result = thread.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload));
+            outcomes.extend(result?);
+        }
+        Ok(outcomes)
+    })
+}
+
+fn replay_on_each(finding: &Finding, servers: &[RealServer]) -> CliResult<String> {
+    let mut outcomes = Vec::new();
+    for server in servers {
+        outcomes.push(replay(finding, server)?);
     }
-    Ok(())
+    Ok(outcomes.join("; "))
 }
 
 /// Replays a finding on `server` and describes whether the violation occurred.
 fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
     skip_model_only_parts(&mut plan);
+
     let backend = match server.best_backend(&plan) {
         Ok((backend, _)) => backend,
         Err(refusal) => return Ok(format!("skipped on {}: {refusal}", server.program)),
     };
-    let (runs, server) = match backend.kind() {
+    let (runs, label) = match backend.kind() {
         BackendKind::WallClock => (WALL_CLOCK_RUNS, format!("{} (wall clock)", server.program)),
         _ => (VIRTUAL_RUNS, server.program.to_string()),
     };
-    let target = &finding.signature;
-    if let RunBackend::VirtualTime(servers) = backend
-        && (target.invariant.property().is_some() || target.promise().is_some())
-    {
-        return Ok(match FuzzedServer::new(servers.clone()).reproductions(&plan, target, runs) {
-            Ok(seen) => describe_count(seen, runs, &server),
-            Err(error) => format!("skipped on {server}: {error}"),
-        });
+
+    let violation = &finding.signature;
+    let is_observable = violation.invariant.property().is_some() || violation.promise().is_some();
+    if is_observable && let RunBackend::VirtualTime(servers) = backend {
+        return Ok(
+            match FuzzedServer::new(servers.clone()).reproductions(&plan, violation, runs) {
+                Ok(seen) => describe_count(seen, runs, &label),
+                Err(error) => format!("skipped on {label}: {error}"),
+            },
+        );
     }
+
     // The exact safety checks need the internal state of the nodes, so compare their symptoms.
     let experiment = Experiment {
         plan: &plan,
         real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },
         reference: Sample::new(RunBackend::Model, Seed(1), SEEDS),
     };
-    Ok(match experiment.sightings(finding.signature.invariant) {
-        Ok(RealReproduction::Seen(seen, runs)) => describe_count(seen, runs, &server),
-        Ok(RealReproduction::EndedAlike(alike, runs)) => {
+    Ok(match experiment.sightings(violation.invariant) {
+        Ok(reproduction) => describe_symptoms(reproduction, &label),
+        // Report the error and continue with the other findings.
+        Err(error) => format!("skipped on {label}: {error}"),
+    })
+}
+
+fn describe_symptoms(reproduction: RealReproduction, server: &str) -> String {
+    match reproduction {
+        RealReproduction::Seen(seen, runs) => describe_count(seen, runs, server),
+        RealReproduction::EndedAlike(alike, runs) => {
             format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }
-        Ok(RealReproduction::TooRare(seeds)) => {
+        RealReproduction::TooRare(seeds) => {
             format!("skipped on {server}: only {seeds} of {SEEDS} seeds trigger the violation")
         }
-        Ok(RealReproduction::NoSign) => {
+        RealReproduction::NoSign => {
             format!("skipped on {server}: the violation has no visible symptom in replies or logs")
         }
-        // Report the error and continue with the other findings.
-        Err(error) => format!("skipped on {server}: {error}"),
-    })
+    }
 }
 
 fn describe_count(seen: usize, runs: usize, server: &str) -> String {

@@ -15,7 +15,6 @@ use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::promise::PromiseAnswer;
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
-use sim_fuzz::Signature;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkProgress};
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::report::ReplayCache;
@@ -37,6 +36,18 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct Limits {
     pub(super) time: Option<Duration>,
     pub(super) last: u64,
+}
+
+impl Limits {
+    /// Returns the state of the time limit, if there is one.
+    fn budget(&self, watch: Stopwatch, searched: Duration) -> Option<TimeBudget> {
+        self.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), searched })
+    }
+}
+
+/// Returns the part of `limit` that has not passed on `watch`.
+fn time_left(limit: Option<Duration>, watch: Stopwatch) -> Option<Duration> {
+    limit.map(|limit| limit.saturating_sub(watch.elapsed()))
 }
 
 pub(super) struct CampaignRun {
@@ -68,99 +79,146 @@ impl CampaignRun {
         err: &mut dyn io::Write,
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
-        let left = || limits.time.map(|time| time.saturating_sub(watch.elapsed()));
-        let budget = |searched| {
-            limits.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), searched })
-        };
-        let before = self.state.tally.plans;
-        let mut searching = Duration::ZERO;
+        let cases_before = self.state.tally.plans;
+        let (searched, signal) = self.run_rounds(limits, watch, printer)?;
 
-        let (findings, interruption) = loop {
-            let round = budget(searching).map(TimeBudget::round);
-            let began = Stopwatch::start();
-            let signal = self.run_plans(&Limits { time: left(), ..*limits }, round)?;
-            searching += began.elapsed();
-            if self.state.is_bounded() && self.state.tally.plans > before {
-                // Extending a campaign must give the same findings as running the full range at
-                // once.
-                self.state.cut.reset_findings();
+        let analysis_limit = time_left(limits.time, watch);
+        let (findings, mut interruption) =
+            self.analyse(self.state.is_sharded(), analysis_limit, printer)?;
+
+        // A signal during the search leaves test cases to run, and perhaps failures to analyse.
+        if let Some(signal) = signal {
+            let mut unfinished = self.describe_remaining(limits, watch);
+            if let Some(analysis) = interruption {
+                unfinished += &format!(", and {}", analysis.unfinished);
             }
+            interruption = Some(Interruption { signal, unfinished });
+        }
 
-            let was_paused = self.has_unshown_counterexample();
-            self.show_counterexample(left(), printer)?;
-            let is_over = signal.is_some()
-                || self.state.remaining(limits.last) == 0
-                || budget(searching).is_some_and(TimeBudget::is_spent);
-            let has_had_share = budget(searching).is_some_and(|it| it.reserved().is_zero());
-
-            // A remedy must hold for all known failures, so no test case runs after it.
-            if is_over || (has_had_share && self.first_broken_promise().is_some()) {
-                let (findings, analysis) =
-                    self.analyse(self.state.is_sharded(), left(), printer)?;
-                let Some(signal) = signal else { break (findings, analysis) };
-                let unfinished = analysis.map(|it| format!(", and {}", it.left));
-                let left = self.describe_remaining(limits, watch) + &unfinished.unwrap_or_default();
-                break (findings, Some(Interruption { signal, left }));
-            }
-            if !was_paused {
-                self.shrink_within(budget(searching).map(TimeBudget::pause), left())?;
-            }
-        };
-
-        let (plans, seconds) = (self.state.tally.plans - before, searching.as_secs_f64());
-        let (speed, rest) = (plans as f64 / seconds, watch.elapsed().as_secs_f64() - seconds);
-        let digits = usize::from(self.server.is_some());
-        let plans = plural(plans as usize, "test case");
+        let cases = self.state.tally.plans - cases_before;
         // The message is only informational, so ignore write errors.
-        let _ = writeln!(
-            err,
-            "{plans} in {seconds:.1} s, {speed:.digits$} per second; {rest:.1} s analysing"
-        );
+        let _ = writeln!(err, "{}", self.describe_throughput(cases, searched, watch.elapsed()));
         Ok((findings, interruption))
+    }
+
+    /// Alternates between searching and shrinking until it is time for the final analysis. Returns
+    /// the time spent searching, and the signal that stopped the search, if any.
+    fn run_rounds(
+        &mut self,
+        limits: &Limits,
+        watch: Stopwatch,
+        printer: &mut ResultPrinter<'_>,
+    ) -> CliResult<(Duration, Option<Signal>)> {
+        let cases_before = self.state.tally.plans;
+        let mut searched = Duration::ZERO;
+        loop {
+            let round_length = limits.budget(watch, searched).map(TimeBudget::round);
+            let round_watch = Stopwatch::start();
+            let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
+            let signal = self.run_round(&remaining, round_length)?;
+            searched += round_watch.elapsed();
+
+            // Extending a campaign must give the same findings as running the full range at once.
+            if self.state.is_bounded() && self.state.tally.plans > cases_before {
+                self.state.shrink_cache.reset_findings();
+            }
+
+            let stopped_for_counterexample = self.has_unshown_counterexample();
+            self.show_counterexample(time_left(limits.time, watch), printer)?;
+
+            let budget = limits.budget(watch, searched);
+            if signal.is_some() || self.is_search_over(limits.last, budget) {
+                return Ok((searched, signal));
+            }
+            if !stopped_for_counterexample {
+                self.shrink_within(budget.map(TimeBudget::pause), time_left(limits.time, watch))?;
+            }
+        }
+    }
+
+    fn is_search_over(&self, last_seed: u64, budget: Option<TimeBudget>) -> bool {
+        if self.state.remaining(last_seed) == 0 {
+            return true;
+        }
+        let Some(budget) = budget else { return false };
+
+        // A remedy must hold for all known failures, so no test case runs after it.
+        let is_remedy_due = budget.reserved().is_zero() && self.first_broken_promise().is_some();
+        budget.is_spent() || is_remedy_due
+    }
+
+    fn describe_throughput(&self, cases: u64, searched: Duration, total: Duration) -> String {
+        let searching = searched.as_secs_f64();
+        let analysing = total.as_secs_f64() - searching;
+        let speed = cases as f64 / searching;
+        let digits = self.speed_decimals();
+        let cases = plural(cases as usize, "test case");
+        format!(
+            "{cases} in {searching:.1} s, {speed:.digits$} per second; {analysing:.1} s analysing"
+        )
+    }
+
+    /// Returns the precision with which test cases per second are printed.
+    fn speed_decimals(&self) -> usize {
+        if self.server.is_some() { 1 } else { 0 }
     }
 
     /// Runs test cases until the last seed, the end of the `round` or the first broken promise.
     /// Returns the signal that interrupted it, if any.
-    fn run_plans(&mut self, limits: &Limits, round: Option<Duration>) -> CliResult<Option<Signal>> {
+    fn run_round(&mut self, limits: &Limits, round: Option<Duration>) -> CliResult<Option<Signal>> {
         let watch = Stopwatch::start();
-        let before = self.state.tally.plans;
-        let (progress, kinds) = self.plans_progress(limits, watch);
-        let mut saved = Stopwatch::start();
-        let mut count = 2 * self.jobs.current_num_threads();
+        let cases_before = self.state.tally.plans;
+        let (progress, violation_count) = self.start_progress(limits, watch);
+        let mut since_save = Stopwatch::start();
+        let mut wanted_size = 2 * self.jobs.current_num_threads();
+
         let signal = loop {
-            let batch = self.state.next_seeds(count.min(BATCH_MAX), limits.last);
-            let left = round.map_or(Duration::MAX, |it| it.saturating_sub(watch.elapsed()));
+            let batch = self.state.next_seeds(wanted_size.min(BATCH_MAX), limits.last);
+            let round_left = time_left(round, watch).unwrap_or(Duration::MAX);
             if batch.is_empty() {
                 break None;
             }
             if let Some(signal) = self.signals.caught() {
                 break Some(signal);
             }
-            if left.is_zero() || self.has_unshown_counterexample() {
+            if round_left.is_zero() || self.has_unshown_counterexample() {
                 break None;
             }
-            let (size, began) = (batch.len(), Stopwatch::start());
+
+            let size = batch.len();
+            let batch_watch = Stopwatch::start();
             let tally = self.run_batch(batch)?;
-            if let Some(signal) = self.signals.caught().filter(|_| self.server.is_some()) {
+            if self.server.is_some()
+                && let Some(signal) = self.signals.caught()
+            {
                 // The signal has cancelled the runs, so the batch is repeated on resuming.
                 break Some(signal);
             }
             self.state.record_batch(size, &tally);
-            let speed = size as f64 / began.elapsed().as_secs_f64();
-            let is_urgent = self.awaits_counterexample() && self.server.is_none();
-            let target = if is_urgent { SHORT_BATCH_DURATION } else { BATCH_DURATION };
-            let next = target.min(left.saturating_sub(began.elapsed()));
-            count = ((speed * next.as_secs_f64()) as usize).max(self.jobs.current_num_threads());
-            progress.set(self.state.tally.plans - before);
-            kinds.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
-            if saved.elapsed() > SAVE_INTERVAL {
+
+            let took = batch_watch.elapsed();
+            let cases_per_second = size as f64 / took.as_secs_f64();
+            wanted_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
+
+            progress.set(self.state.tally.plans - cases_before);
+            violation_count.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
+            if since_save.elapsed() > SAVE_INTERVAL {
                 self.save()?;
-                saved = Stopwatch::start();
+                since_save = Stopwatch::start();
             }
         };
+
         drop(progress);
         self.save()?;
         Ok(signal)
+    }
+
+    /// Returns the number of test cases that fit in the next batch, but at least one per thread.
+    fn batch_size(&self, cases_per_second: f64, time_left: Duration) -> usize {
+        let is_urgent = self.awaits_counterexample() && self.server.is_none();
+        let target = if is_urgent { SHORT_BATCH_DURATION } else { BATCH_DURATION };
+        let size = cases_per_second * target.min(time_left).as_secs_f64();
+        (size as usize).max(self.jobs.current_num_threads())
     }
 
     /// Runs the test cases of `seeds` without recording them.
@@ -176,23 +234,26 @@ impl CampaignRun {
     }
 
     /// Starts the progress line. Also returns the counter of distinct violations that it displays.
-    fn plans_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
-        let kinds = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
-        let (counted, time, left) = (kinds.clone(), limits.time, self.state.remaining(limits.last));
-        let digits = usize::from(self.server.is_some());
-        let progress = Progress::start_logged(move |plans| {
-            let speed = plans as f64 / watch.elapsed().as_secs_f64();
-            let kinds = plural(counted.load(Ordering::Relaxed) as usize, "distinct violation");
-            let plans = match time {
-                Some(time) => {
-                    let left = time.saturating_sub(watch.elapsed()).as_secs();
-                    format!("{}, {left} s left", plural(plans as usize, "test case"))
+    fn start_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
+        let violation_count = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
+        let shown_count = Arc::clone(&violation_count);
+        let time_limit = limits.time;
+        let total = self.state.remaining(limits.last);
+        let digits = self.speed_decimals();
+
+        let progress = Progress::start_logged(move |done| {
+            let speed = done as f64 / watch.elapsed().as_secs_f64();
+            let violations =
+                plural(shown_count.load(Ordering::Relaxed) as usize, "distinct violation");
+            let position = match time_left(time_limit, watch) {
+                Some(left) => {
+                    format!("{}, {} s left", plural(done as usize, "test case"), left.as_secs())
                 }
-                None => format!("{plans} of {}", plural(left as usize, "test case")),
+                None => format!("{done} of {}", plural(total as usize, "test case")),
             };
-            format!("{plans}, {speed:.digits$} per second, {kinds}")
+            format!("{position}, {speed:.digits$} per second, {violations}")
         });
-        (progress, kinds)
+        (progress, violation_count)
     }
 
     /// Describes the remaining time or seeds for the interruption message.
@@ -221,10 +282,13 @@ impl CampaignRun {
         printer: &mut ResultPrinter<'_>,
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
-        let in_remedy = self.show_remedy(lacks_shards, limit.map(|it| it / 4 * 3), printer)?;
-        let left = limit.map(|limit| limit.saturating_sub(watch.elapsed()));
-        let (mut findings, in_shrinking) = self.shrink_within(None, left)?;
-        let interruption = in_remedy.or(in_shrinking);
+
+        // Leave at least a quarter of the time for shrinking.
+        let remedy_limit = limit.map(|limit| limit / 4 * 3);
+        let remedy_interruption = self.show_remedy(lacks_shards, remedy_limit, printer)?;
+        let (mut findings, shrink_interruption) =
+            self.shrink_within(None, time_left(limit, watch))?;
+        let interruption = remedy_interruption.or(shrink_interruption);
 
         // The time may have run out before the pass reached this promise.
         if let Some(first) = &self.answer.counterexample
@@ -244,55 +308,57 @@ impl CampaignRun {
         limit: Option<Duration>,
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
-        let is_late = move || share.or(limit).is_some_and(|time| watch.elapsed() >= time);
-        let position = Arc::new([AtomicU64::new(0), AtomicU64::new(0)]);
-        let shown = position.clone();
-        let progress = Progress::start_logged(move |_| {
-            let [number, of] = [0, 1].map(|index| shown[index].load(Ordering::Relaxed));
-            format!("shrinking {number} of {}", plural(of as usize, "failure"))
-        });
+        let phase = Arc::new(ShrinkPhase::new(self.signals.clone(), watch, share.or(limit)));
+        let shown_phase = Arc::clone(&phase);
+        let progress = Progress::start_logged(move |_| shown_phase.describe());
+
+        // Work in passes, so that the results can be saved in between.
         let (findings, is_complete) = loop {
-            let left = limit.map(|limit| limit.saturating_sub(watch.elapsed()));
-            // The results of an abandoned pass are lost, so passes get shorter near the limit.
-            let length = match left {
-                Some(left) => Some(SAVE_INTERVAL.min(left / 4)),
-                None => self.dir.as_ref().map(|_| SAVE_INTERVAL),
-            };
-            let is_complete = Arc::new(AtomicBool::new(true));
-            let should_continue = {
-                let (signals, position) = (self.signals.clone(), position.clone());
-                let (is_complete, pass) = (is_complete.clone(), Stopwatch::start());
-                let has_begun = AtomicBool::new(false);
-                move |ShrinkProgress { number, of }| {
-                    position[0].store(number as u64, Ordering::Relaxed);
-                    position[1].store(of as u64, Ordering::Relaxed);
-                    let is_pass_over = has_begun.swap(true, Ordering::Relaxed)
-                        && length.is_some_and(|length| pass.elapsed() > length);
-                    let proceed = signals.caught().is_none() && !is_late() && !is_pass_over;
-                    is_complete.fetch_and(proceed, Ordering::Relaxed);
-                    proceed
-                }
-            };
-            let findings = self.shrink_pass(left, should_continue);
+            let left = time_left(limit, watch);
+            let gate = Arc::new(PassGate::new(Arc::clone(&phase), self.pass_length(left)));
+            let worker_gate = Arc::clone(&gate);
+            let findings = self.shrink_pass(left, move |next| worker_gate.admit(next));
+
             self.save()?;
             // Write new findings immediately. They are rewritten at the end with the final counts.
             self.write_findings(&findings, false)?;
-            let is_complete = is_complete.load(Ordering::Relaxed);
-            if is_complete || self.signals.caught().is_some() || is_late() {
+
+            let is_complete = gate.has_admitted_all();
+            if is_complete || phase.must_stop() {
                 break (findings, is_complete);
             }
         };
         drop(progress);
-        let kinds = &self.state.tally.broken;
-        let is_open = |kind: &&Signature| !findings.iter().any(|it| it.covers(kind));
-        let (open, all) =
-            (kinds.keys().filter(is_open).count(), plural(kinds.len(), "distinct violation"));
-        let left = match open {
-            0 => "some failing test cases have not been analysed".to_owned(),
-            _ => format!("no finding yet for {open} of {all}"),
-        };
-        let signal = self.signals.caught().filter(|_| !is_complete);
-        Ok((findings, signal.map(|signal| Interruption { signal, left })))
+
+        if !is_complete && let Some(signal) = self.signals.caught() {
+            let unfinished = self.describe_unshrunk(&findings);
+            return Ok((findings, Some(Interruption { signal, unfinished })));
+        }
+        Ok((findings, None))
+    }
+
+    /// Returns the length of the next shrinking pass, or `None` if a single pass will do.
+    fn pass_length(&self, time_left: Option<Duration>) -> Option<Duration> {
+        match time_left {
+            // The results of an abandoned pass are lost, so passes get shorter near the limit.
+            Some(left) => Some(SAVE_INTERVAL.min(left / 4)),
+            None if self.dir.is_some() => Some(SAVE_INTERVAL),
+            None => None,
+        }
+    }
+
+    /// Describes the failures that are left to shrink, for the interruption message.
+    fn describe_unshrunk(&self, findings: &[Finding]) -> String {
+        let violations = &self.state.tally.broken;
+        let uncovered = violations
+            .keys()
+            .filter(|violation| !findings.iter().any(|finding| finding.covers(violation)))
+            .count();
+        if uncovered == 0 {
+            return "some failing test cases have not been analysed".to_owned();
+        }
+        let total = plural(violations.len(), "distinct violation");
+        format!("no finding yet for {uncovered} of {total}")
     }
 
     /// Makes one pass over the failing test cases, and returns the findings so far.
@@ -305,28 +371,36 @@ impl CampaignRun {
             return stored;
         }
         self.state.begin_shrinking();
-        let is_cancelled = self.cancellation(limit);
-        let CampaignState { tally, cut, .. } = &mut self.state;
+
         if let Some(server) = &self.server {
-            let pass =
-                || server.findings(&self.campaign, tally, cut, should_continue, &is_cancelled);
-            return self.jobs.install(pass);
+            let is_cancelled = self.cancellation(limit);
+            let CampaignState { tally, shrink_cache, .. } = &mut self.state;
+            return self.jobs.install(|| {
+                server.findings(&self.campaign, tally, shrink_cache, should_continue, &is_cancelled)
+            });
         }
 
-        let (campaign, copy, mut cache) = (self.campaign.clone(), tally.clone(), cut.clone());
+        // On the model, shrinking cannot be cancelled, so it works on copies and may be abandoned.
+        let campaign = self.campaign.clone();
+        let tally = self.state.tally.clone();
+        let mut cache = self.state.shrink_cache.clone();
         let is_detailed = self.is_detailed;
-        let pass = move || {
+        let finished = self.abandon_after(limit, move || {
             let findings = if is_detailed {
-                campaign.findings_with_progress(&copy, &mut cache, should_continue)
+                campaign.findings_with_progress(&tally, &mut cache, should_continue)
             } else {
-                campaign.named_findings(&copy, &mut cache, should_continue)
+                campaign.named_findings(&tally, &mut cache, should_continue)
             };
             (findings, cache)
+        });
+
+        let Some((findings, cache)) = finished else {
+            // Fall back to the cached findings, without shrinking anything else.
+            return self
+                .campaign
+                .findings(&self.state.tally, &mut self.state.shrink_cache, || false);
         };
-        let Some((findings, cache)) = self.abandon_after(limit, pass) else {
-            return self.campaign.findings(&self.state.tally, &mut self.state.cut, || false);
-        };
-        self.state.cut = cache;
+        self.state.shrink_cache = cache;
         findings
     }
 
@@ -356,20 +430,93 @@ impl CampaignRun {
     }
 }
 
+/// A period of shrinking, which its passes share with the progress line.
+struct ShrinkPhase {
+    signals: Signals,
+    watch: Stopwatch,
+    length: Option<Duration>,
+    current_failure: AtomicU64,
+    total_failures: AtomicU64,
+}
+
+impl ShrinkPhase {
+    fn new(signals: Signals, watch: Stopwatch, length: Option<Duration>) -> ShrinkPhase {
+        ShrinkPhase {
+            signals,
+            watch,
+            length,
+            current_failure: AtomicU64::new(0),
+            total_failures: AtomicU64::new(0),
+        }
+    }
+
+    fn must_stop(&self) -> bool {
+        self.signals.caught().is_some()
+            || self.length.is_some_and(|length| self.watch.elapsed() >= length)
+    }
+
+    fn describe(&self) -> String {
+        let current = self.current_failure.load(Ordering::Relaxed);
+        let total = self.total_failures.load(Ordering::Relaxed);
+        format!("shrinking {current} of {}", plural(total as usize, "failure"))
+    }
+}
+
+/// Decides whether a shrinking pass may start on another failure.
+struct PassGate {
+    phase: Arc<ShrinkPhase>,
+    watch: Stopwatch,
+    length: Option<Duration>,
+    has_begun: AtomicBool,
+    has_refused: AtomicBool,
+}
+
+impl PassGate {
+    fn new(phase: Arc<ShrinkPhase>, length: Option<Duration>) -> PassGate {
+        PassGate {
+            phase,
+            watch: Stopwatch::start(),
+            length,
+            has_begun: AtomicBool::new(false),
+            has_refused: AtomicBool::new(false),
+        }
+    }
+
+    /// Updates the progress line, and returns true if the `next` failure may be shrunk.
+    fn admit(&self, next: ShrinkProgress) -> bool {
+        self.phase.current_failure.store(next.number as u64, Ordering::Relaxed);
+        self.phase.total_failures.store(next.of as u64, Ordering::Relaxed);
+
+        // The first failure is exempt from the pass's length, so that every pass makes progress.
+        let had_begun = self.has_begun.swap(true, Ordering::Relaxed);
+        let is_overdue = self.length.is_some_and(|length| self.watch.elapsed() > length);
+        if self.phase.must_stop() || (had_begun && is_overdue) {
+            self.has_refused.store(true, Ordering::Relaxed);
+            return false;
+        }
+        true
+    }
+
+    fn has_admitted_all(&self) -> bool {
+        !self.has_refused.load(Ordering::Relaxed)
+    }
+}
+
 /// A signal that stopped a campaign with work remaining.
 pub(super) struct Interruption {
     pub(super) signal: Signal,
     /// A description of the remaining work.
-    pub(super) left: String,
+    pub(super) unfinished: String,
 }
 
 impl Interruption {
     /// Returns the error to exit with. `is_saved` is true if the campaign was saved to a directory.
     pub(super) fn error(&self, is_saved: bool) -> CliError {
-        let message = format!("campaign stopped by {}: {}", self.signal.name(), self.left);
-        let hint = match is_saved {
-            true => "run the same command again to resume",
-            false => "pass `--out DIR` to make a campaign resumable",
+        let message = format!("campaign stopped by {}: {}", self.signal.name(), self.unfinished);
+        let hint = if is_saved {
+            "run the same command again to resume"
+        } else {
+            "pass `--out DIR` to make a campaign resumable"
         };
         CliError::Partial(message, hint.to_owned(), self.signal.exit_code())
     }

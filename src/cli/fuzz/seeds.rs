@@ -28,10 +28,20 @@ impl TriedSeeds {
         self.first.checked_add(steps)
     }
 
+    /// Returns the distance from this shard's first seed, or `None` if `seed` precedes it.
+    fn offset_of(self, seed: u64) -> Option<u64> {
+        seed.checked_sub(self.first)?.checked_sub(self.part.number)
+    }
+
     fn includes(self, seed: u64) -> bool {
-        let steps =
-            seed.checked_sub(self.first).and_then(|steps| steps.checked_sub(self.part.number));
-        steps.is_some_and(|steps| steps % self.part.of == 0 && steps / self.part.of < self.count)
+        let Some(offset) = self.offset_of(seed) else { return false };
+        offset % self.part.of == 0 && offset / self.part.of < self.count
+    }
+
+    /// Returns this shard's first seed that none of the `shards` has tried.
+    fn first_missing(self, shards: &[TriedSeeds]) -> Option<u64> {
+        let mut untried = (self.count..).map_while(|index| self.seed(index));
+        untried.find(|&seed| !shards.iter().any(|shard| shard.includes(seed)))
     }
 
     pub(super) fn overlaps(self, other: TriedSeeds) -> bool {
@@ -45,8 +55,7 @@ impl TriedSeeds {
 
     /// Returns the number of seeds in this shard up to and including `last`.
     pub(super) fn all(self, last: u64) -> u64 {
-        let steps = last.checked_sub(self.first).and_then(|it| it.checked_sub(self.part.number));
-        steps.map_or(0, |steps| (steps / self.part.of).saturating_add(1))
+        self.offset_of(last).map_or(0, |offset| (offset / self.part.of).saturating_add(1))
     }
 }
 
@@ -78,39 +87,51 @@ pub(super) const GAPS_MAX: usize = 20;
 
 /// Returns the seed ranges that none of the given shards has tried.
 pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
-    let campaigns: BTreeSet<(u64, u64)> = tried.iter().map(|it| (it.first, it.part.of)).collect();
+    // Shards belong to the same campaign if they have the same first seed and shard count.
+    let campaigns: BTreeSet<(u64, u64)> =
+        tried.iter().map(|shard| (shard.first, shard.part.of)).collect();
     let mut gaps = Vec::new();
-    for (first, of) in campaigns {
-        let in_campaign = |it: &&TriedSeeds| (it.first, it.part.of) == (first, of);
-        let last = tried.iter().filter(in_campaign).filter_map(|it| it.last).max();
-        // Also count the seeds tried by campaigns with a different first seed or shard count.
-        let mut others: BTreeMap<u64, u64> = BTreeMap::new();
-        for seed in tried.iter().filter(|it| !in_campaign(it)).flat_map(|it| it.seeds()) {
-            if seed >= first && last.is_some_and(|last| seed <= last) {
-                *others.entry((seed - first) % of).or_default() += 1;
-            }
-        }
-        for number in 0..of {
-            if gaps.len() == GAPS_MAX {
-                return gaps;
-            }
-            let part = SeedShard { number, of };
-            let found = tried.iter().filter(in_campaign).find(|it| it.part == part);
-            let own = found.copied().unwrap_or(TriedSeeds { first, part, count: 0, last });
-            let missing = last.map(|last| {
-                own.all(last)
-                    .saturating_sub(own.count)
-                    .saturating_sub(others.get(&number).copied().unwrap_or(0))
-            });
-            let is_missing = missing.map_or(found.is_none(), |count| count > 0);
-            if is_missing {
-                let mut seeds = (own.count..).map_while(|index| own.seed(index));
-                let from = seeds.find(|seed| !tried.iter().any(|other| other.includes(*seed)));
-                gaps.push(Gap { part, from: from.unwrap_or(first), count: missing });
-            }
-        }
+    for (first, shard_count) in campaigns {
+        add_campaign_gaps(tried, first, shard_count, &mut gaps);
     }
     gaps
+}
+
+/// Adds a gap for each unfinished shard of the campaign with this `first` seed and `shard_count`.
+fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &mut Vec<Gap>) {
+    let (members, outsiders): (Vec<TriedSeeds>, Vec<TriedSeeds>) =
+        tried.iter().partition(|shard| shard.first == first && shard.part.of == shard_count);
+    let last = members.iter().filter_map(|shard| shard.last).max();
+
+    // For each shard, count the seeds that other campaigns have tried in its place.
+    let mut tried_elsewhere: BTreeMap<u64, u64> = BTreeMap::new();
+    for seed in outsiders.into_iter().flat_map(TriedSeeds::seeds) {
+        if seed >= first && last.is_some_and(|last| seed <= last) {
+            *tried_elsewhere.entry((seed - first) % shard_count).or_default() += 1;
+        }
+    }
+
+    for number in 0..shard_count {
+        if gaps.len() == GAPS_MAX {
+            return;
+        }
+        let part = SeedShard { number, of: shard_count };
+        let stored = members.iter().find(|shard| shard.part == part);
+        let shard = stored.copied().unwrap_or(TriedSeeds { first, part, count: 0, last });
+
+        let elsewhere = tried_elsewhere.get(&number).copied().unwrap_or(0);
+        let missing =
+            last.map(|last| shard.all(last).saturating_sub(shard.count).saturating_sub(elsewhere));
+        let has_gap = match missing {
+            Some(count) => count > 0,
+            // Without a last seed, any shard that has run at all is complete.
+            None => stored.is_none(),
+        };
+        if has_gap {
+            let from = shard.first_missing(tried).unwrap_or(first);
+            gaps.push(Gap { part, from, count: missing });
+        }
+    }
 }
 
 #[cfg(test)]

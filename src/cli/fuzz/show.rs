@@ -21,43 +21,7 @@ pub(super) fn run(
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> CliResult {
-    let (seed, hash) = id.split_once('-').map_or((id, None), |(seed, hash)| (seed, Some(hash)));
-    let seed = seed.parse().map(Seed).map_err(|_| {
-        let hint = "expected a seed such as `42`, or the ID of a finding such as `42-9f3c`";
-        CliError::usage(format!("invalid `--show {id}`"), hint)
-    })?;
-    let server = super::on_server::probe(args.on_server.as_ref())?;
-    let mut is_stored_only = false;
-    let (campaign, cache) = match &args.out {
-        None => (super::campaign(args, server.as_ref())?, ShrinkCache::new()),
-        Some(dir) if campaign_args(args).is_empty() => {
-            let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
-            is_stored_only = state.server.is_some();
-            (campaign, state.cut)
-        }
-        Some(_) => {
-            let message = "with `--out`, `--show` takes the campaign's settings from the directory";
-            return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
-        }
-    };
-    if let Some(last) = exhaustive::last_case(&campaign).filter(|&last| seed.0 > last) {
-        let hint = format!("this search has the test cases 0 to {last}");
-        return Err(CliError::Usage(format!("invalid `--show {id}`"), hint));
-    }
-    let text = match hash {
-        None => replay::text(&campaign.plan(seed)),
-        Some(_) => match saved(&cache, id) {
-            None if !is_stored_only => {
-                jobs::pool(&args.jobs)?.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?
-            }
-            saved => saved,
-        }
-        .ok_or_else(|| {
-            let hint =
-                "pass the scenario and the options of the search that reported it, or its `--out`";
-            CliError::usage(format!("this campaign has no finding `{id}`"), hint)
-        })?,
-    };
+    let text = scenario_text(id, args)?;
 
     // The explanation is a comment, which `| sim run -` would drop.
     if !io::stdout().is_terminal() {
@@ -68,6 +32,68 @@ pub(super) fn run(
     }
     out.write_all(text.as_bytes())?;
     Ok(ExitStatus::Success)
+}
+
+/// Returns the scenario for `id`, which is `SEED` for a test case or `SEED-HASH` for a finding.
+fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
+    let seed = parse_seed(id)?;
+    let server = super::on_server::probe(args.on_server.as_ref())?;
+    let ShownCampaign { campaign, cache, can_rebuild } =
+        ShownCampaign::load(args, server.as_ref())?;
+    if let Some(last) = exhaustive::last_case(&campaign)
+        && seed.0 > last
+    {
+        let hint = format!("this search has the test cases 0 to {last}");
+        return Err(CliError::Usage(format!("invalid `--show {id}`"), hint));
+    }
+
+    let is_finding = id.contains('-');
+    if !is_finding {
+        return Ok(replay::text(&campaign.plan(seed)));
+    }
+
+    let mut text = saved(&cache, id);
+    if text.is_none() && can_rebuild {
+        text = jobs::pool(&args.jobs)?.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
+    }
+    text.ok_or_else(|| {
+        let hint =
+            "pass the scenario and the options of the search that reported it, or its `--out`";
+        CliError::usage(format!("this campaign has no finding `{id}`"), hint)
+    })
+}
+
+fn parse_seed(id: &str) -> CliResult<Seed> {
+    let digits = id.split_once('-').map_or(id, |(digits, _hash)| digits);
+    digits.parse().map(Seed).map_err(|_| {
+        let hint = "expected a seed such as `42`, or the ID of a finding such as `42-9f3c`";
+        CliError::usage(format!("invalid `--show {id}`"), hint)
+    })
+}
+
+/// The campaign in which `--show` looks up its argument.
+struct ShownCampaign {
+    campaign: Campaign,
+    cache: ShrinkCache,
+    /// False for a stored campaign that ran on a real server.
+    can_rebuild: bool,
+}
+
+impl ShownCampaign {
+    fn load(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<ShownCampaign> {
+        let Some(dir) = &args.out else {
+            let campaign = super::campaign(args, server)?;
+            return Ok(ShownCampaign { campaign, cache: ShrinkCache::new(), can_rebuild: true });
+        };
+        if !campaign_args(args).is_empty() {
+            let message = "with `--out`, `--show` takes the campaign's settings from the directory";
+            return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
+        }
+
+        let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
+        let can_rebuild = state.server.is_none();
+        Ok(ShownCampaign { campaign, cache: state.shrink_cache, can_rebuild })
+    }
 }
 
 fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
@@ -90,13 +116,13 @@ fn rebuilt(
     };
     let tally = tally.map_err(CliError::Rejected)?;
     let signature = tally.broken.keys().find(|signature| finding_id(seed, signature) == id);
-    Ok(signature.and_then(|signature| {
-        let shrunk = match server {
-            Some(server) => server.shrink(&campaign.plan(seed), signature, &|| false),
-            None => campaign.shrink(seed, signature),
-        };
-        Some(replay::diagnosed(&shrunk?, signature))
-    }))
+    let Some(signature) = signature else { return Ok(None) };
+
+    let shrunk = match server {
+        Some(server) => server.shrink(&campaign.plan(seed), signature, &|| false),
+        None => campaign.shrink(seed, signature),
+    };
+    Ok(shrunk.map(|shrunk| replay::diagnosed(&shrunk, signature)))
 }
 
 /// Returns the replay command for a campaign that is saved in `dir`.
@@ -114,10 +140,15 @@ pub(super) fn command(args: &SearchArgs) -> ReplayCommand {
 
 /// Prints a note if the replay commands depend on input that cannot be read again.
 pub(super) fn note_unsaved_input(args: &SearchArgs) {
-    let profile = Profile::named(&args.profile).is_none().then(|| Path::new(&args.profile));
-    let paths = args.scenario.as_deref().into_iter().chain(profile);
-    let mut streams = paths.filter(|it| input::is_stdin(it) || (it.exists() && !it.is_file()));
-    if let Some(path) = streams.next().filter(|_| args.out.is_none()) {
+    if args.out.is_some() {
+        return;
+    }
+
+    let mut inputs = Vec::from_iter(args.scenario.as_deref());
+    if Profile::named(&args.profile).is_none() {
+        inputs.push(Path::new(&args.profile));
+    }
+    if let Some(path) = inputs.into_iter().find(|path| is_stream(path)) {
         let name = load::name(path);
         input::note(&format!(
             "to replay a finding, supply {name} again or search with `--out DIR`"
@@ -125,21 +156,28 @@ pub(super) fn note_unsaved_input(args: &SearchArgs) {
     }
 }
 
+fn is_stream(path: &Path) -> bool {
+    input::is_stdin(path) || (path.exists() && !path.is_file())
+}
+
 /// Returns the arguments that determine which test case a seed stands for.
 fn campaign_args(args: &SearchArgs) -> Vec<String> {
-    let options = [
+    let mut options = vec![
         ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
         ("--as", args.version.clone()),
         ("--on-server", args.on_server.as_deref().map(text)),
         ("--without", args.without.clone()),
     ];
-    let set = args.set.iter().map(|setting| ("--set", Some(setting.clone())));
-    let options = options
-        .into_iter()
-        .chain(set)
-        .chain(exhaustive::options(&args.schedules))
-        .filter_map(|(name, value)| Some([name.to_owned(), value?]));
-    args.scenario.as_deref().map(text).into_iter().chain(options.flatten()).collect()
+    options.extend(args.set.iter().map(|setting| ("--set", Some(setting.clone()))));
+    options.extend(exhaustive::options(&args.schedules));
+
+    let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
+    for (option, value) in options {
+        if let Some(value) = value {
+            words.extend([option.to_owned(), value]);
+        }
+    }
+    words
 }
 
 fn text(path: &Path) -> String {

@@ -1,0 +1,239 @@
+//! The format of `campaign.json`, including the forms that older builds wrote.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cli::fuzz::directory::CampaignState;
+use crate::cli::fuzz::on_server::ServerRecord;
+use crate::cli::fuzz::seeds::TriedSeeds;
+use sim_engine::invariants::Harm;
+use sim_fuzz::campaign::{Hit, ShrinkCache};
+use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_fuzz::exhaustive::{Numbering, SearchBounds};
+use sim_fuzz::on_server::ServerEvidence;
+use sim_fuzz::report::replay;
+use sim_fuzz::shrink::Shrunk;
+use sim_fuzz::tally::Tally;
+use sim_fuzz::{Signature, harm};
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::located::Located;
+use sim_store::rules::Version;
+
+/// The format version of the file. Increase it whenever a test case can get another verdict: older
+/// versions are still accepted, but their results are kept apart (see `fuzz::earlier`). Version 1
+/// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
+/// the faults that overlapped it.
+/// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
+/// Up to version 5, several checks had false alarms, and a finding had the harm of its whole run.
+pub(super) const VERSION: u32 = 6;
+/// The last format version whose exhaustive searches use [`Numbering::Original`].
+const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
+/// The program version. Seeds and results are not comparable across versions.
+const PROGRAM: &str = env!("CARGO_PKG_VERSION");
+
+/// The serialised form of [`CampaignState`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct CampaignFile {
+    v: u32,
+    program: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) exhaustive: Option<SearchBounds>,
+    tried: Vec<TriedSeeds>,
+    tally: Tally,
+    cut: Vec<StoredShrink>,
+    #[serde(default)]
+    likely: Vec<StoredTriage<Option<RuleChange>>>,
+    /// Missing in files written by older builds.
+    #[serde(default)]
+    explained: Option<Vec<StoredTriage<bool>>>,
+    #[serde(default)]
+    found: Vec<StoredFinding>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    server: Option<ServerRecord>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredShrink {
+    seed: u64,
+    breaks: Signature,
+    /// The shrunk scenario, or `None` if the violation could not be reproduced.
+    left: Option<String>,
+    proposals: u64,
+    /// Missing in files written by older builds, in which case the cause is recomputed.
+    #[serde(default)]
+    cause: Option<ViolationCause>,
+    #[serde(default)]
+    versions: Vec<String>,
+    /// Missing in files written by older builds, in which case the scenario is run again.
+    #[serde(default)]
+    harm: Option<Harm>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    on_server: Option<ServerEvidence>,
+}
+
+impl StoredShrink {
+    fn new((signature, seed): &Hit, shrunk: Option<&Shrunk>) -> StoredShrink {
+        let versions = shrunk.iter().flat_map(|shrunk| &shrunk.versions);
+        StoredShrink {
+            seed: *seed,
+            breaks: signature.clone(),
+            left: shrunk.map(|shrunk| replay::text(&shrunk.file)),
+            proposals: shrunk.map_or(0, |shrunk| shrunk.proposals),
+            harm: shrunk.map(|shrunk| shrunk.harm),
+            on_server: shrunk.and_then(|shrunk| shrunk.on_server.clone()),
+            cause: shrunk.map(|shrunk| shrunk.cause.clone()),
+            versions: versions.map(|&name| name.to_owned()).collect(),
+        }
+    }
+
+    /// Returns the cache entry, or `None` if its scenario no longer parses and must be shrunk again.
+    fn into_entry(self) -> Option<(Hit, Option<Shrunk>)> {
+        let mut shrunk = None;
+        if let Some(text) = &self.left {
+            let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
+            shrunk = Some(self.restore(file));
+        }
+        Some(((self.breaks, self.seed), shrunk))
+    }
+
+    /// Combines the parsed scenario with the stored analysis, and recomputes any missing part.
+    fn restore(&self, mut file: ScenarioFile) -> Shrunk {
+        // The stored title may contain an older wording of the violation message.
+        file.title = Some(Located::new(self.breaks.to_string()));
+
+        let ViolationOrigin { cause, versions } = match self.cause.clone() {
+            Some(cause) => ViolationOrigin { cause, versions: self.known_versions().collect() },
+            None => ViolationOrigin::of(&file, &self.breaks),
+        };
+        let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
+        let on_server = self.on_server.clone();
+        Shrunk { file, proposals: self.proposals, cause, versions, harm, on_server }
+    }
+
+    /// Returns the stored versions that this build models.
+    fn known_versions(&self) -> impl Iterator<Item = &'static str> {
+        let names = Version::with_patches().map(|(name, _)| name);
+        names.filter(|name| self.versions.iter().any(|stored| stored == name))
+    }
+}
+
+/// A stored triage result: either the likely fix for a violation, or a flag that says whether
+/// earlier findings explain it.
+#[derive(Serialize, Deserialize)]
+struct StoredTriage<T> {
+    seed: u64,
+    breaks: Signature,
+    ends: T,
+}
+
+impl<T: Copy> StoredTriage<T> {
+    fn list(results: &BTreeMap<Hit, T>) -> Vec<Self> {
+        results
+            .iter()
+            .map(|((signature, seed), &ends)| Self { seed: *seed, breaks: signature.clone(), ends })
+            .collect()
+    }
+
+    fn into_entry(self) -> (Hit, T) {
+        ((self.breaks, self.seed), self.ends)
+    }
+}
+
+/// A stored finding, identified by its seed and signature.
+#[derive(Serialize, Deserialize)]
+struct StoredFinding {
+    seed: u64,
+    breaks: Signature,
+    also: Vec<Signature>,
+}
+
+impl StoredFinding {
+    fn into_entry(self) -> (Hit, Vec<Signature>) {
+        ((self.breaks, self.seed), self.also)
+    }
+}
+
+impl CampaignFile {
+    /// Parses the file, unless an incompatible build has written it.
+    pub(super) fn parse(text: &str) -> Result<CampaignFile, String> {
+        /// The version fields, which are checked before parsing the rest of the file.
+        #[derive(Deserialize)]
+        struct FormatHead {
+            v: u32,
+            program: String,
+        }
+
+        let head: FormatHead = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        if !(1..=VERSION).contains(&head.v) {
+            return Err(format!("its format version {} is not supported", head.v));
+        }
+        if head.program != PROGRAM {
+            return Err(format!(
+                "it was created by sim {}, but this is sim {PROGRAM}",
+                head.program
+            ));
+        }
+        serde_json::from_str(text).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn numbering(&self) -> Numbering {
+        if self.v <= LAST_WITH_ORIGINAL_NUMBERING {
+            Numbering::Original
+        } else {
+            Numbering::Current
+        }
+    }
+}
+
+impl From<&CampaignState> for CampaignFile {
+    fn from(state: &CampaignState) -> CampaignFile {
+        let cache = &state.shrink_cache;
+        let shrunk =
+            cache.shrunk.iter().map(|(hit, shrunk)| StoredShrink::new(hit, shrunk.as_ref()));
+        let found = cache.found.iter().map(|((signature, seed), also)| StoredFinding {
+            seed: *seed,
+            breaks: signature.clone(),
+            also: also.clone(),
+        });
+
+        CampaignFile {
+            // Violations are always written as IDs, which version 1 lacks.
+            v: state.generation(),
+            program: PROGRAM.to_owned(),
+            exhaustive: state.exhaustive.clone(),
+            tried: state.tried.clone(),
+            tally: state.tally.clone(),
+            cut: shrunk.collect(),
+            likely: StoredTriage::list(&cache.likely),
+            explained: Some(StoredTriage::list(&cache.explained)),
+            found: found.collect(),
+            server: state.server.clone(),
+        }
+    }
+}
+
+impl From<CampaignFile> for CampaignState {
+    fn from(file: CampaignFile) -> CampaignState {
+        let shrunk: BTreeMap<_, _> =
+            file.cut.into_iter().filter_map(StoredShrink::into_entry).collect();
+        let likely: BTreeMap<_, _> =
+            file.likely.into_iter().map(StoredTriage::into_entry).collect();
+        let explained = match file.explained {
+            Some(entries) => entries.into_iter().map(StoredTriage::into_entry).collect(),
+            // Older builds did not store this field. Treat all violations triaged by those builds
+            // as unexplained.
+            None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
+        };
+        let found = file.found.into_iter().map(StoredFinding::into_entry).collect();
+
+        CampaignState {
+            version: file.v,
+            exhaustive: file.exhaustive,
+            tried: file.tried,
+            tally: file.tally,
+            shrink_cache: ShrinkCache { shrunk, likely, explained, found },
+            server: file.server,
+        }
+    }
+}
