@@ -7,8 +7,9 @@ mod supervisor;
 mod tls;
 
 use std::io::{self, Write as _};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::process::Command;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -22,6 +23,7 @@ use crate::cli::serve::faults::FaultRun;
 use crate::cli::serve::imported::ImportedFiles;
 use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
+use crate::cli::serve::tls::AuthorityFile;
 use crate::live::{LiveCluster, ServerError, Speed, free_port};
 use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
@@ -33,6 +35,7 @@ use sim_servers::verify::foreign_addresses;
 /// The number of attempts to find free ports. Retries are needed because another process may take a
 /// port before it is bound.
 const TRIES: usize = 10;
+const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// An error while starting or serving the cluster.
 enum ServeError {
@@ -65,131 +68,215 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     }
 }
 
+/// Starts the cluster, opens its ports, and serves clients until the session ends.
 fn serve(
     args: &ServeArgs,
     origin: &ScenarioOrigin,
     err: &mut dyn io::Write,
 ) -> Result<ExitStatus, ServeError> {
-    let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
-    let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
-    let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
-    let file = scenario(args, origin, &reload)?;
-    let begin = || LiveSession::begin(&origin.dated(&file), &reload);
-    let session = begin().map_err(|rejected| origin.error(&rejected))?;
+    let path = scenario_path(args);
+    let name = load::name(path);
+    let imported = ImportedFiles::new(ScenarioFiles::of(path));
+    let load_plan = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
+    let file = scenario(args, origin, &load_plan)?;
+
+    // The server begins another session for each reset. Only the first may read from the disk.
+    let begin_session = || LiveSession::begin(&origin.dated(&file), &load_plan);
+    let session = begin_session().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
-    if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
-        let message =
-            "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
-        return Err(CliError::usage(message, "remove `--speed`").into());
-    }
-    let plan = session.plan();
-    let virtual_nodes = plan.roster.all().filter(|node| !plan.nodes[node.index()].real);
-    let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| session.address(node)).collect();
-    if nodes.is_empty() {
-        let message = "the scenario has only real servers and no virtual nodes".to_owned();
-        return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table").into());
-    }
-    let local = IpAddr::from([127, 0, 0, 1]);
-    let control = SocketAddr::new(args.bind.unwrap_or(local), control_port(args, &nodes)?);
+
+    let speed = speed(args, session.plan())?;
+    let endpoints = ServedEndpoints::of(args, &session)?;
     let recording =
         args.save.as_deref().map(|path| OutputFile::at(path, RECORDINGS)).transpose()?;
+
     raise_file_limit();
-    let speed = match args.speed {
-        ServeSpeed::Real => Speed::Real,
-        ServeSpeed::Max => Speed::Max,
-        ServeSpeed::Step => Speed::Step,
-    };
-    let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
-    let mut server = server.map_err(ServeError::Bind)?;
-    server.on_note(|note| drop(writeln!(io::stderr(), "note: {note}")));
-    let authority = args.tls.then(|| tls::enable(args, &mut server)).transpose()?;
-    let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
-    let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
-    let mut fault = FaultRun::start(&args.verdict);
-    let command = args.command.split_first().map(|(program, words)| {
-        let mut command = Command::new(program);
-        command.args(words).env("SIM_PORT", control.port().to_string());
-        // A listener on the wildcard address is also reachable through loopback.
-        let ip = if first.ip().is_unspecified() { local } else { first.ip() };
-        let scheme = if args.tls { "rediss" } else { "redis" };
-        command.envs(authority.as_ref().map(|file| ("SIM_TLS_CA", &file.path)));
-        command.env("REDIS_URL", format!("{scheme}://{}", SocketAddr::new(ip, first.port())));
-        fault.iter().for_each(|fault| fault.prepare(&mut command));
-        command
+    let mut server =
+        LiveCluster::open_at(args.bind, session, &begin_session, endpoints.control, speed)
+            .map_err(ServeError::Bind)?;
+    server.on_note(|note| {
+        let _ = writeln!(io::stderr(), "note: {note}");
     });
-    let announce = || {
-        // Keep serving even if stderr is closed.
-        let _ = writeln!(err, "ready: {first} to {}, control at {}", last.port(), control.port());
-        if let Some(file) = &authority {
-            let _ = writeln!(err, "TLS: clients must trust {}", file.path.display());
-        }
-    };
-    let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
+    Ok(serve_clients(args, server, &endpoints, recording, err)?)
+}
+
+/// Starts the command after `--`, if any, and serves until the session ends. Then saves the results.
+fn serve_clients(
+    args: &ServeArgs,
+    mut server: LiveCluster<'_>,
+    endpoints: &ServedEndpoints,
+    recording: Option<OutputFile>,
+    err: &mut dyn io::Write,
+) -> CliResult {
+    let authority = if args.tls { Some(tls::enable(args, &mut server)?) } else { None };
+    let mut fault = FaultRun::start(&args.verdict);
+    let command = client_command(args, endpoints, authority.as_ref(), fault.as_ref());
+    let supervisor = Supervisor::start(command, || endpoints.announce(authority.as_ref(), err))
+        .map_err(cannot_start)?;
+
     let served = server.serve_driven(
         || supervisor.control(),
-        |session| fault.as_mut().map_or(ControlFlow::Continue(()), |fault| fault.drive(session)),
+        |session| match &mut fault {
+            Some(fault) => fault.drive(session),
+            None => ControlFlow::Continue(()),
+        },
     );
     let _ = write!(err, "{}", server.unmodelled());
+
     // The server is dropped after the recording is saved. This closes the ports even if the command
     // is still running.
-    let (saved, exit_code) = supervisor.finish(move || match fault {
-        Some(fault) => fault.finish(&mut server),
-        None => recording.map_or(Ok(()), |file| save(&file, server.session())),
+    let (saved, exit_code) = supervisor.finish(move || match (fault, recording) {
+        (Some(fault), _) => fault.finish(&mut server),
+        (None, Some(file)) => save(&file, server.session()),
+        (None, None) => Ok(()),
     });
+
     served.map_err(server_error)?;
     saved?;
     match exit_code {
         Some(0) | None => Ok(ExitStatus::Success),
-        Some(code) => Err(CliError::ChildExited(code).into()),
+        Some(code) => Err(CliError::ChildExited(code)),
     }
+}
+
+/// The addresses at which clients reach the virtual nodes and the control port.
+struct ServedEndpoints {
+    first_node: SocketAddr,
+    last_port: u16,
+    control: SocketAddr,
+}
+
+impl ServedEndpoints {
+    fn of(args: &ServeArgs, session: &LiveSession<'_>) -> CliResult<ServedEndpoints> {
+        let plan = session.plan();
+        let virtual_nodes = plan.roster.all().filter(|node| !plan.nodes[node.index()].real);
+        let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| session.address(node)).collect();
+        let (Some(first), Some(last)) = (nodes.first(), nodes.last()) else {
+            let message = "the scenario has only real servers and no virtual nodes";
+            return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table"));
+        };
+
+        Ok(ServedEndpoints {
+            first_node: SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port()),
+            last_port: last.port(),
+            control: SocketAddr::new(args.bind.unwrap_or(LOOPBACK), control_port(args, &nodes)?),
+        })
+    }
+
+    fn announce(&self, authority: Option<&AuthorityFile>, err: &mut dyn io::Write) {
+        let ServedEndpoints { first_node, last_port, control } = self;
+        // Keep serving even if stderr is closed.
+        let _ = writeln!(err, "ready: {first_node} to {last_port}, control at {}", control.port());
+        if let Some(file) = authority {
+            let _ = writeln!(err, "TLS: clients must trust {}", file.path.display());
+        }
+    }
+}
+
+/// Builds the command after `--`, with the environment variables that lead it to the cluster.
+fn client_command(
+    args: &ServeArgs,
+    endpoints: &ServedEndpoints,
+    authority: Option<&AuthorityFile>,
+    fault: Option<&FaultRun<'_>>,
+) -> Option<Command> {
+    let (program, arguments) = args.command.split_first()?;
+
+    // A listener on the wildcard address is also reachable through loopback.
+    let mut address = endpoints.first_node;
+    if address.ip().is_unspecified() {
+        address.set_ip(LOOPBACK);
+    }
+    let scheme = if args.tls { "rediss" } else { "redis" };
+
+    let mut command = Command::new(program);
+    command.args(arguments);
+    command.env("SIM_PORT", endpoints.control.port().to_string());
+    command.env("REDIS_URL", format!("{scheme}://{address}"));
+    if let Some(file) = authority {
+        command.env("SIM_TLS_CA", &file.path);
+    }
+    if let Some(fault) = fault {
+        fault.prepare(&mut command);
+    }
+    Some(command)
+}
+
+fn speed(args: &ServeArgs, plan: &Plan) -> CliResult<Speed> {
+    if args.speed != ServeSpeed::Real && plan.nodes.iter().any(|node| node.real) {
+        let message = "`--speed` cannot be used with real servers, which run on the wall clock";
+        return Err(CliError::usage(message, "remove `--speed`"));
+    }
+    Ok(match args.speed {
+        ServeSpeed::Real => Speed::Real,
+        ServeSpeed::Max => Speed::Max,
+        ServeSpeed::Step => Speed::Step,
+    })
+}
+
+fn scenario_path(args: &ServeArgs) -> &Path {
+    args.file.as_deref().unwrap_or(Path::new("session"))
 }
 
 /// Applies `--port` to the scenario and checks the result.
 fn scenario(
     args: &ServeArgs,
     origin: &ScenarioOrigin,
-    read: &dyn Fn(&str) -> Result<Plan, Box<Rejected>>,
+    load_plan: &dyn Fn(&str) -> Result<Plan, Box<Rejected>>,
 ) -> CliResult<ScenarioFile> {
-    let check = |file: &ScenarioFile| LiveSession::check(file, read);
-    let without_port = || check(&origin.file).map_err(|rejected| origin.error(&rejected));
     let file = match args.port {
         None => origin.file.clone(),
         Some(0) => {
-            let count = u16::try_from(without_port()?.nodes.len()).unwrap_or(u16::MAX);
-            origin.at_port(free_port(count).map_err(|error| server_error(error.into()))?)?
+            let plan = LiveSession::check(&origin.file, load_plan)
+                .map_err(|rejected| origin.error(&rejected))?;
+            let node_count = u16::try_from(plan.nodes.len()).unwrap_or(u16::MAX);
+            let first_port = free_port(node_count).map_err(|error| server_error(error.into()))?;
+            origin.at_port(first_port)?
         }
         Some(port) => origin.at_port(port)?,
     };
-    let plan =
-        check(&file).map_err(|rejected| match args.port.is_some() && without_port().is_ok() {
-            true => origin.port_error(&rejected),
-            false => origin.error(&rejected),
-        })?;
-    let has_real_servers = plan.nodes.iter().any(|node| node.real);
-    let diagnostics = if has_real_servers { foreign_addresses(&plan) } else { Vec::new() };
-    match diagnostics.is_empty() {
-        true => Ok(file),
-        false => Err(origin.error(&Rejected { source: plan.source, diagnostics })),
+
+    let plan = LiveSession::check(&file, load_plan).map_err(|rejected| {
+        // Blame `--port` if the scenario is valid without it.
+        if args.port.is_some() && LiveSession::check(&origin.file, load_plan).is_ok() {
+            origin.port_error(&rejected)
+        } else {
+            origin.error(&rejected)
+        }
+    })?;
+
+    if plan.nodes.iter().any(|node| node.real) {
+        let diagnostics = foreign_addresses(&plan);
+        if !diagnostics.is_empty() {
+            return Err(origin.error(&Rejected { source: plan.source, diagnostics }));
+        }
     }
+    Ok(file)
 }
 
 /// Checks the scenario, and returns true if its cluster cannot be moved to free ports.
 fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool> {
     /// A first port that a scenario is unlikely to name.
     const ELSEWHERE: u16 = 21_357;
-    let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
-    let (name, files) = (load::name(path), ScenarioFiles::of(path));
-    let read = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &files);
-    let file = scenario(args, origin, &read)?;
+
+    let path = scenario_path(args);
+    let name = load::name(path);
+    let files = ScenarioFiles::of(path);
+    let load_plan = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &files);
+    let file = scenario(args, origin, &load_plan)?;
     if file.node.iter().any(|node| node.value.real.as_ref().is_some_and(|real| real.value)) {
         let message = "`--faults` cannot be used with real servers";
         return Err(CliError::usage(message, "remove the nodes that have `real = true`"));
     }
-    let can_move = || {
-        let moved = origin.at_port(ELSEWHERE);
-        file.node.is_empty() && moved.is_ok_and(|file| LiveSession::check(&file, &read).is_ok())
-    };
-    Ok(args.port.is_some_and(|port| port != 0) || !can_move())
+
+    // Both `--port N` and `[[node]]` tables name ports explicitly.
+    if args.port.is_some_and(|port| port != 0) || !file.node.is_empty() {
+        return Ok(true);
+    }
+
+    // So may the steps, in which case the scenario is invalid at any other port.
+    let Ok(moved) = origin.at_port(ELSEWHERE) else { return Ok(true) };
+    Ok(LiveSession::check(&moved, &load_plan).is_err())
 }
 
 fn cannot_start(error: RealError) -> CliError {

@@ -51,16 +51,19 @@ pub(super) struct ScenarioOrigin {
 }
 
 impl ScenarioOrigin {
+    /// Reads the scenario, and applies every option except `--port`.
     pub(super) fn read(args: &ServeArgs) -> CliResult<ScenarioOrigin> {
         let (name, bytes) = match &args.file {
             Some(path) => (load::name(path), load::text(path)?),
             None => (DEFAULT_NAME.to_owned(), DEFAULT_SCENARIO.as_bytes().to_vec()),
         };
         let mut overrides: Vec<String> = args.set.clone();
-        overrides.extend(args.version.iter().map(|version| version_key(version)));
+        overrides.extend(args.version.as_deref().map(version_key));
         overrides.extend(args.seed.map(|seed| format!("seed={seed}")));
         let mut file =
             sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
+
+        // Remember which key each option sets, so that errors can point to the option.
         let mut options = Vec::new();
         for address in &args.real {
             let key = format!("node.{}", file.node.len());
@@ -72,17 +75,13 @@ impl ScenarioOrigin {
                 ..NodeTable::default()
             }));
         }
-        options.extend(args.port.map(|port| OptionOrigin {
-            key: "cluster.first-port".to_owned(),
-            option: format!("--port {port}"),
-        }));
+        if let Some(port) = args.port {
+            let key = "cluster.first-port".to_owned();
+            options.push(OptionOrigin { key, option: format!("--port {port}") });
+        }
+
         let starts_now = file.start.is_none();
-        file.start.get_or_insert_with(present_date);
-        let network = file.network.get_or_insert_with(NetworkTable::default);
-        network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));
-        network.pod_network.get_or_insert_with(|| Located::new(POD_NETWORK.to_owned()));
-        let host = file.host.get_or_insert_with(HostTable::default);
-        host.first_pid.get_or_insert_with(|| Located::new(FIRST_PID));
+        add_serving_defaults(&mut file);
         Ok(ScenarioOrigin { name, bytes, overrides, options, starts_now, file })
     }
 
@@ -117,8 +116,9 @@ impl ScenarioOrigin {
     pub(super) fn port_error(&self, generated: &Rejected) -> CliError {
         let mut rejected = self.relocated(generated);
         rejected.diagnostics.truncate(1);
-        for first in &mut rejected.diagnostics {
-            if rejected.source.piece(first.span.start).start == 0 && self.name != DEFAULT_NAME {
+        if let Some(first) = rejected.diagnostics.first_mut() {
+            let is_in_scenario = rejected.source.piece(first.span.start).start == 0;
+            if is_in_scenario && self.name != DEFAULT_NAME {
                 first.label = format!("with `--port`: {}", first.message);
                 first.message =
                     "`--port` cannot be combined with a scenario that names ports".into();
@@ -133,6 +133,18 @@ impl ScenarioOrigin {
     }
 }
 
+/// Fills in the unset keys whose usual defaults do not suit real clients.
+fn add_serving_defaults(file: &mut ScenarioFile) {
+    file.start.get_or_insert_with(present_date);
+
+    let network = file.network.get_or_insert_with(NetworkTable::default);
+    network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));
+    network.pod_network.get_or_insert_with(|| Located::new(POD_NETWORK.to_owned()));
+
+    let host = file.host.get_or_insert_with(HostTable::default);
+    host.first_pid.get_or_insert_with(|| Located::new(FIRST_PID));
+}
+
 /// Returns the default start date. It is the current time, because clients compare timestamps with
 /// their own clock.
 fn present_date() -> Located<String> {
@@ -142,7 +154,7 @@ fn present_date() -> Located<String> {
 /// Strips source locations that point into the default scenario, since the user did not write it.
 fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     let Rejected { source, diagnostics } = &mut *rejected;
-    let is_built_in = |at: usize| source.piece(at).name == DEFAULT_NAME;
+    let is_built_in = |offset: usize| source.piece(offset).name == DEFAULT_NAME;
     if let Some(error) = diagnostics.iter().find(|error| is_built_in(error.span.start)) {
         let message = format!("{}: {}", error.message, error.label);
         return CliError::Usage(message, error.hint.clone().unwrap_or_default());

@@ -21,6 +21,31 @@ const TICK: Duration = Duration::from_millis(10);
 /// both its child and its process group.
 const REPEAT: Duration = Duration::from_millis(500);
 
+/// The number of the latest termination signal that has not been handled, or 0.
+pub(super) struct PendingSignal(Arc<AtomicUsize>);
+
+impl PendingSignal {
+    /// Installs handlers for SIGINT and SIGTERM, and for SIGHUP unless it may be ignored.
+    pub(super) fn register() -> PendingSignal {
+        let mut signals = vec![RawSignal::INT, RawSignal::TERM];
+        if is_ignored(RawSignal::HUP) == Some(false) {
+            signals.push(RawSignal::HUP);
+        }
+
+        let pending = Arc::new(AtomicUsize::new(0));
+        for signal in signals {
+            // If registration fails, the signal kills this process, and its children follow.
+            let number = signal.as_raw();
+            let _ = flag::register_usize(number, pending.clone(), number as usize);
+        }
+        PendingSignal(pending)
+    }
+
+    pub(super) fn take(&self) -> Option<Signal> {
+        Signal::from_number(self.0.swap(0, Ordering::Relaxed))
+    }
+}
+
 /// The handle of the supervising thread.
 pub(super) struct Supervisor {
     flags: Arc<SupervisorFlags>,
@@ -45,22 +70,27 @@ impl Supervisor {
         command: Option<Command>,
         announce: impl FnOnce(),
     ) -> Result<Supervisor, RealError> {
-        let (pending, suspends) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-        let hang_up = (is_ignored(RawSignal::HUP) == Some(false)).then_some(RawSignal::HUP);
-        for signal in [RawSignal::INT, RawSignal::TERM].into_iter().chain(hang_up) {
-            // If registration fails, the signal kills this process, and the process group guard
-            // then kills the command.
-            let _ =
-                flag::register_usize(signal.as_raw(), pending.clone(), signal.as_raw() as usize);
-        }
+        let pending = PendingSignal::register();
+        let suspends = Arc::new(AtomicBool::new(false));
         if command.is_some() && is_ignored(RawSignal::TSTP) != Some(true) {
             let _ = flag::register(RawSignal::TSTP.as_raw(), suspends.clone());
         }
+
         announce();
-        let command =
-            command.map(|mut command| SupervisedCommand::spawn(&mut command)).transpose()?;
+        let command = match command {
+            Some(mut command) => Some(SupervisedCommand::spawn(&mut command)?),
+            None => None,
+        };
+
         let flags = Arc::new(SupervisorFlags::default());
-        let supervision = Supervision { flags: flags.clone(), pending, suspends, command };
+        let supervision = Supervision {
+            flags: flags.clone(),
+            pending,
+            suspends,
+            command,
+            first_signal: None,
+            exit_code: None,
+        };
         Ok(Supervisor { flags, thread: thread::spawn(move || supervision.run()) })
     }
 
@@ -89,67 +119,90 @@ impl Supervisor {
 
 struct Supervision {
     flags: Arc<SupervisorFlags>,
-    /// The number of the signal received since the last tick, or 0.
-    pending: Arc<AtomicUsize>,
+    pending: PendingSignal,
+    /// The first termination signal, and the time since it arrived.
+    first_signal: Option<(Signal, Stopwatch)>,
+    exit_code: Option<u8>,
     suspends: Arc<AtomicBool>,
     command: Option<SupervisedCommand>,
 }
 
 impl Supervision {
+    /// Supervises until the command has ended and the session is saved. Returns the exit code.
     fn run(mut self) -> Option<u8> {
-        let mut first: Option<(Signal, Stopwatch)> = None;
-        let (mut exit_code, mut stopping) = (None, None);
+        let mut grace_watch = None;
         loop {
-            let has_stopped = self.flags.has_stopped.load(Ordering::Relaxed);
-            if let Some(signal) = Signal::from_number(self.pending.swap(0, Ordering::Relaxed)) {
-                match &first {
-                    None => {
-                        first = Some((signal, Stopwatch::start()));
-                        self.forward(signal);
-                    }
-                    Some((_, since)) if since.elapsed() < REPEAT => {}
-                    // Dropping the command kills it.
-                    Some(_) if self.command.take().is_some() => {}
-                    Some(_) => signal.exit(),
-                }
+            let server_has_stopped = self.flags.has_stopped.load(Ordering::Relaxed);
+            if let Some(signal) = self.pending.take() {
+                self.handle_signal(signal);
             }
-            if let Some(command) = &mut self.command {
-                if self.suspends.swap(false, Ordering::Relaxed) {
-                    command.suspend();
-                }
-                if has_stopped {
-                    command.terminate(RawSignal::TERM);
-                }
-                if let Some(code) = command.poll() {
-                    self.command = None;
-                    // After SIM SHUTDOWN, ignore the command's exit code, because the command was
-                    // terminated by our own SIGTERM.
-                    exit_code = Some(code).filter(|_| !has_stopped);
-                    self.flags.stops.store(true, Ordering::Relaxed);
-                }
-            }
-            if let (None, Some((signal, _))) = (&self.command, &first) {
+            self.poll_command(server_has_stopped);
+
+            // After a signal, the server keeps running until the command has ended.
+            if self.command.is_none()
+                && let Some((signal, _)) = self.first_signal
+            {
                 self.flags.stops.store(true, Ordering::Relaxed);
-                exit_code = Some(signal.exit_code());
+                self.exit_code = Some(signal.exit_code());
+
                 // The server cannot be interrupted during SIM RESET or a long-running command, so
                 // exit once the grace period has expired.
-                if !has_stopped
-                    && stopping.get_or_insert_with(Stopwatch::start).elapsed() > GRACE_PERIOD
-                {
+                let waited = grace_watch.get_or_insert_with(Stopwatch::start).elapsed();
+                if !server_has_stopped && waited > GRACE_PERIOD {
                     signal.give_up();
                 }
             }
+
             if self.command.is_none() && self.flags.is_saved.load(Ordering::Relaxed) {
-                return exit_code;
+                return self.exit_code;
             }
             thread::park_timeout(TICK);
         }
     }
 
+    /// Forwards the first signal. A later one kills the command or, if that is gone, this process.
+    fn handle_signal(&mut self, signal: Signal) {
+        let Some((_, since_first)) = self.first_signal else {
+            self.first_signal = Some((signal, Stopwatch::start()));
+            self.forward(signal);
+            return;
+        };
+        if since_first.elapsed() < REPEAT {
+            return;
+        }
+
+        if self.command.is_none() {
+            signal.exit();
+        }
+        // Dropping the command kills it.
+        self.command = None;
+    }
+
+    /// Suspends or terminates the command if that is due, and stops the server once it has exited.
+    fn poll_command(&mut self, server_has_stopped: bool) {
+        let Some(command) = &mut self.command else { return };
+        let must_suspend = self.suspends.swap(false, Ordering::Relaxed);
+        if must_suspend {
+            command.suspend();
+        }
+        if server_has_stopped {
+            command.terminate(RawSignal::TERM);
+        }
+
+        let Some(code) = command.poll() else { return };
+        self.command = None;
+        // After SIM SHUTDOWN, ignore the command's exit code, because the command was terminated by
+        // our own SIGTERM.
+        if !server_has_stopped {
+            self.exit_code = Some(code);
+        }
+        self.flags.stops.store(true, Ordering::Relaxed);
+    }
+
     fn forward(&mut self, signal: Signal) {
         self.flags.cancels_wait.store(true, Ordering::Relaxed);
-        if let (Some(command), Some(signal)) =
-            (&mut self.command, RawSignal::from_named_raw(signal.number()))
+        if let Some(command) = &mut self.command
+            && let Some(signal) = RawSignal::from_named_raw(signal.number())
         {
             command.terminate(signal);
         }

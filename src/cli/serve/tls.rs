@@ -23,8 +23,10 @@ pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResul
 
     /// The first line of the file. It protects other certificates from being overwritten.
     const HEADER: &str = "# The certificate authority of one run of sim serve\n";
-    const AUTHORITIES: OutputKind =
-        OutputKind { name: "a certificate from `sim serve`", matches: |it| it.starts_with(HEADER) };
+    const AUTHORITIES: OutputKind = OutputKind {
+        name: "a certificate from `sim serve`",
+        matches: |text| text.starts_with(HEADER),
+    };
 
     let failed = |error| CliError::Create("the TLS certificate".to_owned(), error);
     let (path, directory) = match &args.tls_ca {
@@ -34,9 +36,11 @@ pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResul
             (directory.path().join("ca.pem"), Some(directory))
         }
     };
+
     let authority = TlsAuthority::generate().map_err(failed)?;
     OutputFile::at(&path, AUTHORITIES)?.write(|out| write!(out, "{HEADER}{}", authority.pem()))?;
     server.require_tls(authority);
+
     // The command may change its working directory.
     Ok(AuthorityFile { path: std::path::absolute(path).map_err(failed)?, _directory: directory })
 }

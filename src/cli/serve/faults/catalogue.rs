@@ -40,8 +40,12 @@ pub(super) enum FaultAction {
     Step(String),
     /// Sends commands to a node, as an administrator would.
     Send(NodeNo, Vec<Args>),
-    /// Sends MIGRATE for the keys in these slots until the first node has none left.
-    Migrate(NodeNo, NodeNo, Vec<Slot>),
+    /// Sends MIGRATE for the keys in these slots until the source has none left.
+    Migrate {
+        source: NodeNo,
+        destination: NodeNo,
+        slots: Vec<Slot>,
+    },
     /// Sends CLUSTER FAILOVER to a replica, again after each timeout, until it is a master.
     Promote(NodeNo),
     Sleep(Span),
@@ -98,30 +102,38 @@ pub(super) fn actions(
     session: &LiveSession<'_>,
 ) -> Result<Vec<FaultAction>, &'static str> {
     use FaultAction::{Await, Promote, Sleep, Step};
-    let (world, master) = (session.world(), target.master);
+    let world = session.world();
+    let master = target.master;
     let name = session.plan().name(master);
-    let replica = ShardLayout::replicas(world, master).first().copied();
-    let replica = replica.ok_or("the master has no replica");
-    let replaced = |step: &str| {
-        let takeover = Await(FaultGoal::Replaced(master, target.slot));
-        replica.map(|_| vec![Step(format!("{step} {name}")), takeover])
-    };
-    let returning = |step: &str, end: String| {
-        replaced(step).map(|actions| [actions, vec![Sleep(REPLACED_FOR), Step(end)]].concat())
-    };
+
     let mut actions = match fault {
         FaultName::All | FaultName::Baseline => return Ok(Vec::new()),
-        FaultName::Kill => replaced("kill")?,
-        FaultName::Freeze => replaced("pause")?,
-        FaultName::FreezeResume => returning("pause", format!("resume {name}"))?,
-        FaultName::PowerOff => replaced("power-off")?,
-        FaultName::Partition => returning("isolate", "heal".to_owned())?,
-        // Older releases hold the old master's clients for 10 s, although the failover is over.
-        FaultName::Failover => vec![
-            Await(FaultGoal::Synced(replica?)),
-            Promote(replica?),
-            Await(FaultGoal::Unpaused(master)),
+        FaultName::Kill => vec![Step(format!("kill {name}")), await_takeover(target, world)?],
+        FaultName::Freeze => vec![Step(format!("pause {name}")), await_takeover(target, world)?],
+        FaultName::FreezeResume => vec![
+            Step(format!("pause {name}")),
+            await_takeover(target, world)?,
+            Sleep(REPLACED_FOR),
+            Step(format!("resume {name}")),
         ],
+        FaultName::PowerOff => {
+            vec![Step(format!("power-off {name}")), await_takeover(target, world)?]
+        }
+        FaultName::Partition => vec![
+            Step(format!("isolate {name}")),
+            await_takeover(target, world)?,
+            Sleep(REPLACED_FOR),
+            Step("heal".to_owned()),
+        ],
+        FaultName::Failover => {
+            let replica = first_replica(master, world)?;
+            // Older releases hold the old master's clients for 10 s, although the failover is over.
+            vec![
+                Await(FaultGoal::Synced(replica)),
+                Promote(replica),
+                Await(FaultGoal::Unpaused(master)),
+            ]
+        }
         FaultName::Reshard => reshard(target, world)?,
         FaultName::RollingRestart => rolling_restart(master, session),
         FaultName::NewAddress => {
@@ -131,74 +143,100 @@ pub(super) fn actions(
             vec![step, Await(FaultGoal::RunningAt(master, address))]
         }
         FaultName::SlowReplies => {
-            let (delay, period) = (REPLY_DELAY.as_millis(), SLOW_FOR.as_millis());
+            let delay = REPLY_DELAY.as_millis();
+            let period = SLOW_FOR.as_millis();
             let step = format!("delay {name} -> clients {delay}ms for {period}ms");
             vec![Step(step), Sleep(SLOW_FOR + REPLY_DELAY)]
         }
     };
+
     actions.push(Await(FaultGoal::Healthy));
     Ok(actions)
+}
+
+fn first_replica(master: NodeNo, world: &World) -> Result<NodeNo, &'static str> {
+    ShardLayout::replicas(world, master).first().copied().ok_or("the master has no replica")
+}
+
+/// Returns the action that waits for a failover. Fails if the target has no replica.
+fn await_takeover(target: &FaultTarget, world: &World) -> Result<FaultAction, &'static str> {
+    first_replica(target.master, world)?;
+    Ok(FaultAction::Await(FaultGoal::Replaced(target.master, target.slot)))
 }
 
 /// Moves the slots as redis-cli does. Unlike redis-cli, it can choose the slots, and it leaves them
 /// open long enough for clients to get ASK.
 fn reshard(target: &FaultTarget, world: &World) -> Result<Vec<FaultAction>, &'static str> {
+    use FaultAction::{Await, Migrate, Send, Sleep};
     let source = target.master;
     let masters = ShardLayout::of(world).masters;
-    let others: Vec<NodeNo> = masters.into_iter().filter(|&node| node != source).collect();
-    let &destination = others.first().ok_or("the cluster has only one master")?;
-    let slots: Vec<Slot> = target.slots.iter().copied().take(MOVED_SLOTS_MAX).collect();
-    let set_slots = |node: NodeNo, state: &str, about: NodeNo| {
-        let bus = world.node(about).and_then(|server| server.cluster());
-        let id = bus.map(|bus| bus.id_of(world.ids(), bus.myself).to_string()).unwrap_or_default();
-        let command =
-            |slot: &Slot| args(["CLUSTER", "SETSLOT", &slot.number().to_string(), state, &id]);
-        FaultAction::Send(node, slots.iter().map(command).collect())
+    let Some(destination) = masters.into_iter().find(|&node| node != source) else {
+        return Err("the cluster has only one master");
     };
+    let slots: Vec<Slot> = target.slots.iter().copied().take(MOVED_SLOTS_MAX).collect();
+
     Ok(vec![
-        set_slots(destination, "IMPORTING", source),
-        FaultAction::Sleep(STAGE),
-        set_slots(source, "MIGRATING", destination),
-        FaultAction::Sleep(STAGE),
-        FaultAction::Migrate(source, destination, slots.clone()),
-        FaultAction::Sleep(STAGE + STAGE),
-        set_slots(destination, "NODE", destination),
-        FaultAction::Await(FaultGoal::Replaced(source, target.slot)),
-        set_slots(source, "NODE", destination),
-        FaultAction::Sleep(STAGE),
+        Send(destination, setslot_commands(world, &slots, "IMPORTING", source)),
+        Sleep(STAGE),
+        Send(source, setslot_commands(world, &slots, "MIGRATING", destination)),
+        Sleep(STAGE),
+        Migrate { source, destination, slots: slots.clone() },
+        Sleep(STAGE + STAGE),
+        Send(destination, setslot_commands(world, &slots, "NODE", destination)),
+        Await(FaultGoal::Replaced(source, target.slot)),
+        Send(source, setslot_commands(world, &slots, "NODE", destination)),
+        Sleep(STAGE),
     ])
+}
+
+/// Returns `CLUSTER SETSLOT slot state id` for each slot, with the ID of `node`.
+fn setslot_commands(world: &World, slots: &[Slot], state: &str, node: NodeNo) -> Vec<Args> {
+    let bus = world.node(node).and_then(|server| server.cluster());
+    let id = bus.map(|bus| bus.id_of(world.ids(), bus.myself).to_string()).unwrap_or_default();
+    slots
+        .iter()
+        .map(|slot| args(["CLUSTER", "SETSLOT", &slot.number().to_string(), state, &id]))
+        .collect()
 }
 
 /// Restarts every node, one shard at a time. A master first hands its slots over to a replica.
 fn rolling_restart(first: NodeNo, session: &LiveSession<'_>) -> Vec<FaultAction> {
-    use FaultAction::{Await, Promote, Sleep, Step};
+    use FaultAction::{Await, Promote, Sleep};
     let world = session.world();
-    let restart = |node: NodeNo, ready: FaultGoal| {
-        let name = session.plan().name(node);
-        [
-            Step(format!("after 1ms stop {name}")),
-            Await(FaultGoal::Stopped(node)),
-            Sleep(STAGE),
-            Step(format!("after 1ms start {name}")),
-            Await(FaultGoal::RunningAt(node, world.address(node))),
-            Await(ready),
-            Await(FaultGoal::Healthy),
-        ]
-    };
     let mut masters = ShardLayout::of(world).masters;
+    // Move `first` to the front.
     masters.sort_by_key(|&master| master != first);
+
     let mut actions = Vec::new();
     for master in masters {
         let replicas = ShardLayout::replicas(world, master);
-        actions.extend(replicas.iter().flat_map(|&node| restart(node, FaultGoal::Synced(node))));
-        let Some(&heir) = replicas.first() else {
-            actions.extend(restart(master, FaultGoal::Healthy));
+        let Some(&successor) = replicas.first() else {
+            actions.extend(restart(session, master, FaultGoal::Healthy));
             continue;
         };
+        for &replica in &replicas {
+            actions.extend(restart(session, replica, FaultGoal::Synced(replica)));
+        }
+
         // A replica that has just started needs a moment to connect to the voters.
-        actions.extend([Sleep(STAGE + STAGE), Promote(heir)]);
+        actions.extend([Sleep(STAGE + STAGE), Promote(successor)]);
         actions.extend([Await(FaultGoal::Synced(master)), Await(FaultGoal::Healthy), Sleep(STAGE)]);
-        actions.extend(restart(master, FaultGoal::Synced(master)));
+        actions.extend(restart(session, master, FaultGoal::Synced(master)));
     }
     actions
+}
+
+/// Returns the actions that restart a node, and then wait for `ready` and a healthy cluster.
+fn restart(session: &LiveSession<'_>, node: NodeNo, ready: FaultGoal) -> [FaultAction; 7] {
+    use FaultAction::{Await, Sleep, Step};
+    let name = session.plan().name(node);
+    [
+        Step(format!("after 1ms stop {name}")),
+        Await(FaultGoal::Stopped(node)),
+        Sleep(STAGE),
+        Step(format!("after 1ms start {name}")),
+        Await(FaultGoal::RunningAt(node, session.world().address(node))),
+        Await(ready),
+        Await(FaultGoal::Healthy),
+    ]
 }

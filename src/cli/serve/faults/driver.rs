@@ -45,6 +45,45 @@ struct InjectedFault {
     recovered: Option<Time>,
 }
 
+impl InjectedFault {
+    /// Adds the victim and the idle time to the measurement of a command that ended at `ended`.
+    fn add_to(
+        &self,
+        measurement: &mut FaultMeasurement,
+        audit: &TrafficAudit,
+        session: &LiveSession<'_>,
+        ended: Time,
+    ) {
+        let last_activity = audit.last_served().unwrap_or_default().max(self.began);
+        measurement.victim = Some((self.victim.0, session.plan().name(self.victim)));
+        measurement.idle_us = ended.since(last_activity).as_micros();
+    }
+
+    /// Adds the work that the command did between the fault, the recovery and its own end.
+    fn add_recovery_to(
+        &self,
+        measurement: &mut FaultMeasurement,
+        audit: &TrafficAudit,
+        session: &LiveSession<'_>,
+        recovered: Time,
+        ended: Time,
+    ) {
+        let status = session.world().status(self.victim);
+        let window = WorkWindow {
+            shards: &self.shards,
+            victim: self.victim,
+            is_victim_gone: !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked),
+            began: self.began,
+            recovered,
+            ended,
+        };
+
+        measurement.fault_us = Some(recovered.since(self.began).as_micros());
+        measurement.watched_us = ended.since(recovered).as_micros();
+        measurement.work = Some(audit.work(&window));
+    }
+}
+
 pub(super) struct FaultDriver {
     fault: FaultName,
     timeout: Span,
@@ -74,32 +113,50 @@ impl FaultDriver {
     /// Does whatever is due. Returns `Break` if the command must be stopped.
     pub(super) fn drive(&mut self, session: &mut LiveSession<'_>) -> ControlFlow<()> {
         let now = session.now();
+
         // The session holds the other reference, unless it is new or `SIM reset` has replaced it.
-        if Rc::strong_count(&self.audit) == 1 {
-            if self.injected.take().is_some() && self.fault != FaultName::Baseline {
+        let is_new_session = Rc::strong_count(&self.audit) == 1;
+        if is_new_session {
+            let discarded_fault = self.injected.take();
+            if discarded_fault.is_some() && self.fault != FaultName::Baseline {
                 self.obstacle = Some("the command reset the cluster after the fault".to_owned());
                 return ControlFlow::Break(());
             }
             self.audit = Rc::new(RefCell::new(TrafficAudit::joining(session.world())));
             session.observe(Box::new(Rc::clone(&self.audit)));
-            (self.launched, self.next_check) = (now, now);
+            self.launched = now;
+            self.next_check = now;
         }
+
         if now < self.next_check {
             return ControlFlow::Continue(());
         }
         self.next_check = now + CHECK_INTERVAL;
+
+        self.obstacle = self.advance(session).err();
+        self.is_timed_out = self.waiting_since().is_some_and(|since| now >= since + self.timeout);
+        if self.is_timed_out || self.obstacle.is_some() {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Injects the fault once the warm-up is over, and executes the actions that are due.
+    fn advance(&mut self, session: &mut LiveSession<'_>) -> Result<(), String> {
         let first_served = self.audit.borrow().first_served();
-        let is_due = self.injected.is_none() && first_served.is_some_and(|at| now >= at + WARM_UP);
-        let begun = if is_due { self.inject(session) } else { Ok(()) };
-        self.obstacle = begun.and_then(|()| self.act(session)).err();
-        let waiting_since = match &self.injected {
+        let is_warm = first_served.is_some_and(|time| session.now() >= time + WARM_UP);
+        if self.injected.is_none() && is_warm {
+            self.inject(session)?;
+        }
+        self.act(session)
+    }
+
+    /// Returns the time since which the command has been expected to start its traffic or to exit.
+    fn waiting_since(&self) -> Option<Time> {
+        match &self.injected {
             Some(fault) => fault.recovered,
-            None => first_served.is_none().then_some(self.launched),
-        };
-        self.is_timed_out = waiting_since.is_some_and(|since| now >= since + self.timeout);
-        match self.is_timed_out || self.obstacle.is_some() {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
+            None if self.audit.borrow().first_served().is_none() => Some(self.launched),
+            None => None,
         }
     }
 
@@ -108,7 +165,9 @@ impl FaultDriver {
         let target = choose_target(self.fault, &shards, &self.audit.borrow());
         let target = target.ok_or("no master owns the keys that the command uses")?;
         let actions = catalogue::actions(self.fault, &target, session)?.into();
-        let (victim, began) = (target.master, session.now());
+
+        let victim = target.master;
+        let began = session.now();
         self.injected = Some(InjectedFault {
             shards,
             victim,
@@ -124,101 +183,105 @@ impl FaultDriver {
     /// Executes actions until one has to wait.
     fn act(&mut self, session: &mut LiveSession<'_>) -> Result<(), String> {
         let Some(fault) = &mut self.injected else { return Ok(()) };
+
         while let Some(action) = fault.actions.front() {
+            // An action that is not complete returns, and is tried again at the next check.
             let waited = session.now().since(fault.action_began);
-            let failure = match action {
+            match action {
                 FaultAction::Step(line) => {
                     session.step(line).map_err(|error| format!("`{line}` failed: {error}"))?;
-                    None
                 }
-                FaultAction::Send(node, commands) => {
-                    send(session, *node, commands.clone());
-                    None
-                }
-                FaultAction::Migrate(from, to, slots) => {
+                FaultAction::Send(node, commands) => send(session, *node, commands.clone()),
+                FaultAction::Migrate { source, destination, slots } => {
                     self.next_check = session.now() + MIGRATE_INTERVAL;
-                    migrate(session, *from, *to, slots).then_some("the keys did not migrate")
+                    let had_keys = migrate(session, *source, *destination, slots);
+                    if had_keys {
+                        return fail_if_overdue(session, waited, "the keys did not migrate");
+                    }
                 }
                 FaultAction::Promote(node) => {
-                    let server = session.world().node(*node);
-                    let is_promoted = server.is_some_and(|server| server.dataset_state().is_master);
-                    let is_due = |last: Time| session.now() >= last + PROMOTE_INTERVAL;
-                    if !is_promoted && fault.last_attempt.is_none_or(is_due) {
-                        fault.last_attempt = Some(session.now());
-                        send(session, *node, vec![args(["CLUSTER", "FAILOVER"])]);
+                    if !is_master(session, *node) {
+                        request_failover(session, *node, &mut fault.last_attempt);
+                        return fail_if_overdue(session, waited, "a replica was not promoted");
                     }
-                    (!is_promoted).then_some("a replica was not promoted")
                 }
-                FaultAction::Sleep(span) if waited < *span => return Ok(()),
-                FaultAction::Sleep(_) => None,
+                FaultAction::Sleep(span) => {
+                    if waited < *span {
+                        return Ok(());
+                    }
+                }
                 FaultAction::Await(goal) => {
-                    (!goal.is_reached(session.world())).then(|| goal.failure())
+                    if !goal.is_reached(session.world()) {
+                        return fail_if_overdue(session, waited, goal.failure());
+                    }
                 }
-            };
-            if let Some(failure) = failure {
-                let timeouts = session.plan().nodes.iter().map(|node| node.config.node_timeout.0);
-                let node_timeout = timeouts.max().unwrap_or(0).unsigned_abs();
-                let limit =
-                    ACTION_MAX + Span(node_timeout.saturating_mul(NODE_TIMEOUTS_MAX * 1_000));
-                return if waited > limit { Err(failure.to_owned()) } else { Ok(()) };
             }
+
             fault.actions.pop_front();
-            (fault.action_began, fault.last_attempt) = (session.now(), None);
+            fault.action_began = session.now();
+            fault.last_attempt = None;
         }
+
         fault.recovered.get_or_insert(session.now());
         Ok(())
     }
 
     /// Ends the run after the command has exited or timed out.
     pub(super) fn measure(&mut self, session: &mut LiveSession<'_>) -> FaultMeasurement {
+        // Note how far the run had come, before any more time passes.
         let ended = session.now();
-        let recovered = self.injected.as_ref().and_then(|fault| fault.recovered);
-        let stage = match (&self.obstacle, &self.injected) {
-            (Some(obstacle), _) => FaultStage::Obstructed(obstacle.clone()),
-            (_, Some(_)) if recovered.is_some() => FaultStage::Recovered,
-            (_, Some(_)) => FaultStage::DuringFault,
-            _ if self.audit.borrow().first_served().is_some() => FaultStage::BeforeFault,
-            _ if self.audit.borrow().connection_count() > 0 => FaultStage::NoKeys,
-            _ => FaultStage::NoConnection,
-        };
-        let was_stopped = self.is_timed_out || self.obstacle.is_some();
+        let recovered = self.recovered();
+        let stage = self.stage();
         self.audit.borrow_mut().end_clients();
-        // Only the end of the fault decides which writes survive, so fast-forward to it.
-        while stage == FaultStage::DuringFault
-            && self.injected.as_ref().is_some_and(|fault| fault.recovered.is_none())
-            && self.act(session).is_ok()
-        {
-            session.pass(session.now() + MIGRATE_INTERVAL);
+
+        // Only the end of the fault decides which writes survive.
+        if stage == FaultStage::DuringFault {
+            self.fast_forward_to_recovery(session);
         }
+
         let audit = self.audit.borrow();
         let mut measurement = FaultMeasurement {
             stage,
-            was_stopped,
+            was_stopped: self.is_timed_out || self.obstacle.is_some(),
             writes: MeasuredWrites::of(&audit.writes(session.world()), self.fault),
             ..FaultMeasurement::default()
         };
-        let Some(InjectedFault { shards, victim, began, .. }) = &self.injected else {
-            return measurement;
-        };
-        let since_fault = |at: Time| at.since(*began).as_micros();
-        measurement.victim = Some((victim.0, session.plan().name(*victim)));
-        measurement.idle_us = ended.since(audit.last_served().unwrap_or_default().max(*began)).0;
-        if let Some(recovered) = recovered {
-            let status = session.world().status(*victim);
-            let is_victim_gone = !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked);
-            let window = WorkWindow {
-                shards,
-                victim: *victim,
-                is_victim_gone,
-                began: *began,
-                recovered,
-                ended,
-            };
-            measurement.fault_us = Some(since_fault(recovered));
-            measurement.watched_us = ended.since(recovered).as_micros();
-            measurement.work = Some(audit.work(&window));
+        if let Some(fault) = &self.injected {
+            fault.add_to(&mut measurement, &audit, session, ended);
+            if let Some(recovered) = recovered {
+                fault.add_recovery_to(&mut measurement, &audit, session, recovered, ended);
+            }
         }
         measurement
+    }
+
+    fn recovered(&self) -> Option<Time> {
+        self.injected.as_ref()?.recovered
+    }
+
+    fn stage(&self) -> FaultStage {
+        let audit = self.audit.borrow();
+        if let Some(obstacle) = &self.obstacle {
+            FaultStage::Obstructed(obstacle.clone())
+        } else if self.recovered().is_some() {
+            FaultStage::Recovered
+        } else if self.injected.is_some() {
+            FaultStage::DuringFault
+        } else if audit.first_served().is_some() {
+            FaultStage::BeforeFault
+        } else if audit.connection_count() > 0 {
+            FaultStage::NoKeys
+        } else {
+            FaultStage::NoConnection
+        }
+    }
+
+    /// Executes the remaining actions without waiting for the wall clock. Stops if one fails.
+    fn fast_forward_to_recovery(&mut self, session: &mut LiveSession<'_>) {
+        while self.stage() == FaultStage::DuringFault {
+            let Ok(()) = self.act(session) else { return };
+            session.pass(session.now() + MIGRATE_INTERVAL);
+        }
     }
 }
 
@@ -230,27 +293,66 @@ fn choose_target(
     audit: &TrafficAudit,
 ) -> Option<FaultTarget> {
     // The first commands are often a setup, whose shards may never be used again.
-    let usage = audit.slot_usage(shards, audit.first_served()? + Span(WARM_UP.0 / 3));
+    let setup_end = audit.first_served()? + Span(WARM_UP.0 / 3);
+    let usage = audit.slot_usage(shards, setup_end);
     let mut loads: BTreeMap<NodeNo, u64> = BTreeMap::new();
-    for (master, count) in usage.iter().filter_map(|(&slot, n)| Some((shards.owner(slot)?, n))) {
-        *loads.entry(master).or_default() += count;
+    for (&slot, count) in &usage {
+        if let Some(master) = shards.owner(slot) {
+            *loads.entry(master).or_default() += count;
+        }
     }
 
     // Consumers and subscribers send little, but are the most likely to miss the loss of a master.
-    let mut listened = audit.nodes_with_listeners();
-    listened.retain(|node| shards.masters.contains(node));
-    if !listened.is_empty() && !matches!(fault, FaultName::Reshard | FaultName::SlowReplies) {
-        loads =
-            listened.iter().map(|node| (*node, loads.get(node).copied().unwrap_or(0))).collect();
+    // If there are any, only their masters are candidates.
+    let mut with_listeners = audit.nodes_with_listeners();
+    with_listeners.retain(|node| shards.masters.contains(node));
+    let loses_master = !matches!(fault, FaultName::Reshard | FaultName::SlowReplies);
+    if loses_master && !with_listeners.is_empty() {
+        loads.retain(|master, _| with_listeners.contains(master));
+        for master in with_listeners {
+            loads.entry(master).or_insert(0);
+        }
     }
 
+    // A load counts as similar if it is at least half of the highest.
     let highest = loads.values().copied().max()?;
     let (&master, _) = loads.iter().rfind(|&(_, &load)| load * 2 >= highest)?;
+
     let mut slots: Vec<Slot> =
         usage.keys().copied().filter(|&slot| shards.owner(slot) == Some(master)).collect();
     slots.sort_by_key(|slot| Reverse(usage.get(slot)));
-    let any_slot = || Slot::all().find(|&slot| shards.owner(slot) == Some(master));
-    Some(FaultTarget { master, slot: slots.first().copied().or_else(any_slot)?, slots })
+    let slot = match slots.first() {
+        Some(&busiest) => busiest,
+        None => Slot::all().find(|&slot| shards.owner(slot) == Some(master))?,
+    };
+    Some(FaultTarget { master, slot, slots })
+}
+
+/// Returns `failure` as an error if an action has waited for too long.
+fn fail_if_overdue(session: &LiveSession<'_>, waited: Span, failure: &str) -> Result<(), String> {
+    let timeouts = session.plan().nodes.iter().map(|node| node.config.node_timeout.0);
+    let node_timeout_ms = timeouts.max().unwrap_or(0).unsigned_abs();
+    let limit = ACTION_MAX + Span(node_timeout_ms.saturating_mul(NODE_TIMEOUTS_MAX * 1_000));
+    if waited > limit {
+        return Err(failure.to_owned());
+    }
+    Ok(())
+}
+
+fn is_master(session: &LiveSession<'_>, node: NodeNo) -> bool {
+    session.world().node(node).is_some_and(|server| server.dataset_state().is_master)
+}
+
+/// Sends CLUSTER FAILOVER, unless the last attempt may still succeed.
+fn request_failover(
+    session: &mut LiveSession<'_>,
+    replica: NodeNo,
+    last_attempt: &mut Option<Time>,
+) {
+    if last_attempt.is_none_or(|last| session.now() >= last + PROMOTE_INTERVAL) {
+        *last_attempt = Some(session.now());
+        send(session, replica, vec![args(["CLUSTER", "FAILOVER"])]);
+    }
 }
 
 fn password(session: &LiveSession<'_>, node: NodeNo) -> Option<String> {
@@ -270,24 +372,27 @@ fn send(session: &mut LiveSession<'_>, node: NodeNo, commands: Vec<Args>) {
 
 /// Sends MIGRATE for a batch of keys of each slot. Returns false if no keys are left.
 fn migrate(session: &mut LiveSession<'_>, from: NodeNo, to: NodeNo, slots: &[Slot]) -> bool {
+    // A source that is down may still have keys.
     let Some(source) = session.world().node(from) else { return true };
     let address = session.world().address(to);
-    let (ip, port) = (address.ip().to_string(), address.port().to_string());
+    let ip = address.ip().to_string();
+    let port = address.port().to_string();
     let login = password(session, to).map_or_else(Vec::new, |password| args(["AUTH", &password]));
+
     let mut commands = Vec::new();
     for (number, keys) in source.keys.databases() {
         let database = number.to_string();
-        let opening =
-            [args(["MIGRATE", &ip, &port, "", &database, "5000"]), login.clone()].concat();
         for &slot in slots.iter().filter(|&&slot| keys.count_in_slot(slot) > 0) {
+            let head = args(["MIGRATE", &ip, &port, "", &database, "5000"]);
             let batch = args(keys.keys_in_slot(slot).take(MIGRATE_BATCH));
             commands.push(args(["SELECT", &database]));
-            commands.push([opening.clone(), args(["KEYS"]), batch].concat());
+            commands.push([head, login.clone(), args(["KEYS"]), batch].concat());
         }
     }
-    let has_keys = !commands.is_empty();
-    if has_keys {
-        send(session, from, commands);
+
+    if commands.is_empty() {
+        return false;
     }
-    has_keys
+    send(session, from, commands);
+    true
 }

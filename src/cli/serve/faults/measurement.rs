@@ -50,22 +50,8 @@ pub(super) struct MeasuredWrites {
 
 impl MeasuredWrites {
     pub(super) fn of(findings: &WriteFindings, fault: FaultName) -> MeasuredWrites {
-        // An isolated master replies as usual, so nothing tells a client that it has been replaced.
-        let depends_on_client = |lost: &LostWrite| {
-            lost.sent_after_replacement.is_some() && fault != FaultName::Partition
-        };
-        let count = |fits: &dyn Fn(&LostWrite) -> bool| {
-            findings.lost.iter().filter(|lost| lost.is_real && fits(lost)).count() as u64
-        };
-        let is_avoidable = |lost: &LostWrite| {
-            depends_on_client(lost)
-                && (lost.sent_after_replacement > Some(DISCOVERY) || lost.waited > USUAL_TIMEOUT)
-        };
-        MeasuredWrites {
+        let mut writes = MeasuredWrites {
             acknowledged: findings.acknowledged,
-            lost_by_any_client: count(&|lost| !depends_on_client(lost)),
-            lost_by_this_client: count(&depends_on_client),
-            lost_avoidably: count(&is_avoidable),
             lost_unknown: findings.undecided,
             applied_twice: findings.twice,
             applied_twice_unknown: findings.maybe_twice,
@@ -73,6 +59,24 @@ impl MeasuredWrites {
             first_applied_twice_unknown: findings.first_maybe_twice.clone(),
             undelivered: findings.undelivered,
             first_undelivered: findings.first_undelivered.clone(),
+            ..MeasuredWrites::default()
+        };
+        for lost in findings.lost.iter().filter(|lost| lost.is_real) {
+            writes.count_loss(lost, fault);
+        }
+        writes
+    }
+
+    fn count_loss(&mut self, lost: &LostWrite, fault: FaultName) {
+        // An isolated master replies as usual, so no client can detect that it has been replaced.
+        if lost.sent_after_replacement.is_none() || fault == FaultName::Partition {
+            self.lost_by_any_client += 1;
+            return;
+        }
+
+        self.lost_by_this_client += 1;
+        if lost.sent_after_replacement > Some(DISCOVERY) || lost.waited > USUAL_TIMEOUT {
+            self.lost_avoidably += 1;
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::cli::output::check_unused;
 use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::processes::{FaultAbort, FaultProcesses};
 use crate::cli::serve::faults::report::FaultReport;
-use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict};
+use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict, FinishedFaultRun};
 use crate::cli::serve::origin::ScenarioOrigin;
 
 /// The exit code if no run failed, but some verdict is unknown.
@@ -45,56 +45,81 @@ impl FaultName {
 
 pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) -> CliResult {
     let options = &args.verdict;
-    let is_stream = |path: &Path| {
-        is_stdin(path) || fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir())
-    };
     if args.file.as_deref().is_some_and(is_stream) {
         let message = "`--faults` reads the scenario once per run, so it cannot come from a pipe";
         return Err(CliError::usage(message, "save the scenario in a file"));
     }
+
     let has_fixed_ports = super::has_fixed_ports(args, &ScenarioOrigin::read(args)?)?;
-    let is_selected = |fault: &FaultName| match fault {
-        FaultName::All => false,
-        FaultName::Baseline => true,
-        _ => options.faults.contains(fault) || options.faults.contains(&FaultName::All),
-    };
-    let faults: Vec<_> = FaultName::value_variants().iter().copied().filter(is_selected).collect();
+    let faults = selected_faults(&options.faults);
     let mut jobs = options.jobs.map_or(faults.len(), usize::from);
-    if has_fixed_ports && std::mem::replace(&mut jobs, 1) > 1 {
+    if has_fixed_ports && jobs > 1 {
         note("the cluster's ports are fixed, so the faults run one after another");
+        jobs = 1;
     }
+
     let (directory, temporary) = directory(options.keep.as_deref())?;
     let picks_ports = args.port.is_none() && !has_fixed_ports;
+    let processes = FaultProcesses { directory: &directory, jobs, picks_ports };
     let started = Stopwatch::start();
-    let runs = match (FaultProcesses { directory: &directory, jobs, picks_ports }).run(&faults)? {
+    let runs = match processes.run(&faults)? {
         Ok(runs) => runs,
-        Err(FaultAbort::Signalled(signal)) => {
-            return Err(CliError::ChildExited(signal.exit_code()));
-        }
-        Err(FaultAbort::Broken(fault, output)) => {
-            let _ = write!(err, "{output}");
-            return Err(CliError::usage(format!("the run `{}` failed", fault.name()), ""));
-        }
+        Err(abort) => return Err(report_abort(abort, err)),
     };
-    let judge = |run| Some(FaultVerdict::of(run, runs.first()?, options.timeout));
-    let verdicts: Vec<FaultVerdict<'_>> = runs.iter().filter_map(judge).collect();
+    let verdicts = judge(&runs, args);
     let worst = verdicts.iter().map(FaultVerdict::grade).max().unwrap_or(FaultGrade::Unknown);
-    let is_kept = temporary.is_none() || worst != FaultGrade::Pass;
-    if let Some(temporary) = temporary.filter(|_| is_kept) {
-        let _ = temporary.keep();
+
+    // A temporary directory is only removed if all runs have passed.
+    let mut kept = Some(directory.as_path());
+    if let Some(temporary) = temporary {
+        if worst == FaultGrade::Pass {
+            kept = None;
+        } else {
+            let _ = temporary.keep();
+        }
     }
-    let kept = is_kept.then_some(directory.as_path());
+
     let report = FaultReport { verdicts: &verdicts, kept, elapsed: started.elapsed() };
     match options.format {
         FaultFormat::Text => report.table(out)?,
         FaultFormat::Json => report.json(out)?,
         FaultFormat::Junit => report.junit(out)?,
     }
+    out.flush()?;
     match worst {
         FaultGrade::Pass => Ok(ExitStatus::Success),
         FaultGrade::Fail => Ok(ExitStatus::Failure),
-        FaultGrade::Unknown => {
-            out.flush().map_err(CliError::from).and(Err(CliError::ChildExited(INCOMPLETE)))
+        FaultGrade::Unknown => Err(CliError::ChildExited(INCOMPLETE)),
+    }
+}
+
+fn is_stream(path: &Path) -> bool {
+    is_stdin(path) || fs::metadata(path).is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
+/// Returns the baseline and then the requested faults, in the order of their declaration.
+fn selected_faults(requested: &[FaultName]) -> Vec<FaultName> {
+    let mut faults = FaultName::value_variants().to_vec();
+    faults.retain(|fault| match fault {
+        FaultName::All => false,
+        FaultName::Baseline => true,
+        _ => requested.contains(fault) || requested.contains(&FaultName::All),
+    });
+    faults
+}
+
+fn judge<'r>(runs: &'r [FinishedFaultRun], args: &ServeArgs) -> Vec<FaultVerdict<'r>> {
+    let Some(baseline) = runs.first() else { return Vec::new() };
+    runs.iter().map(|run| FaultVerdict::of(run, baseline, args.verdict.timeout)).collect()
+}
+
+/// Prints the output of a broken run, and returns the error to exit with.
+fn report_abort(abort: FaultAbort, err: &mut dyn Write) -> CliError {
+    match abort {
+        FaultAbort::Signalled(signal) => CliError::ChildExited(signal.exit_code()),
+        FaultAbort::Broken(fault, output) => {
+            let _ = write!(err, "{output}");
+            CliError::usage(format!("the run `{}` failed", fault.name()), "")
         }
     }
 }

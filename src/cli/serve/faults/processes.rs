@@ -7,13 +7,10 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal as RawSignal, kill_process};
-use signal_hook::flag;
 
 use crate::cli::args::FaultName;
 use crate::cli::error::{CliError, CliResult, os_message};
@@ -21,8 +18,8 @@ use crate::cli::output::create_log;
 use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::measurement::FaultMeasurement;
 use crate::cli::serve::faults::verdict::FinishedFaultRun;
+use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
-use sim_servers::real::child::is_ignored;
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -51,40 +48,42 @@ struct FaultProcess {
     started: Stopwatch,
 }
 
+impl FaultProcess {
+    fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+}
+
 impl FaultProcesses<'_> {
     /// Runs the faults, and returns the results in the same order.
     pub(super) fn run(
         &self,
         faults: &[FaultName],
     ) -> CliResult<Result<Vec<FinishedFaultRun>, FaultAbort>> {
-        let pending = Arc::new(AtomicUsize::new(0));
-        let hang_up = (is_ignored(RawSignal::HUP) == Some(false)).then_some(RawSignal::HUP);
-        for signal in [RawSignal::INT, RawSignal::TERM].into_iter().chain(hang_up) {
-            // If registration fails, the signal kills this process, and the children follow.
-            let _ =
-                flag::register_usize(signal.as_raw(), pending.clone(), signal.as_raw() as usize);
-        }
-        let (mut waiting, mut running) = (faults.iter(), Vec::<FaultProcess>::new());
-        let (mut finished, mut abort) = (Vec::new(), None);
+        let pending_signal = PendingSignal::register();
+        let mut waiting = faults.iter();
+        let mut running = Vec::new();
+        let mut finished = Vec::new();
+        // After an abort, no more runs start, but the loop still waits for the running ones.
+        let mut abort = None;
+
         loop {
-            if let Some(signal) = Signal::from_number(pending.swap(0, Ordering::Relaxed)) {
+            if let Some(signal) = pending_signal.take() {
                 signal_all(&running, RawSignal::from_named_raw(signal.number()));
                 abort.get_or_insert(FaultAbort::Signalled(signal));
             }
-            while abort.is_none()
-                && running.len() < self.jobs
-                && let Some(&fault) = waiting.next()
-            {
+
+            while abort.is_none() && running.len() < self.jobs {
+                let Some(&fault) = waiting.next() else { break };
                 running.push(self.spawn(fault).map_err(cannot_run)?);
             }
             if running.is_empty() {
-                finished.sort_by_key(|run: &FinishedFaultRun| run.fault);
-                return Ok(abort.map_or(Ok(finished), Err));
+                break;
             }
+
             thread::sleep(TICK);
-            let has_ended =
-                |process: &mut FaultProcess| !matches!(process.child.try_wait(), Ok(None));
-            for process in running.extract_if(.., has_ended).collect::<Vec<_>>() {
+            let ended: Vec<_> = running.extract_if(.., FaultProcess::has_ended).collect();
+            for process in ended {
                 match self.collect(process) {
                     Ok(run) => finished.push(run),
                     Err(broken) if abort.is_none() => {
@@ -95,15 +94,23 @@ impl FaultProcesses<'_> {
                 }
             }
         }
+
+        if let Some(abort) = abort {
+            return Ok(Err(abort));
+        }
+        finished.sort_by_key(|run| run.fault);
+        Ok(Ok(finished))
     }
 
     /// Starts this program again with the same arguments, plus the ones that select the fault.
     fn spawn(&self, fault: FaultName) -> io::Result<FaultProcess> {
         let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-        let (options, command) = words.split_at(words.iter().take_while(|it| *it != "--").count());
-        let log = create_log(&fault.file(self.directory, "log"))?;
+        let separator = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        let (options, command) = words.split_at(separator);
         let mut directory = OsString::from("--run-directory=");
         directory.push(self.directory);
+
+        let log = create_log(&fault.file(self.directory, "log"))?;
         let mut child = Command::new(std::env::current_exe()?)
             .args(options)
             .args(self.picks_ports.then_some("--port=0"))
@@ -116,22 +123,27 @@ impl FaultProcesses<'_> {
             // Ctrl-C must reach the child only once, through this process.
             .process_group(0)
             .spawn()?;
+
+        // The child exits when its standard input is closed.
         let lifeline = child.stdin.take();
         Ok(FaultProcess { fault, child, _lifeline: lifeline, started: Stopwatch::start() })
     }
 
+    /// Reads the measurement and the exit code of a process that has ended.
     fn collect(&self, mut process: FaultProcess) -> Result<FinishedFaultRun, FaultAbort> {
-        let (fault, path) = (process.fault, process.fault.file(self.directory, "json"));
-        let measured = fs::read(&path).ok();
-        let measured =
-            measured.and_then(|json| serde_json::from_slice::<FaultMeasurement>(&json).ok());
+        let fault = process.fault;
+        let path = fault.file(self.directory, "json");
+        let json = fs::read(&path).unwrap_or_default();
         let _ = fs::remove_file(&path);
+
+        let measured = serde_json::from_slice::<FaultMeasurement>(&json);
         let code = process.child.wait().ok().and_then(|status| status.code());
-        let (Some(measured), Some(code)) = (measured, code) else {
+        let (Ok(measured), Some(code)) = (measured, code) else {
             let log = fs::read(fault.file(self.directory, "log")).unwrap_or_default();
             return Err(FaultAbort::Broken(fault, String::from_utf8_lossy(&log).into_owned()));
         };
-        let exit_code = (!measured.was_stopped).then_some(code);
+
+        let exit_code = if measured.was_stopped { None } else { Some(code) };
         Ok(FinishedFaultRun { fault, exit_code, elapsed: process.started.elapsed(), measured })
     }
 }

@@ -19,6 +19,8 @@ use sim_scenario::durations::rounded_seconds;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
+/// The number of leading columns that hold words: the fault and its verdict.
+const LABEL_COLUMNS: usize = 2;
 const HEADINGS: [[&str; 8]; 2] = [
     ["", "", "", "writes", "lost by", "lost by", "applied", "recovered"],
     ["fault", "verdict", "exit", "acked", "any client", "this client", "twice", "after"],
@@ -66,7 +68,8 @@ fn at_least(certain: u64, uncertain: u64) -> String {
 }
 
 fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
-    let (run, writes) = (verdict.run, &verdict.run.measured.writes);
+    let run = verdict.run;
+    let writes = &run.measured.writes;
     [
         run.fault.name(),
         verdict.grade().word().to_owned(),
@@ -98,86 +101,95 @@ impl FaultReport<'_> {
         let headings = HEADINGS.into_iter().map(|row| row.map(str::to_owned));
         let rows: Vec<[String; 8]> = headings.chain(self.verdicts.iter().map(cells)).collect();
         let mut columns = [Column::right(0); 8];
-        columns[..2].fill(Column::left(0));
+        columns[..LABEL_COLUMNS].fill(Column::left(0));
         write!(out, "{}", table(&columns, &rows))?;
 
-        let mut notes = String::new();
-        for verdict in self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty()) {
+        let notable: Vec<_> =
+            self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty()).collect();
+        if !notable.is_empty() {
+            writeln!(out)?;
+        }
+        for verdict in &notable {
+            let label = format!("{}: ", verdict.run.fault.name());
             let text = format!("{}.", Visible(&findings(verdict).join("; ")));
-            notes += &width().hanging(&format!("{}: ", verdict.run.fault.name()), &text);
+            write!(out, "{}", width().hanging(&label, &text))?;
         }
-        if !notes.is_empty() {
-            write!(out, "\n{notes}")?;
+
+        let Some(kept) = self.kept else { return Ok(()) };
+        writeln!(out, "\nOutput (FAULT.log) and sessions (FAULT.toml) are in {}", kept.display())?;
+
+        // Suggest a look at the first of the worst runs.
+        let worst = notable.iter().rev().max_by_key(|verdict| verdict.grade());
+        if let Some(session) = worst.and_then(|verdict| self.file(verdict, "toml")) {
+            writeln!(out, "  sim timeline {}", shell::quote(&session.to_string_lossy()))?;
         }
-        if let Some(kept) = self.kept {
-            writeln!(
-                out,
-                "\nOutput (FAULT.log) and sessions (FAULT.toml) are in {}",
-                kept.display()
-            )?;
-        }
-        let notable = self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty());
-        let worst = notable.rev().max_by_key(|verdict| verdict.grade());
-        match worst.and_then(|verdict| self.file(verdict, "toml")) {
-            Some(session) => {
-                writeln!(out, "  sim timeline {}", shell::quote(&session.to_string_lossy()))
-            }
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     pub(super) fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         for verdict in self.verdicts {
-            let (run, measured) = (verdict.run, &verdict.run.measured);
-            let file = |extension| self.file(verdict, extension).map(|it| it.display().to_string());
-            let (client_recovery_us, not_recovered_after_us) = match verdict.recovery {
-                JudgedRecovery::After(span) => (Some(span.as_micros()), None),
-                JudgedRecovery::NotWithin(span) => (None, Some(span.as_micros())),
-                JudgedRecovery::Unknown => (None, None),
-            };
-            let has_fault = run.fault != FaultName::Baseline;
-            let record = FaultRecord {
-                v: VERSION,
-                kind: "fault",
-                fault: run.fault.name(),
-                verdict: verdict.grade().word(),
-                findings: findings(verdict),
-                node: measured.victim.as_ref().filter(|_| has_fault).map(|(_, name)| name.as_str()),
-                exit_code: run.exit_code,
-                writes: &measured.writes,
-                cluster_recovery_us: measured.fault_us.filter(|_| has_fault),
-                client_recovery_us,
-                not_recovered_after_us,
-                not_modelled: &measured.unmodelled,
-                output: file("log"),
-                session: file("toml"),
-            };
-            write_json_line(out, &record)?;
+            write_json_line(out, &self.json_record(verdict))?;
         }
         Ok(())
+    }
+
+    fn json_record<'v>(&self, verdict: &'v FaultVerdict<'_>) -> FaultRecord<'v> {
+        let run = verdict.run;
+        let measured = &run.measured;
+        let mut record = FaultRecord {
+            v: VERSION,
+            kind: "fault",
+            fault: run.fault.name(),
+            verdict: verdict.grade().word(),
+            findings: findings(verdict),
+            node: None,
+            exit_code: run.exit_code,
+            writes: &measured.writes,
+            cluster_recovery_us: None,
+            client_recovery_us: None,
+            not_recovered_after_us: None,
+            not_modelled: &measured.unmodelled,
+            output: self.file(verdict, "log").map(|path| path.display().to_string()),
+            session: self.file(verdict, "toml").map(|path| path.display().to_string()),
+        };
+
+        if run.fault != FaultName::Baseline {
+            record.node = measured.victim.as_ref().map(|(_, name)| name.as_str());
+            record.cluster_recovery_us = measured.fault_us;
+        }
+        match verdict.recovery {
+            JudgedRecovery::After(span) => record.client_recovery_us = Some(span.as_micros()),
+            JudgedRecovery::NotWithin(span) => {
+                record.not_recovered_after_us = Some(span.as_micros())
+            }
+            JudgedRecovery::Unknown => {}
+        }
+        record
     }
 
     /// Writes a test case for each fault. An unknown verdict is an error, because CI systems show a
     /// skipped test as a success.
     pub(super) fn junit(&self, out: &mut dyn Write) -> io::Result<()> {
-        let case = |verdict: &FaultVerdict<'_>| {
-            let mut details = String::new();
-            for (column, cell) in cells(verdict).iter().enumerate().skip(2) {
-                let heading = format!("{} {}", HEADINGS[0][column], HEADINGS[1][column]);
-                details += &format!("{}: {cell}\n", heading.trim_start());
-            }
-            for file in ["log", "toml"].iter().filter_map(|kind| self.file(verdict, kind)) {
-                details += &format!("{}\n", file.display());
-            }
-            let summary = findings(verdict).join("; ");
-            let outcome = match verdict.grade() {
-                FaultGrade::Pass => JunitOutcome::Passed(Some(details + &summary)),
-                FaultGrade::Unknown => JunitOutcome::Error { summary, details },
-                FaultGrade::Fail => JunitOutcome::Failure { summary, details },
-            };
-            JunitCase { name: verdict.run.fault.name(), elapsed: verdict.run.elapsed, outcome }
-        };
-        let cases: Vec<JunitCase> = self.verdicts.iter().map(case).collect();
+        let cases: Vec<_> = self.verdicts.iter().map(|verdict| self.junit_case(verdict)).collect();
         junit::write_suite("sim serve --faults", &cases, self.elapsed, out)
+    }
+
+    fn junit_case(&self, verdict: &FaultVerdict<'_>) -> JunitCase {
+        let mut details = String::new();
+        for (column, cell) in cells(verdict).iter().enumerate().skip(LABEL_COLUMNS) {
+            let heading = format!("{} {}", HEADINGS[0][column], HEADINGS[1][column]);
+            details += &format!("{}: {cell}\n", heading.trim_start());
+        }
+        for file in ["log", "toml"].iter().filter_map(|extension| self.file(verdict, extension)) {
+            details += &format!("{}\n", file.display());
+        }
+
+        let summary = findings(verdict).join("; ");
+        let outcome = match verdict.grade() {
+            FaultGrade::Pass => JunitOutcome::Passed(Some(details + &summary)),
+            FaultGrade::Unknown => JunitOutcome::Error { summary, details },
+            FaultGrade::Fail => JunitOutcome::Failure { summary, details },
+        };
+        JunitCase { name: verdict.run.fault.name(), elapsed: verdict.run.elapsed, outcome }
     }
 }

@@ -24,7 +24,9 @@ pub(in crate::cli::serve) struct FaultRun<'a> {
 impl<'a> FaultRun<'a> {
     /// Returns the run that the parent has asked for, if this is a child process.
     pub(in crate::cli::serve) fn start(args: &'a FaultArgs) -> Option<FaultRun<'a>> {
-        let (fault, directory) = (args.run_fault?, args.run_directory.as_deref()?);
+        let fault = args.run_fault?;
+        let directory = args.run_directory.as_deref()?;
+
         // Standard input is a pipe from the parent, so it ends even if the parent is killed.
         thread::spawn(|| {
             let _ = io::stdin().read_to_end(&mut Vec::new());

@@ -63,7 +63,8 @@ impl<'a> FaultVerdict<'a> {
     ) -> Self {
         let mut verdict =
             FaultVerdict { run, recovery: JudgedRecovery::Unknown, findings: Vec::new() };
-        verdict.judge_course(baseline, timeout);
+        verdict.judge_stage(timeout);
+        verdict.judge_exit(baseline, timeout);
         if run.fault != FaultName::Baseline && run.measured.stage == FaultStage::Recovered {
             verdict.judge_recovery(baseline, timeout);
         }
@@ -81,65 +82,88 @@ impl<'a> FaultVerdict<'a> {
         self.findings.push((grade, text.into()));
     }
 
-    /// Judges how and when the command ended.
-    fn judge_course(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
-        use FaultGrade::{Fail, Unknown};
-        let (run, waited) = (self.run, duration(timeout));
-        let is_baseline = run.fault == FaultName::Baseline;
-        let is_hit = matches!(run.measured.stage, FaultStage::DuringFault | FaultStage::Recovered);
-        let fails_anyway = baseline.exit_code.is_some_and(|code| code != 0);
+    /// Adds a finding if the command ended before it had seen the whole fault.
+    fn judge_stage(&mut self, timeout: Span) {
+        let run = self.run;
         let within = if run.exit_code.is_none() {
-            format!(" within {waited} (see `--timeout`)")
+            format!(" within {} (see `--timeout`)", duration(timeout))
         } else {
             String::new()
         };
-        match &run.measured.stage {
-            FaultStage::NoConnection => {
-                self.add(Unknown, format!("the command did not connect to REDIS_URL{within}"));
-            }
-            FaultStage::NoKeys => {
-                self.add(Unknown, format!("no command with a key succeeded{within}"))
-            }
-            FaultStage::BeforeFault if !is_baseline => {
-                self.add(
-                    Unknown,
-                    "the command ended before the fault, which starts after 1 s of traffic",
-                );
+
+        let text = match &run.measured.stage {
+            FaultStage::NoConnection => format!("the command did not connect to REDIS_URL{within}"),
+            FaultStage::NoKeys => format!("no command with a key succeeded{within}"),
+            FaultStage::BeforeFault if run.fault != FaultName::Baseline => {
+                "the command ended before the fault, which starts after 1 s of traffic".to_owned()
             }
             FaultStage::DuringFault if run.exit_code == Some(0) => {
-                self.add(Unknown, "the command ended before the cluster had recovered");
+                "the command ended before the cluster had recovered".to_owned()
             }
-            FaultStage::Obstructed(obstacle) => self.add(Unknown, obstacle),
-            FaultStage::BeforeFault | FaultStage::DuringFault | FaultStage::Recovered => {}
+            FaultStage::Obstructed(obstacle) => obstacle.clone(),
+            FaultStage::BeforeFault | FaultStage::DuringFault | FaultStage::Recovered => return,
+        };
+        self.add(FaultGrade::Unknown, text);
+    }
+
+    /// Judges the command's exit code, or its failure to exit.
+    fn judge_exit(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
+        if self.run.fault == FaultName::Baseline
+            && let Some(code) = self.run.exit_code
+            && code != 0
+        {
+            self.add(FaultGrade::Fail, format!("the command exited with {code} without any fault"));
+            return;
         }
-        let is_idle = run.measured.idle_us >= timeout.as_micros() / 2;
-        let ends_otherwise = baseline.exit_code == Some(0);
-        match run.exit_code {
-            Some(code) if code != 0 && is_baseline => {
-                self.add(Fail, format!("the command exited with {code} without any fault"));
-            }
-            _ if fails_anyway => self.add(Unknown, "the command fails even without a fault"),
+        if baseline.exit_code.is_some_and(|code| code != 0) {
+            self.add(FaultGrade::Unknown, "the command fails even without a fault");
+            return;
+        }
+
+        match self.run.exit_code {
             Some(0) => {}
-            Some(code) if baseline.exit_code.is_none() && run.elapsed > baseline.elapsed => self.add(
-                Unknown,
-                format!("the command exited with {code} after the baseline was stopped; raise `--timeout`"),
-            ),
-            Some(code) if is_hit => self.add(Fail, format!("the command exited with {code}")),
-            Some(code) => self.add(Unknown, format!("the command exited with {code} before the fault")),
-            None if !is_hit => {}
-            None if is_idle && ends_otherwise => self.add(
-                Fail,
-                format!("the command still hung {waited} after the cluster had recovered"),
-            ),
-            None if ends_otherwise => self.add(
-                Unknown,
-                format!("the command was still working after {waited}; raise `--timeout`"),
-            ),
-            None if is_idle => self.add(Unknown, "the command went quiet and did not exit"),
-            None => {}
+            Some(code) => self.judge_error_exit(code, baseline),
+            None => self.judge_stopped(baseline, timeout),
         }
     }
 
+    fn saw_fault(&self) -> bool {
+        matches!(self.run.measured.stage, FaultStage::DuringFault | FaultStage::Recovered)
+    }
+
+    fn judge_error_exit(&mut self, code: i32, baseline: &FinishedFaultRun) {
+        let exited = format!("the command exited with {code}");
+        if baseline.exit_code.is_none() && self.run.elapsed > baseline.elapsed {
+            let text = format!("{exited} after the baseline was stopped; raise `--timeout`");
+            self.add(FaultGrade::Unknown, text);
+        } else if self.saw_fault() {
+            self.add(FaultGrade::Fail, exited);
+        } else {
+            self.add(FaultGrade::Unknown, format!("{exited} before the fault"));
+        }
+    }
+
+    /// Judges a command that had to be stopped.
+    fn judge_stopped(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
+        if !self.saw_fault() {
+            return;
+        }
+
+        let waited = duration(timeout);
+        let is_idle = self.run.measured.idle_us >= timeout.as_micros() / 2;
+        let exits_without_fault = baseline.exit_code == Some(0);
+        if exits_without_fault && is_idle {
+            let text = format!("the command still hung {waited} after the cluster had recovered");
+            self.add(FaultGrade::Fail, text);
+        } else if exits_without_fault {
+            let text = format!("the command was still working after {waited}; raise `--timeout`");
+            self.add(FaultGrade::Unknown, text);
+        } else if is_idle {
+            self.add(FaultGrade::Unknown, "the command went quiet and did not exit");
+        }
+    }
+
+    /// Judges whether the client returned to the work that it does in the baseline.
     fn judge_recovery(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
         let measured = &self.run.measured;
         let watched = Span(measured.watched_us);
@@ -147,6 +171,7 @@ impl<'a> FaultVerdict<'a> {
             self.add(FaultGrade::Unknown, "the baseline ended too early to show the usual work");
             return;
         };
+
         let has_finished = self.run.exit_code == Some(0) && baseline.exit_code == Some(0);
         match work.recovery(usual, has_finished) {
             WorkRecovery::After(span) => self.recovery = JudgedRecovery::After(span),
@@ -172,62 +197,74 @@ impl<'a> FaultVerdict<'a> {
         }
     }
 
+    /// Adds a finding for each kind of lost or repeated write.
     fn judge_writes(&mut self) {
         let writes = &self.run.measured.writes;
-        let some = |count: u64| format!("{count} write{}", if count == 1 { "" } else { "s" });
+
         if writes.lost_by_this_client > 0 {
-            let lost = some(writes.lost_by_this_client);
-            let lost = format!("a master that had been replaced acknowledged {lost}");
-            match writes.lost_avoidably {
-                0 => self.add(FaultGrade::Pass, format!("{lost}, which a client cannot always avoid")),
-                avoidable => self.add(
-                    FaultGrade::Fail,
-                    format!("{lost}; a command timeout and a fresh slot map avoid at least {avoidable} of these losses"),
-                ),
+            let count = write_count(writes.lost_by_this_client);
+            let lost = format!("a master that had been replaced acknowledged {count}");
+            if writes.lost_avoidably == 0 {
+                self.add(FaultGrade::Pass, format!("{lost}, which a client cannot always avoid"));
+            } else {
+                let text = format!(
+                    "{lost}; a command timeout and a fresh slot map avoid at least {} of these \
+                     losses",
+                    writes.lost_avoidably
+                );
+                self.add(FaultGrade::Fail, text);
             }
         }
+
         if let Some(first) = &writes.first_applied_twice {
-            let twice = some(writes.applied_twice);
-            self.add(
-                FaultGrade::Fail,
-                format!("a retry applied {twice} twice, starting with {first}"),
-            );
+            let count = write_count(writes.applied_twice);
+            let text = format!("a retry applied {count} twice, starting with {first}");
+            self.add(FaultGrade::Fail, text);
         }
         if let Some(first) = &writes.first_applied_twice_unknown {
-            let repeats = some(writes.applied_twice_unknown);
+            let count = write_count(writes.applied_twice_unknown);
             let text = format!(
-                "{repeats} may have been applied twice, starting with {first}: the client sent \
+                "{count} may have been applied twice, starting with {first}: the client sent \
                  the same or a similar command again, as a retry or as new work"
             );
             self.add(FaultGrade::Unknown, text);
         }
+
         if let Some(first) = &writes.first_undelivered {
-            let taken = some(writes.undelivered);
+            let count = write_count(writes.undelivered);
             let text = format!(
-                "{taken} took data that no client ever received, starting with {first}: the reply \
+                "{count} took data that no client ever received, starting with {first}: the reply \
                  was lost, which only at-most-once delivery allows"
             );
             self.add(FaultGrade::Unknown, text);
         }
         if writes.lost_unknown > 0 {
-            let text = format!("the fate of {} is unknown", some(writes.lost_unknown));
+            let text = format!("the fate of {} is unknown", write_count(writes.lost_unknown));
             self.add(FaultGrade::Unknown, text);
         }
     }
 
     /// Withdraws a failure if the fault made the command use a feature that the simulator lacks.
     fn judge_model(&mut self, baseline: &FinishedFaultRun) {
-        let is_baseline = self.run.fault == FaultName::Baseline;
-        let is_new = |name: &&String| is_baseline || !baseline.measured.unmodelled.contains(name);
-        let missing = self.run.measured.unmodelled.iter().filter(is_new);
-        let missing: Vec<&str> = missing.map(String::as_str).collect();
-        if !missing.is_empty() {
-            self.findings
-                .iter_mut()
-                .for_each(|(grade, _)| *grade = FaultGrade::Unknown.min(*grade));
-            self.add(FaultGrade::Pass, format!("not modelled: {}", missing.join(", ")));
+        let mut missing = self.run.measured.unmodelled.clone();
+        if self.run.fault != FaultName::Baseline {
+            missing.retain(|name| !baseline.measured.unmodelled.contains(name));
         }
+        if missing.is_empty() {
+            return;
+        }
+
+        for (grade, _) in &mut self.findings {
+            if *grade == FaultGrade::Fail {
+                *grade = FaultGrade::Unknown;
+            }
+        }
+        self.add(FaultGrade::Pass, format!("not modelled: {}", missing.join(", ")));
     }
+}
+
+fn write_count(count: u64) -> String {
+    format!("{count} write{}", if count == 1 { "" } else { "s" })
 }
 
 fn list(stalled: &[StalledWork]) -> String {
