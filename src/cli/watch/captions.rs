@@ -24,6 +24,48 @@ struct LatestEvent<'m> {
     text: &'m str,
 }
 
+/// A sentence above the lanes, with the age of the event that it describes.
+#[derive(Default)]
+struct Caption {
+    age: String,
+    text: String,
+}
+
+impl Caption {
+    fn new(age: Span, text: String) -> Caption {
+        let age =
+            if age == Span::ZERO { "Now".to_owned() } else { format!("{} ago", duration(age)) };
+        Caption { age, text }
+    }
+
+    fn render(&self, size: FrameSize) -> Vec<StyledLine> {
+        let indent = AGE_COLUMNS.max(self.age.len() + 1);
+        let width = Width::of_terminal(size.columns).minus(indent);
+        let mut wrapped = wrap(&Visible(&self.text).to_string(), width);
+        if wrapped.len() > SENTENCE_LINES {
+            // Put the overflow on the last line, where it is truncated with an ellipsis.
+            let overflow = wrapped.split_off(SENTENCE_LINES - 1).join(" ");
+            wrapped.push(overflow);
+        }
+
+        // During playback, pad the caption so that the rows below it do not jump. Printed frames
+        // need no padding.
+        if size.lines.is_some() {
+            wrapped.resize(SENTENCE_LINES, String::new());
+        } else {
+            wrapped.retain(|line| !line.is_empty());
+        }
+
+        let mut lines = Vec::new();
+        for (index, text) in wrapped.iter().enumerate() {
+            let mut line = StyledLine::of(if index == 0 { &self.age } else { "" }, FAINT);
+            line.fill_to(indent);
+            lines.push(line.with(&truncate(text, width.columns()), PLAIN));
+        }
+        lines
+    }
+}
+
 impl WatchedRun<'_> {
     /// Renders the title and clock, the headline, the latest event and its cause.
     pub(super) fn head(
@@ -32,38 +74,28 @@ impl WatchedRun<'_> {
         playback: &Playback<'_>,
         size: FrameSize,
     ) -> Vec<StyledLine> {
-        let (columns, is_moving) = (size.columns, size.lines.is_some());
-        let clock = self.clock(playback.now());
-        let room = columns - clock.len() - 2;
-        let title =
-            if size.is_excerpt { "─".repeat(room) } else { truncate(&self.title(), room) };
-        let mut first = StyledLine::of(&title, FAINT);
-        first.fill_to(columns - clock.len());
-        first.push(&clock, STRONG);
         let headline = playback.service_moment().headline(&self.timeline.names);
-        let headline = StyledLine::of(&truncate(&Visible(&headline).to_string(), columns), STRONG);
-        let mut lines = vec![first, headline];
-        for (age, text) in self.captions(viewport, playback) {
-            let indent = AGE_COLUMNS.max(age.len() + 1);
-            let width = Width::of_terminal(columns).minus(indent);
-            let mut broken = wrap(&Visible(&text).to_string(), width);
-            if broken.len() > SENTENCE_LINES {
-                let rest = broken.split_off(SENTENCE_LINES - 1).join(" ");
-                broken.push(rest);
-            }
-            // During playback, pad the caption so that the rows below it do not jump. Printed
-            // frames need no padding.
-            if is_moving {
-                broken.resize(SENTENCE_LINES, String::new());
-            }
-            broken.retain(|line| is_moving || !line.is_empty());
-            for (number, text) in broken.iter().enumerate() {
-                let mut line = StyledLine::of(if number == 0 { &age } else { "" }, FAINT);
-                line.fill_to(indent);
-                lines.push(line.with(&truncate(text, width.columns()), PLAIN));
-            }
+        let headline = truncate(&Visible(&headline).to_string(), size.columns);
+
+        let mut lines =
+            vec![self.title_line(playback.now(), size), StyledLine::of(&headline, STRONG)];
+        for caption in self.captions(viewport, playback) {
+            lines.extend(caption.render(size));
         }
         lines
+    }
+
+    /// Renders the title, or a rule for an excerpt, with the clock at the right edge.
+    fn title_line(&self, now: Time, size: FrameSize) -> StyledLine {
+        let clock = self.clock(now);
+        let clock_column = size.columns - clock.len();
+        let room = clock_column - 2;
+        let title =
+            if size.is_excerpt { "─".repeat(room) } else { truncate(&self.title(), room) };
+
+        let mut line = StyledLine::of(&title, FAINT);
+        line.fill_to(clock_column);
+        line.with(&clock, STRONG)
     }
 
     fn title(&self) -> String {
@@ -94,63 +126,78 @@ impl WatchedRun<'_> {
 
     fn latest_event(&self, viewport: Viewport) -> Option<LatestEvent<'_>> {
         let now = self.time(viewport);
-        let whole = |index: usize| {
-            let moment = self.moments.get(index).filter(|moment| moment.at <= now)?;
-            Some(LatestEvent { index, at: moment.at, text: &moment.text })
-        };
         let next = self.pace.shown(viewport.position);
-        // A run that starts with an event has no earlier time to show.
-        let last = whole(next.saturating_sub(1));
+
         // An event that involves several nodes is shown as soon as the first node acts.
-        let begun = self.moments.get(next).filter(|moment| moment.at > now).and_then(|moment| {
-            let (at, text) = moment.before.iter().rfind(|(at, _)| *at <= now)?;
-            Some(LatestEvent { index: next, at: *at, text })
-        });
-        begun.into_iter().chain(last).max_by_key(|event| event.at)
+        let begun = self.begun_event(next, now);
+        // A run that starts with an event has no earlier time to show.
+        let completed = self.completed_event(next.saturating_sub(1), now);
+        begun.into_iter().chain(completed).max_by_key(|event| event.at)
+    }
+
+    fn completed_event(&self, index: usize, now: Time) -> Option<LatestEvent<'_>> {
+        let moment = self.moments.get(index).filter(|moment| moment.at <= now)?;
+        Some(LatestEvent { index, at: moment.at, text: &moment.text })
+    }
+
+    /// Returns the latest stage of a moment that is not complete at `now`.
+    fn begun_event(&self, index: usize, now: Time) -> Option<LatestEvent<'_>> {
+        let moment = self.moments.get(index).filter(|moment| moment.at > now)?;
+        let (at, text) = moment.before.iter().rfind(|(at, _)| *at <= now)?;
+        Some(LatestEvent { index, at: *at, text })
     }
 
     /// Returns two captions with their ages. The first describes the latest event. The second
     /// describes either its cause or the oldest unanswered ping.
-    fn captions(&self, viewport: Viewport, playback: &Playback<'_>) -> [(String, String); 2] {
+    fn captions(&self, viewport: Viewport, playback: &Playback<'_>) -> [Caption; 2] {
         let now = playback.now();
-        let age = |at: Time| match now.since(at) {
-            Span::ZERO => "Now".to_owned(),
-            age => format!("{} ago", duration(age)),
-        };
         let latest = self.latest_event(viewport);
-        let cause = latest.as_ref().and_then(|event| {
-            let (at, text) = self.moments[event.index].because.as_ref()?;
-            let before = match event.at.since((*at).min(event.at)) {
-                Span::ZERO => String::new(),
-                before => format!(", {} before", duration(before)),
-            };
-            (*at <= now).then(|| (String::new(), sentence(&format!("because {text}{before}"))))
-        });
-        let wait = || {
-            let (node, about, since) = playback.longest_wait()?;
-            let text = format!(
-                "{} has had no answer from {} for {}; the node timeout is {}.",
-                self.name(node),
-                self.name(about),
-                duration(now.since(since)),
-                duration(playback.node(node).node_timeout().span())
-            );
-            (now.since(since) >= WAIT_MIN).then(|| (age(now), text))
+        let event = match &latest {
+            Some(event) => Caption::new(now.since(event.at), sentence(event.text)),
+            None => self.caption_without_event(now),
         };
-        let what = match latest {
-            Some(event) => (age(event.at), sentence(event.text)),
-            // A command or a setting can cause an outage without any event in the protocol.
-            None => match self
-                .timeline
-                .lines
-                .iter()
-                .rfind(|line| line.at <= now && line.told.is_empty())
-            {
-                Some(line) => (age(line.at), sentence(&line.text)),
-                None => (age(now), "Nothing has happened yet.".to_owned()),
-            },
-        };
-        [what, cause.or_else(wait).unwrap_or_default()]
+
+        let cause = latest.and_then(|event| self.cause_caption(&event, now));
+        let detail = cause.or_else(|| self.unanswered_ping_caption(playback));
+        [event, detail.unwrap_or_default()]
+    }
+
+    fn caption_without_event(&self, now: Time) -> Caption {
+        // A command or a setting can cause an outage without any event in the protocol.
+        match self.timeline.lines.iter().rfind(|line| line.at <= now && line.told.is_empty()) {
+            Some(line) => Caption::new(now.since(line.at), sentence(&line.text)),
+            None => Caption::new(Span::ZERO, "Nothing has happened yet.".to_owned()),
+        }
+    }
+
+    fn cause_caption(&self, event: &LatestEvent<'_>, now: Time) -> Option<Caption> {
+        let (cause_time, cause) = self.moments[event.index].because.as_ref()?;
+        if *cause_time > now {
+            return None;
+        }
+
+        let mut text = format!("because {cause}");
+        if *cause_time < event.at {
+            text += &format!(", {} before", duration(event.at.since(*cause_time)));
+        }
+        Some(Caption { age: String::new(), text: sentence(&text) })
+    }
+
+    fn unanswered_ping_caption(&self, playback: &Playback<'_>) -> Option<Caption> {
+        let (node, peer, since) = playback.longest_wait()?;
+        let waited = playback.now().since(since);
+        if waited < WAIT_MIN {
+            return None;
+        }
+
+        let text = format!(
+            "{} has had no answer from {} for {}; the node timeout is {}.",
+            self.name(node),
+            self.name(peer),
+            duration(waited),
+            duration(playback.node(node).node_timeout().span())
+        );
+        Some(Caption::new(Span::ZERO, text))
     }
 
     /// Renders as many earlier events as fit in `room` lines.

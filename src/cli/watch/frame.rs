@@ -74,12 +74,19 @@ impl<'s> WatchedRun<'s> {
         moments.extend(extra.into_iter().filter(|moment| moment.at >= timeline.zero));
         moments.sort_by_key(|moment| moment.at);
         let pace = PlaybackPace::of(&moments, timeline.zero, story.ended);
-        let is_busy =
-            |&at: &usize| timeline.lines.iter().any(|line| line.involves(&timeline.shards[at]));
-        let (mut order, others): (Vec<usize>, Vec<usize>) =
-            (0..timeline.shards.len()).partition(is_busy);
-        let busy = order.len();
-        order.extend(others);
+
+        let mut busy_shards = Vec::new();
+        let mut idle_shards = Vec::new();
+        for (index, shard) in timeline.shards.iter().enumerate() {
+            if timeline.lines.iter().any(|line| line.involves(shard)) {
+                busy_shards.push(index);
+            } else {
+                idle_shards.push(index);
+            }
+        }
+
+        let busy = busy_shards.len();
+        let order = [busy_shards, idle_shards].concat();
         WatchedRun { story, timeline, moments, pace, order, busy }
     }
 
@@ -90,7 +97,7 @@ impl<'s> WatchedRun<'s> {
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = &Shard> {
-        self.order.iter().map(|&at| &self.timeline.shards[at])
+        self.order.iter().map(|&index| &self.timeline.shards[index])
     }
 
     pub(super) fn name(&self, node: NodeNo) -> String {
@@ -106,50 +113,43 @@ impl<'s> WatchedRun<'s> {
         size: FrameSize,
     ) -> Vec<StyledLine> {
         playback.go_to(self.time(viewport));
-        let playback = &*playback;
-        let mut lines = self.head(viewport, playback, size);
         let axis = self.axis(viewport, size.columns);
         lanes.rescale(self, axis);
-        lines.push(self.milestone_labels(viewport, axis, size.columns));
-        lines.push(axis.ruler(self.lane_column(size.columns)));
-        let mut end: Vec<StyledLine> = self.clients(playback);
-        let rows = self.timeline.shards.len() + self.members();
-        let mut notes = if playback.now() >= self.story.ended && !size.is_excerpt {
+
+        // The header and the footer are always shown in full.
+        let mut header = self.head(viewport, playback, size);
+        header.push(self.milestone_labels(viewport, axis, size.columns));
+        header.push(axis.ruler(self.lane_column(size.columns)));
+        let mut footer = self.clients(playback);
+        let notes = if playback.now() >= self.story.ended && !size.is_excerpt {
             self.outcome(size.columns)
         } else {
             self.service_notes(playback, size.columns)
         };
+
         // Drop the legend if that makes room for every node, or for the notes.
-        let spare = size.lines.and_then(|all| all.checked_sub(lines.len() + rows + end.len()));
-        if !size.is_excerpt && spare.is_none_or(|spare| spare >= LEGEND_LINES + notes.len()) {
-            end.push(StyledLine::default());
-            end.extend(legend(size.columns));
+        let row_count = self.timeline.shards.len() + self.members();
+        let needed = header.len() + row_count + footer.len();
+        let spare = size.lines.and_then(|height| height.checked_sub(needed));
+        let is_legend_in_the_way = spare.is_some_and(|spare| spare < LEGEND_LINES + notes.len());
+        if !size.is_excerpt && !is_legend_in_the_way {
+            footer.push(StyledLine::default());
+            footer.extend(legend(size.columns));
         }
-        let free = size.lines.map_or(LINES_ALL, |all| all.saturating_sub(lines.len() + end.len()));
-        let is_short = rows > free;
-        let nodes = self.nodes(viewport, playback, lanes, size.columns, is_short);
-        let free = if size.lines.is_none() { nodes.len() } else { free };
-        let is_all = nodes.len() <= free;
-        let count = if is_all { nodes.len() } else { free.saturating_sub(1) };
-        let hidden = nodes.len() - count;
-        let above = viewport.scroll.min(hidden);
-        lines.extend(nodes.into_iter().skip(above).take(count));
-        if !is_all {
-            let text = format!("{above} lines above, {} below: ↑ ↓", hidden - above);
-            lines.push(StyledLine::of(&text, FAINT));
+
+        let body_height =
+            size.lines.map(|height| height.saturating_sub(header.len() + footer.len()));
+        let is_short = row_count > body_height.unwrap_or(LINES_ALL);
+        let mut body = self.nodes(viewport, playback, lanes, size.columns, is_short);
+        if let Some(height) = body_height {
+            // The nodes come first. The notes and then the history get the lines that are left.
+            body = scrolled(body, height, viewport.scroll);
+            body.extend(clipped(notes, height.saturating_sub(body.len())));
+            body.extend(self.history(viewport, height.saturating_sub(body.len()), size.columns));
+        } else {
+            body.extend(notes);
         }
-        let free = size.lines.map_or(0, |all| all.saturating_sub(lines.len() + end.len()));
-        if size.lines.is_some() && notes.len() > free {
-            notes.truncate(free);
-            if let [_, .., last] = notes.as_mut_slice() {
-                *last = StyledLine::of("  … (enlarge the terminal for more)", FAINT);
-            }
-        }
-        let free = free.saturating_sub(notes.len());
-        lines.extend(notes);
-        lines.extend(self.history(viewport, free, size.columns));
-        lines.extend(end);
-        lines
+        header.into_iter().chain(body).chain(footer).collect()
     }
 
     /// Returns the number of nodes in the cluster.
@@ -177,21 +177,29 @@ impl<'s> WatchedRun<'s> {
     /// Renders the speed of the clock, and the labels of the milestones above the lanes. If labels
     /// overlap, the most recent one wins.
     fn milestone_labels(&self, shown: Viewport, axis: LaneAxis, columns: usize) -> StyledLine {
-        let begin = self.lane_column(columns);
-        let named = self.moments.iter().enumerate().filter_map(|(number, moment)| {
-            let (name, position) = (moment.name?, self.pace.position_of(number));
-            let column = (begin + axis.column(moment.at)).min(columns.saturating_sub(name.len()));
-            (position <= shown.position).then_some((column, name, position))
-        });
-        let named: Vec<_> = named.collect();
-        let last = named.last().copied();
         let motion = shown.speed.and_then(|speed| self.pace.motion(shown.position, speed));
         let mut line = StyledLine::of(&motion.unwrap_or_default(), STRONG);
-        for (column, name, place) in named {
+
+        // Place each milestone that has been reached, without crossing the right edge.
+        let lane_start = self.lane_column(columns);
+        let mut labels = Vec::new();
+        for (index, moment) in self.moments.iter().enumerate() {
+            if let Some(name) = moment.name
+                && self.pace.position_of(index) <= shown.position
+            {
+                let column = lane_start + axis.column(moment.at);
+                labels.push((column.min(columns.saturating_sub(name.len())), name));
+            }
+        }
+
+        // Drop the labels that would run into the most recent one.
+        let Some((latest_column, latest_name)) = labels.pop() else { return line };
+        labels.retain(|(column, name)| column + name.len() < latest_column);
+        labels.push((latest_column, latest_name));
+
+        for (column, name) in labels {
             let is_free = column > line.width() || line.width() == 0;
-            let is_last = last.is_some_and(|last| last.2 == place);
-            let is_before = last.is_none_or(|last| column + name.len() < last.0);
-            if is_free && (is_last || is_before) {
+            if is_free {
                 line.fill_to(column);
                 line.push(name, PLAIN);
             }
@@ -200,7 +208,59 @@ impl<'s> WatchedRun<'s> {
     }
 }
 
+/// Returns the rows that fit in `height` lines. If some do not, the last line counts them.
+fn scrolled(rows: Vec<StyledLine>, height: usize, scroll: usize) -> Vec<StyledLine> {
+    if rows.len() <= height {
+        return rows;
+    }
+
+    let visible = height.saturating_sub(1);
+    let hidden = rows.len() - visible;
+    let above = scroll.min(hidden);
+    let below = hidden - above;
+
+    let mut lines: Vec<_> = rows.into_iter().skip(above).take(visible).collect();
+    lines.push(StyledLine::of(&format!("{above} lines above, {below} below: ↑ ↓"), FAINT));
+    lines
+}
+
+/// Cuts the notes off after `height` lines, and marks the cut unless that would hide all of them.
+fn clipped(mut notes: Vec<StyledLine>, height: usize) -> Vec<StyledLine> {
+    if notes.len() > height {
+        notes.truncate(height);
+        if let [_, .., last] = notes.as_mut_slice() {
+            *last = StyledLine::of("  … (enlarge the terminal for more)", FAINT);
+        }
+    }
+    notes
+}
+
 /// Renders the explanation of the symbols.
 pub(super) fn legend(columns: usize) -> [StyledLine; 2] {
     [LEGEND, SERVICE_LEGEND].map(|signs| StyledLine::of(&truncate(signs, columns), FAINT))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows(letters: &str) -> Vec<StyledLine> {
+        letters.chars().map(|letter| StyledLine::of(&letter.to_string(), PLAIN)).collect()
+    }
+
+    #[test]
+    fn scrolling_stops_at_the_last_row() {
+        assert_eq!(scrolled(rows("abc"), 3, 9), rows("abc"));
+
+        let lines = scrolled(rows("abcde"), 3, 9);
+        assert_eq!(lines[..2], rows("de"));
+        assert!(lines[2].text().contains("3 lines above, 0 below"));
+    }
+
+    #[test]
+    fn the_mark_of_a_cut_never_replaces_the_only_note() {
+        assert_eq!(clipped(rows("abc"), 1), rows("a"));
+        assert!(clipped(rows("abc"), 2)[1].text().contains("enlarge"));
+        assert_eq!(clipped(rows("abc"), 3), rows("abc"));
+    }
 }

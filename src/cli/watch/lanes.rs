@@ -75,59 +75,68 @@ impl Lanes {
         }
         *self = Lanes { axis: Some(axis), ..Lanes::default() };
 
-        // An outage or election that is shorter than a column must not fall between two samples.
-        let downtime = run.story.service.clients.downtime();
-        let mut times: Vec<Time> = (0..axis.columns).map(|column| axis.start(column)).collect();
-        times.extend(run.moments.iter().map(|moment| moment.at));
-        times.extend(downtime.periods().iter().map(|outage| outage.from));
-        times.extend((1..=axis.columns).map(|column| Time(axis.start(column).0 - 1)));
-        times.retain(|at| (axis.start(0)..axis.start(axis.columns)).contains(at));
-        times.sort_unstable();
-        times.dedup();
-
         let mut playback = Playback::of(run.story);
-        for at in times {
-            playback.go_to(at.min(run.story.ended));
-            let column = axis.column(at);
+        for time in sample_times(run, axis) {
+            playback.go_to(time.min(run.story.ended));
+            let column = axis.column(time);
             for shard in run.shards() {
-                add_sample(
-                    self.shards.entry(shard.master).or_default(),
-                    column,
-                    playback.service(shard),
-                );
-                for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                    add_sample(
-                        self.nodes.entry(node).or_default(),
-                        column,
-                        LaneState::of(&playback, node),
-                    );
+                let shard_lane = self.shards.entry(shard.master).or_default();
+                add_sample(shard_lane, column, playback.service(shard));
+                for node in shard_nodes(shard) {
+                    let node_lane = self.nodes.entry(node).or_default();
+                    add_sample(node_lane, column, LaneState::of(&playback, node));
                 }
             }
         }
     }
 
-    /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is the
-    /// current column.
+    /// Renders a combined lane for `nodes` up to `column`, showing the worst state in each column.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
-        now: LaneState,
-        at: usize,
+        current: LaneState,
+        column: usize,
     ) -> Vec<(String, Style)> {
         let lanes = nodes.iter().filter_map(|node| self.nodes.get(node));
-        spans(&worst(lanes), now, at, LaneState::symbol)
+        spans(&worst(lanes), current, column, LaneState::symbol)
     }
 
     /// Returns the combined lane of `shards`, showing the worst availability in each column.
     pub(super) fn of_shards(
         &self,
         shards: &[&Shard],
-        now: ShardService,
-        at: usize,
+        current: ShardService,
+        column: usize,
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
-        spans(&worst(lanes), now, at, service_symbol)
+        spans(&worst(lanes), current, column, service_symbol)
     }
+}
+
+/// Returns the master of a shard, and then its replicas.
+pub(super) fn shard_nodes(shard: &Shard) -> impl Iterator<Item = NodeNo> {
+    std::iter::once(shard.master).chain(shard.replicas.iter().copied())
+}
+
+/// Returns the times at which the lanes are sampled, in ascending order.
+fn sample_times(run: &WatchedRun<'_>, axis: LaneAxis) -> Vec<Time> {
+    // Sample the first and the last microsecond of each column.
+    let mut times = Vec::new();
+    for column in 0..axis.columns {
+        times.push(axis.start(column));
+        times.push(Time(axis.start(column + 1).0 - 1));
+    }
+
+    // An outage or election that is shorter than a column must not fall between two samples.
+    let downtime = run.story.service.clients.downtime();
+    times.extend(run.moments.iter().map(|moment| moment.at));
+    times.extend(downtime.periods().iter().map(|outage| outage.from));
+
+    let visible = axis.start(0)..axis.start(axis.columns);
+    times.retain(|time| visible.contains(time));
+    times.sort_unstable();
+    times.dedup();
+    times
 }
 
 /// Records a state in the last column of a lane, or in the next one.
@@ -142,8 +151,9 @@ fn add_sample<T: Copy + Ord>(lane: &mut Vec<T>, column: usize, state: T) {
 fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec<T> {
     let mut worst: Vec<T> = Vec::new();
     for lane in lanes {
-        worst.extend(lane.iter().skip(worst.len()));
-        worst.iter_mut().zip(lane).for_each(|(all, one)| *all = (*all).max(*one));
+        for (column, &state) in lane.iter().enumerate() {
+            add_sample(&mut worst, column, state);
+        }
     }
     worst
 }

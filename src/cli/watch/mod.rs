@@ -61,18 +61,22 @@ pub(super) fn run(
         );
         return Err(CliError::Usage("`sim watch` needs an interactive terminal".to_owned(), hint));
     }
+
     let plan = load_to_run(&args.scenario)?;
     let times: Vec<String> = args.at.iter().map(|at| offset(at)).collect();
     // Validate the times before running the scenario.
     for at in times.iter().filter(|&at| at != END) {
         time("--at", Some(at), &plan)?;
     }
+
     let story = with_deliveries(&plan);
     let run = WatchedRun::of(&story);
-    match times.is_empty() {
-        true => _ = play(&run, Player::new(), color)?,
-        false => print(&run, &times, out)?,
+    if times.is_empty() {
+        play(&run, Player::new(), color)?;
+    } else {
+        print(&run, &times, out)?;
     }
+
     if let Some(failure) = &story.summary.failure {
         out.flush()?;
         print_failure(err, &plan, failure);
@@ -122,8 +126,17 @@ pub(super) fn interactive_height() -> Option<usize> {
     if !can_play() || !io::stdin().is_terminal() {
         return None;
     }
-    let (columns, rows) = crossterm::terminal::size().ok()?;
-    Some(usize::from(rows)).filter(|&rows| rows >= LINES_MIN && usize::from(columns) >= COLUMNS_MIN)
+    let (columns, rows) = terminal_size().ok()?;
+    if columns < COLUMNS_MIN || rows < LINES_MIN {
+        return None;
+    }
+    Some(rows)
+}
+
+/// Returns the number of columns and rows.
+fn terminal_size() -> io::Result<(usize, usize)> {
+    let (columns, rows) = crossterm::terminal::size()?;
+    Ok((columns.into(), rows.into()))
 }
 
 /// Plays the part of a lesson's run that follows `from`.
@@ -142,29 +155,35 @@ fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<Pla
     let screen = Screen::enter(has_colors(color))?;
     let mut playback = Playback::of(run.story);
     let mut lanes = Lanes::default();
-    let mut drawn = None;
+    let mut drawn_state = None;
+
     loop {
-        let (columns, rows) = crossterm::terminal::size()?;
-        let (columns, rows) = (usize::from(columns), usize::from(rows));
-        let frame = (player.shown(), player.help(), columns, rows);
-        if drawn.as_ref() != Some(&frame) {
+        // Redraw only if something visible has changed.
+        let (columns, rows) = terminal_size()?;
+        let state = (player.shown(), player.help(), columns, rows);
+        if drawn_state.as_ref() != Some(&state) {
             screen.show(&lines(run, &player, &mut playback, &mut lanes, columns, rows), columns)?;
-            drawn = Some(frame);
+            drawn_state = Some(state);
         }
+
+        // Wait for input or for the next frame.
         let watch = Stopwatch::start();
         let mut has_input = event::poll(if player.is_playing { FRAME } else { IDLE })?;
         player.advance(run, watch.elapsed());
+
         while has_input {
-            if let Event::Key(key) = event::read()?
-                && key.kind != KeyEventKind::Release
-                && let Some(exit) = player.press(run, key)
-            {
+            let exit = match event::read()? {
+                Event::Key(key) if key.kind != KeyEventKind::Release => player.press(run, key),
+                _ => None,
+            };
+            if let Some(exit) = exit {
                 // A lesson continues, and Ctrl-C must end it at once.
                 signals.release();
                 return Ok(exit);
             }
             has_input = event::poll(Duration::ZERO)?;
         }
+
         if let Some(signal) = signals.caught() {
             return Err(CliError::ChildExited(signal.exit_code()));
         }

@@ -54,8 +54,10 @@ impl Player {
         if !self.is_playing {
             return;
         }
-        let millis = u64::try_from(time.as_micros() / 10).unwrap_or(u64::MAX);
-        let passed = self.remainder + millis.saturating_mul(SPEEDS[self.speed]) / 100;
+
+        // Count in hundredths of a millisecond, so that slow playback does not round to zero.
+        let hundredths = u64::try_from(time.as_micros() / 10).unwrap_or(u64::MAX);
+        let passed = self.remainder + hundredths.saturating_mul(SPEEDS[self.speed]) / 100;
         self.remainder = passed % 100;
         self.viewport.position += passed / 100;
         if self.viewport.position >= run.pace.end() {
@@ -72,45 +74,54 @@ impl Player {
 
     /// Handles a key press. Returns the reason if the user quit.
     pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> Option<PlayerExit> {
-        let place = self.viewport.position;
         let end = run.pace.end();
-        let has_name = |&at: &usize| run.moments[at].name.is_some();
-        let all = 0..run.moments.len();
-        let behind = |at: &usize| run.pace.position_of(*at) > place;
-        let before = |at: &usize| run.pace.position_of(*at) < place;
-        let to = |moment: Option<usize>, otherwise| {
-            moment.map_or(otherwise, |moment| run.pace.position_of(moment))
-        };
-        let is_with_control = key.modifiers.contains(KeyModifiers::CONTROL);
+        let has_control = key.modifiers.contains(KeyModifiers::CONTROL);
         match key.code {
-            KeyCode::Char('c' | 'd') if is_with_control => return Some(PlayerExit::Cancelled),
+            KeyCode::Char('c' | 'd') if has_control => return Some(PlayerExit::Cancelled),
             KeyCode::Char('q') | KeyCode::Esc => return Some(PlayerExit::Quit),
             KeyCode::Enter if self.is_in_lesson => return Some(PlayerExit::Quit),
             // In raw mode, a line feed is reported as Ctrl-J.
-            KeyCode::Char('j') if self.is_in_lesson && is_with_control => {
+            KeyCode::Char('j') if self.is_in_lesson && has_control => {
                 return Some(PlayerExit::Quit);
             }
-            KeyCode::Right => self.seek(to(all.clone().find(behind), end)),
-            KeyCode::Left => self.seek(to(all.clone().rfind(before), 0)),
-            KeyCode::PageDown => {
-                self.seek(to(all.clone().filter(has_name).find(behind), end));
-            }
-            KeyCode::PageUp => self.seek(to(all.clone().filter(has_name).rfind(before), 0)),
+
+            KeyCode::Right => self.seek_forward(event_positions(run), end),
+            KeyCode::Left => self.seek_back(event_positions(run)),
+            KeyCode::PageDown => self.seek_forward(milestone_positions(run), end),
+            KeyCode::PageUp => self.seek_back(milestone_positions(run)),
             KeyCode::Home => self.seek(0),
             KeyCode::End => self.seek(end),
+
             KeyCode::Char(' ') => {
-                if place >= end {
+                if self.viewport.position >= end {
                     self.seek(0);
                 }
                 self.is_playing = !self.is_playing;
             }
             KeyCode::Char('+' | '=') => self.speed = (self.speed + 1).min(SPEEDS.len() - 1),
             KeyCode::Char('-') => self.speed = self.speed.saturating_sub(1),
+
             KeyCode::Down => self.viewport.scroll = (self.viewport.scroll + 1).min(run.members()),
             KeyCode::Up => self.viewport.scroll = self.viewport.scroll.saturating_sub(1),
             _ => {}
         }
         None
+    }
+
+    /// Seeks to the next of the ascending `stops`, or to `end`.
+    fn seek_forward(
+        &mut self,
+        mut stops: impl Iterator<Item = PlaybackPosition>,
+        end: PlaybackPosition,
+    ) {
+        let next = stops.find(|&stop| stop > self.viewport.position);
+        self.seek(next.unwrap_or(end));
+    }
+
+    /// Seeks to the previous of the ascending `stops`, or to the beginning.
+    fn seek_back(&mut self, stops: impl Iterator<Item = PlaybackPosition>) {
+        let previous = stops.take_while(|&stop| stop < self.viewport.position).last();
+        self.seek(previous.unwrap_or(0));
     }
 
     /// Returns the viewport to draw, which includes the speed during playback.
@@ -128,4 +139,13 @@ impl Player {
             format!("{sign} → ← step  space {space}  PgDn PgUp milestone  Home End  {pace}  q quit")
         }
     }
+}
+
+fn event_positions(run: &WatchedRun<'_>) -> impl Iterator<Item = PlaybackPosition> {
+    (0..run.moments.len()).map(|index| run.pace.position_of(index))
+}
+
+fn milestone_positions(run: &WatchedRun<'_>) -> impl Iterator<Item = PlaybackPosition> {
+    let milestones = run.moments.iter().enumerate().filter(|(_, moment)| moment.name.is_some());
+    milestones.map(|(index, _)| run.pace.position_of(index))
 }

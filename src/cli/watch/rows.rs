@@ -3,23 +3,28 @@
 use anstyle::Style;
 
 use crate::cli::watch::frame::{Viewport, WatchedRun};
-use crate::cli::watch::lanes::{LaneState, Lanes};
+use crate::cli::watch::lanes::{LaneState, Lanes, shard_nodes};
 use crate::cli::watch::line::{
     ELECTION, FAILURE, OUTAGE, PLAIN, STRONG, SUSPICION, StyledLine, truncate,
 };
 use crate::cli::watch::timing::loss_times;
 use sim_engine::network::NodeNo;
+use sim_engine::workload::Summary;
 use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::{duration, the_slots};
 use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
 use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
-use sim_store::time::Span;
+use sim_store::time::{Span, Time};
 
 /// The minimum and maximum width of the node name column.
-const NAME: [usize; 2] = [4, 21];
-const ROLE: usize = 8;
+const NAME_WIDTH_MIN: usize = 4;
+const NAME_WIDTH_MAX: usize = 21;
+const ROLE_WIDTH: usize = 8;
+const NODE_INDENT: &str = "  ";
+/// A label counts the unhealthy peers instead of naming them if there are more than this.
+const NAMED_PEERS_MAX: usize = 3;
 /// The labels for the counts in the summary rows of shards and nodes.
 const SERVICES: [(ShardService, &str, Style); 4] = [
     (ShardService::NoAnswer, "no answer", OUTAGE),
@@ -34,16 +39,63 @@ const NODE_STATES: [(LaneState, &str, Style); 4] = [
     (LaneState::Suspects(PeerHealth::Silent), "·", PLAIN),
 ];
 
+/// A row of the picture: the present state as text, and its history as a lane.
+struct LaneRow {
+    label: StyledLine,
+    lane: Vec<(String, Style)>,
+}
+
+impl LaneRow {
+    fn shard_summary(
+        shards: &[&Shard],
+        playback: &Playback<'_>,
+        lanes: &Lanes,
+        now_column: usize,
+    ) -> LaneRow {
+        let services: Vec<_> = shards.iter().map(|shard| playback.service(shard)).collect();
+        let worst = services.iter().copied().max().unwrap_or(ShardService::NoSlots);
+        LaneRow {
+            label: counts(&plural(shards.len(), "other shard"), &services, &SERVICES),
+            lane: lanes.of_shards(shards, worst, now_column),
+        }
+    }
+
+    fn node_summary(
+        shards: &[&Shard],
+        playback: &Playback<'_>,
+        lanes: &Lanes,
+        now_column: usize,
+    ) -> LaneRow {
+        let nodes: Vec<NodeNo> = shards.iter().copied().flat_map(shard_nodes).collect();
+        let states: Vec<_> = nodes.iter().map(|&node| LaneState::of(playback, node)).collect();
+        let worst = states.iter().copied().max().unwrap_or(LaneState::Healthy);
+        let title = format!("{NODE_INDENT}{}", plural(nodes.len(), "other node"));
+        LaneRow {
+            label: counts(&title, &states, &NODE_STATES),
+            lane: lanes.of_nodes(&nodes, worst, now_column),
+        }
+    }
+
+    fn render(self, lane_start: usize) -> StyledLine {
+        let mut line = self.label;
+        line.fill_to(lane_start);
+        for (text, style) in self.lane {
+            line.push(&text, style);
+        }
+        line
+    }
+}
+
 impl WatchedRun<'_> {
     fn name_columns(&self) -> usize {
         let nodes = self.story.plan.roster.members();
         let longest = nodes.map(|node| self.name(node).chars().count()).max().unwrap_or(0);
-        longest.clamp(NAME[0], NAME[1]) + 1
+        longest.clamp(NAME_WIDTH_MIN, NAME_WIDTH_MAX) + 1
     }
 
     /// Returns the column at which a node's view of its peers starts.
     fn view_column(&self) -> usize {
-        2 + self.name_columns() + ROLE
+        NODE_INDENT.len() + self.name_columns() + ROLE_WIDTH
     }
 
     /// Returns the column at which the lanes start.
@@ -62,44 +114,33 @@ impl WatchedRun<'_> {
         columns: usize,
         is_short: bool,
     ) -> Vec<StyledLine> {
-        let begin = self.lane_column(columns);
-        let at = self.axis(shown, columns).column(self.time(shown));
-        let with_lane = |mut line: StyledLine, lane: Vec<(String, Style)>| {
-            line.fill_to(begin);
-            lane.iter().for_each(|(text, style)| line.push(text, *style));
-            line
-        };
-        let all: Vec<&Shard> = self.shards().collect();
-        let (single, counted) = all.split_at(if is_short { self.busy } else { all.len() });
-        let mut lines = Vec::new();
-        for &shard in single {
-            let service = playback.service(shard);
-            let line = self.shard(playback, shard, begin - 1);
-            lines.push(with_lane(line, lanes.of_shards(&[shard], service, at)));
-            for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                let line = self.node(playback, node, begin - self.view_column() - 1);
-                let state = LaneState::of(playback, node);
-                lines.push(with_lane(line, lanes.of_nodes(&[node], state, at)));
+        let lane_start = self.lane_column(columns);
+        let label_width = lane_start - 1;
+        let now_column = self.axis(shown, columns).column(self.time(shown));
+
+        // The shards with events come first.
+        let shards: Vec<&Shard> = self.shards().collect();
+        let detailed_count = if is_short { self.busy } else { shards.len() };
+        let (detailed, summarised) = shards.split_at(detailed_count);
+
+        let mut rows = Vec::new();
+        for &shard in detailed {
+            rows.push(LaneRow {
+                label: self.shard(playback, shard, label_width),
+                lane: lanes.of_shards(&[shard], playback.service(shard), now_column),
+            });
+            for node in shard_nodes(shard) {
+                rows.push(LaneRow {
+                    label: self.node(playback, node, label_width - self.view_column()),
+                    lane: lanes.of_nodes(&[node], LaneState::of(playback, node), now_column),
+                });
             }
         }
-        if counted.is_empty() {
-            return lines;
+        if !summarised.is_empty() {
+            rows.push(LaneRow::shard_summary(summarised, playback, lanes, now_column));
+            rows.push(LaneRow::node_summary(summarised, playback, lanes, now_column));
         }
-        let services: Vec<ShardService> =
-            counted.iter().map(|shard| playback.service(shard)).collect();
-        let worst = services.iter().copied().max().unwrap_or(ShardService::NoSlots);
-        let line = counts(&plural(counted.len(), "other shard"), &services, &SERVICES);
-        lines.push(with_lane(line, lanes.of_shards(counted, worst, at)));
-        let nodes =
-            counted.iter().flat_map(|shard| [&shard.master].into_iter().chain(&shard.replicas));
-        let nodes: Vec<NodeNo> = nodes.copied().collect();
-        let states: Vec<LaneState> =
-            nodes.iter().map(|&node| LaneState::of(playback, node)).collect();
-        let worst = states.iter().copied().max().unwrap_or(LaneState::Healthy);
-        let line =
-            counts(&format!("  {}", plural(nodes.len(), "other node")), &states, &NODE_STATES);
-        lines.push(with_lane(line, lanes.of_nodes(&nodes, worst, at)));
-        lines
+        rows.into_iter().map(|row| row.render(lane_start)).collect()
     }
 
     /// Renders a shard's slots and their availability to clients.
@@ -125,20 +166,21 @@ impl WatchedRun<'_> {
     }
 
     /// Renders a node's name, role and view of its peers.
-    fn node(&self, playback: &Playback<'_>, node: NodeNo, room: usize) -> StyledLine {
-        let name = truncate(&self.name(node), NAME[1]);
-        let is_master = playback.node(node).role() == NodeRole::Master;
-        let mut line = StyledLine::of("  ", PLAIN);
-        line.push(&name, if is_master { STRONG } else { PLAIN });
-        line.fill_to(2 + self.name_columns());
-        let role = match playback.node(node).role() {
-            NodeRole::Master => "master",
-            NodeRole::Replica(_) => "replica",
-            NodeRole::Unknown => "",
+    fn node(&self, playback: &Playback<'_>, node: NodeNo, view_width: usize) -> StyledLine {
+        let (role, name_style) = match playback.node(node).role() {
+            NodeRole::Master => ("master", STRONG),
+            NodeRole::Replica(_) => ("replica", PLAIN),
+            NodeRole::Unknown => ("", PLAIN),
         };
+
+        let mut line = StyledLine::of(NODE_INDENT, PLAIN);
+        line.push(&truncate(&self.name(node), NAME_WIDTH_MAX), name_style);
+        line.fill_to(NODE_INDENT.len() + self.name_columns());
         line.push(role, PLAIN);
         line.fill_to(self.view_column());
-        let end = line.width() + room;
+
+        // Append as much of the view as fits.
+        let end = line.width() + view_width;
         for (text, style) in self.view_labels(playback, node) {
             let text = truncate(&text, end.saturating_sub(line.width()));
             line.push(&text, style);
@@ -149,10 +191,12 @@ impl WatchedRun<'_> {
         line
     }
 
+    /// Returns the labels for a node's election and its unhealthy peers, or for why it is down.
     fn view_labels(&self, playback: &Playback<'_>, node: NodeNo) -> Vec<(String, Style)> {
-        if let Some(how) = playback.down_reason(node) {
-            return vec![(how.to_owned(), OUTAGE)];
+        if let Some(reason) = playback.down_reason(node) {
+            return vec![(reason.to_owned(), OUTAGE)];
         }
+
         let mut labels = Vec::new();
         match playback.candidacy(node) {
             Some(&ElectionProgress::Waits(until)) => {
@@ -164,66 +208,74 @@ impl WatchedRun<'_> {
             }
             None => {}
         }
-        let doubts = playback.unhealthy_peers(node);
-        let of = |health: PeerHealth| -> Vec<NodeNo> {
-            doubts.iter().filter(|(_, level)| **level == health).map(|(&about, _)| about).collect()
-        };
+
+        // Group the peers by their health, worst first.
+        let unhealthy = playback.unhealthy_peers(node);
         for (state, sign, style) in NODE_STATES {
-            let LaneState::Suspects(doubt) = state else { continue };
-            let text = match of(doubt).as_slice() {
-                [] => continue,
-                [one] if doubt == PeerHealth::Suspected => {
-                    let (count, needed) = playback.failure_reports(node, *one);
-                    format!("{sign} {} {count}/{needed}", self.name(*one))
-                }
-                some if some.len() <= 3 => {
-                    let names: Vec<String> = some.iter().map(|&one| self.name(one)).collect();
-                    format!("{sign} {}", names.join(" "))
-                }
-                some => format!("{sign} {} nodes", some.len()),
-            };
+            let LaneState::Suspects(health) = state else { continue };
+            let peers: Vec<NodeNo> =
+                unhealthy.keys().copied().filter(|peer| unhealthy[peer] == health).collect();
+            if peers.is_empty() {
+                continue;
+            }
+
+            let mut text = format!("{sign} {}", self.names_or_count(&peers));
+            if health == PeerHealth::Suspected
+                && let [peer] = peers[..]
+            {
+                let (reports, quorum) = playback.failure_reports(node, peer);
+                text += &format!(" {reports}/{quorum}");
+            }
             labels.push((text, style));
         }
         labels
     }
 
+    fn names_or_count(&self, peers: &[NodeNo]) -> String {
+        if peers.len() > NAMED_PEERS_MAX {
+            return format!("{} nodes", peers.len());
+        }
+        let names: Vec<String> = peers.iter().map(|&peer| self.name(peer)).collect();
+        names.join(" ")
+    }
+
     /// Renders the current availability and lost writes of each workload.
     pub(super) fn clients(&self, playback: &Playback<'_>) -> Vec<StyledLine> {
         let now = playback.now();
-        let line = |workload: &sim_engine::workload::Summary| {
-            let mut line = StyledLine::of(&format!("clients {}: ", Visible(&workload.name)), PLAIN);
-            let out = workload
-                .outages
-                .iter()
-                .filter(|out| out.from <= now && (now < out.to || !out.recovered));
-            match out.map(|out| out.from).min() {
-                Some(from) => {
-                    // The slots may be served again, but the clients have not written to them yet.
-                    let text = format!("no write to some slots for {}", duration(now.since(from)));
-                    line.push(&text, OUTAGE);
-                }
-                None => line.push("can write", PLAIN),
-            }
-            let losses = loss_times(self.story, workload).filter(|(at, _)| *at <= now);
-            let lost: u64 = losses.map(|(_, event)| event.lost).sum();
-            if lost > 0 {
-                let number = sim_runner::story::narration::count(lost);
-                line.push(", ", PLAIN);
-                line.push(&format!("{number} acknowledged writes lost"), FAILURE);
-            }
-            line
-        };
-        self.story.workloads.iter().map(line).collect()
+        self.story.workloads.iter().map(|workload| self.workload_row(workload, now)).collect()
+    }
+
+    fn workload_row(&self, workload: &Summary, now: Time) -> StyledLine {
+        let mut line = StyledLine::of(&format!("clients {}: ", Visible(&workload.name)), PLAIN);
+
+        let begun = workload.outages.iter().filter(|outage| outage.from <= now);
+        let ongoing = begun.filter(|outage| now < outage.to || !outage.recovered);
+        if let Some(start) = ongoing.map(|outage| outage.from).min() {
+            // The slots may be served again, but the clients have not written to them yet.
+            let text = format!("no write to some slots for {}", duration(now.since(start)));
+            line.push(&text, OUTAGE);
+        } else {
+            line.push("can write", PLAIN);
+        }
+
+        let losses = loss_times(self.story, workload).filter(|(time, _)| *time <= now);
+        let lost: u64 = losses.map(|(_, event)| event.lost).sum();
+        if lost > 0 {
+            let number = sim_runner::story::narration::count(lost);
+            line.push(", ", PLAIN);
+            line.push(&format!("{number} acknowledged writes lost"), FAILURE);
+        }
+        line
     }
 }
 
 /// Renders a summary row with the number of shards or nodes in each state.
 fn counts<T: PartialEq>(
-    what: &str,
+    title: &str,
     states: &[T],
     kinds: &[(T, &'static str, Style)],
 ) -> StyledLine {
-    let mut line = StyledLine::of(what, PLAIN);
+    let mut line = StyledLine::of(title, PLAIN);
     for (kind, sign, style) in kinds {
         let count = states.iter().filter(|&state| state == kind).count();
         if count > 0 {

@@ -42,10 +42,12 @@ impl Screen {
         queue!(out, BeginSynchronizedUpdate)?;
         for (line, row) in lines.iter().zip(0..) {
             queue!(out, MoveTo(0, row))?;
-            match self.has_colors {
-                true => write!(out, "{}", line.text())?,
-                false => write!(out, "{}", anstream::adapter::strip_str(line.text()))?,
+            if self.has_colors {
+                write!(out, "{}", line.text())?;
+            } else {
+                write!(out, "{}", anstream::adapter::strip_str(line.text()))?;
             }
+
             // Do not clear after a full line. The cursor stays on the last character, so clearing
             // would erase it.
             if line.width() < columns {

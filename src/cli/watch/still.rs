@@ -8,7 +8,7 @@ use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::StyledLine;
 use crate::cli::watch::timing::NEW_MASTER;
 use sim_runner::story::playback::Playback;
-use sim_runner::story::timeline::{Line, RowContent};
+use sim_runner::story::timeline::RowContent;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of frames in a summary.
@@ -69,25 +69,38 @@ impl WatchedRun<'_> {
     /// The end of the run is always included. The state just before a further fault or command
     /// comes next, because it shows what the previous one led to. Milestones fill the rest.
     pub(in crate::cli) fn key_times(&self, from: Time) -> Vec<Time> {
-        let later = || self.moments.iter().filter(move |moment| moment.at >= from);
-        let is_action = |line: &&Line| {
-            use RowContent::{Back, Disturbed, Gone, Typed};
-            line.at >= from && matches!(line.plot, Typed(_) | Disturbed(_) | Gone(..) | Back(..))
-        };
-        let actions = self.timeline.lines.iter().filter(is_action).map(|line| line.at);
-        let actions: Vec<Time> = actions.collect();
-        let phases = actions.windows(2).filter(|pair| pair[1] >= pair[0] + PHASE_MIN);
-        let phase_ends = phases.map(|pair| Time(pair[1].0 - 1));
-        let first = |name| later().find(|moment| moment.name == Some(name)).map(|moment| moment.at);
         let mut times = vec![self.story.ended];
-        times.extend(phase_ends.take(KEY_FRAMES - 1));
-        for at in MILESTONES.into_iter().filter_map(first) {
-            let is_distinct = times.iter().all(|other| other.0.abs_diff(at.0) >= SPACING_MIN.0);
-            if is_distinct && times.len() < KEY_FRAMES {
-                times.push(at);
+
+        let actions = self.action_times(from);
+        for (&previous, &next) in actions.iter().zip(actions.iter().skip(1)) {
+            if next >= previous + PHASE_MIN {
+                times.push(Time(next.0 - 1));
             }
         }
+
+        for name in MILESTONES {
+            let milestone =
+                self.moments.iter().find(|moment| moment.at >= from && moment.name == Some(name));
+            let Some(milestone) = milestone else { continue };
+            let is_distinct =
+                times.iter().all(|time| time.0.abs_diff(milestone.at.0) >= SPACING_MIN.0);
+            if is_distinct {
+                times.push(milestone.at);
+            }
+        }
+
+        // The candidates were added in order of importance.
+        times.truncate(KEY_FRAMES);
         times.sort_unstable();
         times
+    }
+
+    /// Returns the times of the faults and commands, starting at `from`.
+    fn action_times(&self, from: Time) -> Vec<Time> {
+        use RowContent::{Back, Disturbed, Gone, Typed};
+        let rows = self.timeline.lines.iter().filter(|row| row.at >= from);
+        let actions =
+            rows.filter(|row| matches!(row.plot, Typed(_) | Disturbed(_) | Gone(..) | Back(..)));
+        actions.map(|row| row.at).collect()
     }
 }

@@ -15,28 +15,40 @@ const WRITES_LOST: &str = "writes lost";
 /// is not sorted.
 pub(in crate::cli) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
     let mut moments = moments(story);
-    let promotions = moments.iter().filter(|moment| moment.name == Some(NEW_MASTER));
-    let promotions: Vec<(Time, String)> = promotions.map(|it| (it.at, it.text.clone())).collect();
+    let promotions: Vec<(Time, String)> = moments
+        .iter()
+        .filter(|moment| moment.name == Some(NEW_MASTER))
+        .map(|moment| (moment.at, moment.text.clone()))
+        .collect();
     let losses: Vec<(Time, &Event)> =
         story.workloads.iter().flat_map(|workload| loss_times(story, workload)).collect();
+
     for moment in &mut moments {
-        let is_this_loss = |(_, event): &&(Time, &Event)| {
-            event.at == moment.at && moment.text.starts_with(&format!("{} ", count(event.lost)))
-        };
         moment.at = match moment.name {
             Some(NEW_MASTER) => promotion_time(story, moment.at),
-            Some(WRITES_LOST) => losses.iter().find(is_this_loss).map_or(moment.at, |loss| loss.0),
+            Some(WRITES_LOST) => loss_time(&losses, moment).unwrap_or(moment.at),
             _ => moment.at,
         };
-        if let Some(cause) = &mut moment.because {
-            if moment.name == Some(WRITES_LOST) {
-                cause.0 = moment.at;
-            } else if promotions.contains(cause) {
-                cause.0 = promotion_time(story, cause.0);
-            }
+
+        // A cause has its own copy of the time, which must move as well.
+        let Some(cause) = &mut moment.because else { continue };
+        let is_caused_by_promotion = promotions.contains(cause);
+        let (cause_time, _) = cause;
+        if moment.name == Some(WRITES_LOST) {
+            *cause_time = moment.at;
+        } else if is_caused_by_promotion {
+            *cause_time = promotion_time(story, *cause_time);
         }
     }
     moments
+}
+
+/// Finds the loss that `moment` describes, by its time and the count at the start of its text.
+fn loss_time(losses: &[(Time, &Event)], moment: &Moment) -> Option<Time> {
+    let (time, _) = losses.iter().find(|(_, event)| {
+        event.at == moment.at && moment.text.starts_with(&format!("{} ", count(event.lost)))
+    })?;
+    Some(*time)
 }
 
 /// Returns the events that lost writes, each with the time at which all of its writes are lost. A
@@ -56,15 +68,21 @@ pub(super) fn loss_times<'w>(
 /// Returns the time at which a replica that won at `won` reports its new role, which it does only
 /// after it has saved nodes.conf. Returns `won` if no replica won at that time.
 fn promotion_time(story: &Story<'_>, won: Time) -> Time {
-    let rest = &story.turns[story.turns.partition_point(|event| event.at < won)..];
-    let mut simultaneous = rest.iter().enumerate().take_while(|(_, event)| event.at == won);
-    let reported = simultaneous.find_map(|(index, event)| {
-        let Act::Notice(winner, Notice::Promoted { .. }) = event.act else { return None };
-        let own = rest[index..].iter().filter(|event| event.act.node() == Some(winner));
-        own.take_while(|event| !event.act.ends()).find(|event| {
-            matches!(event.act, Act::Notice(_, Notice::Role { of, role: NodeRole::Master })
-                if story.node(of) == Some(winner))
-        })
-    });
-    reported.map_or(won, |event| event.at)
+    let events = &story.turns[story.turns.partition_point(|event| event.at < won)..];
+    for (index, event) in events.iter().take_while(|event| event.at == won).enumerate() {
+        let Act::Notice(winner, Notice::Promoted { .. }) = event.act else { continue };
+
+        // Look for the winner's report of its own role, for as long as its process lives.
+        for later in events[index..].iter().filter(|later| later.act.node() == Some(winner)) {
+            if later.act.ends() {
+                break;
+            }
+            if let Act::Notice(_, Notice::Role { of, role: NodeRole::Master }) = later.act
+                && story.node(of) == Some(winner)
+            {
+                return later.at;
+            }
+        }
+    }
+    won
 }
