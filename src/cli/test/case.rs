@@ -170,9 +170,11 @@ impl<'a> TestCase<'a> {
         for path in paths {
             let name = display_name(path);
             let snapshot = snapshot_path(path, mode);
-            if let Some(other) = owners.insert(snapshot.file.clone(), name.clone()) {
+            let previous_owner = owners.insert(snapshot.file.clone(), name.clone());
+            if let Some(other) = previous_owner {
                 return Err(shared_snapshot(&name, &other, &snapshot));
             }
+
             let is_named = named.iter().any(|other| other == path);
             let plan = match mode.real {
                 Some(servers) => real::load(servers, path, is_named, mode),
@@ -203,6 +205,7 @@ impl<'a> TestCase<'a> {
         }
     }
 
+    /// Runs the case. `Err` is the outcome of a failure that ends the check early.
     fn check(&self, ready: &ReadyCase) -> Result<CaseOutcome, CaseOutcome> {
         let plan = &ready.plan;
         let own_seed = plan.header.seed;
@@ -278,24 +281,29 @@ impl<'a> TestCase<'a> {
         let ReadyCase { stored, output, .. } = ready;
         let new = StoredSnapshot { source: self.snapshot.source.clone(), text };
         let is_same = stored.as_ref().is_some_and(|stored| is_same_output(&stored.text, &new.text));
+
         // The header is ignored in the comparison, but `--update` still rewrites it if the scenario
         // was renamed.
-        if let Some(output) = output.as_ref().filter(|_| stored.as_ref() != Some(&new)) {
+        if let Some(output) = output
+            && stored.as_ref() != Some(&new)
+        {
             snap_file::write(output, &new)?;
         }
-        if !is_same && !self.mode.update && self.mode.writes_pending {
+        if is_same {
+            return Ok(CaseOutcome::Passed);
+        }
+        if self.mode.update {
+            return Ok(if stored.is_some() { CaseOutcome::Updated } else { CaseOutcome::Created });
+        }
+
+        if self.mode.writes_pending {
             // Ignore write errors, so that the mismatch is still reported in a read-only checkout.
             let pending = snap_file::prepare(&snap_file::pending(&self.snapshot.file));
             let _ = pending.and_then(|pending| snap_file::write(&pending, &new));
         }
-        Ok(match (stored, self.mode.update) {
-            _ if is_same => CaseOutcome::Passed,
-            (None, true) => CaseOutcome::Created,
-            (Some(_), true) => CaseOutcome::Updated,
-            (None, false) => CaseOutcome::Missing(new.text),
-            (Some(stored), false) => {
-                CaseOutcome::Mismatch { stored: stored.text.clone(), actual: new.text }
-            }
+        Ok(match stored {
+            None => CaseOutcome::Missing(new.text),
+            Some(stored) => CaseOutcome::Mismatch { stored: stored.text.clone(), actual: new.text },
         })
     }
 }
@@ -309,6 +317,8 @@ impl ReadyCase {
         if !mode.uses_snapshot(&plan) {
             return Ok(ReadyCase { plan, stored: None, output: None });
         }
+
+        // The header may name another scenario, which is harmless if that one has been renamed.
         let stored = snap_file::read(&snapshot.file)?;
         if let Some(StoredSnapshot { source, .. }) = &stored
             && *source != snapshot.source
@@ -316,7 +326,8 @@ impl ReadyCase {
         {
             return Err(shared_snapshot(&snapshot.source, source, snapshot).into());
         }
-        let output = mode.update.then(|| snap_file::prepare(&snapshot.file)).transpose()?;
+
+        let output = if mode.update { Some(snap_file::prepare(&snapshot.file)?) } else { None };
         Ok(ReadyCase { plan, stored, output })
     }
 }
@@ -326,7 +337,9 @@ impl ReadyCase {
 fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Plan, CaseOutcome> {
     let overrides: Vec<String> = mode.version.map(version_key).into_iter().collect();
     let plan = load(path, &overrides)?;
-    if let Some(reason) = plan.test.ignore.as_ref().filter(|_| !mode.include_ignored) {
+    if let Some(reason) = &plan.test.ignore
+        && !mode.include_ignored
+    {
         return Err(CaseOutcome::Ignored(reason.clone()));
     }
     if mode.seeds.is_none() || plan.test.is_stable {

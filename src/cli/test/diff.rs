@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
-use similar::{ChangeTag, TextDiff};
+use similar::{ChangeTag, DiffOp, DiffTag, InlineChange, TextDiff};
 
 use sim_scenario::visible::Visible;
 
@@ -24,34 +24,43 @@ pub(super) fn render(stored: &str, actual: &str) -> String {
     let diff = TextDiff::configure().timeout(TIMEOUT).diff_lines(stored, actual);
     let mut lines = Vec::new();
     for hunk in diff.unified_diff().context_radius(CONTEXT_LINES).iter_hunks() {
-        // Label the hunk with the command whose output changed, the way git labels it with the
-        // enclosing function.
-        let first = hunk.ops().iter().find(|op| op.tag() != similar::DiffTag::Equal);
-        let above = &diff.old_slices()[..first.map_or(0, |op| op.old_range().start)];
-        let heading = above.iter().rfind(|line| line.starts_with("$ ") || line.starts_with("# "));
-        let heading =
-            heading.map_or(String::new(), |line| format!(" {}", Visible(line.trim_end())));
-        lines.push(format!("{HUNK}{}{HUNK:#}{heading}", hunk.header()));
+        let label = hunk_label(hunk.ops(), diff.old_slices()).unwrap_or_default();
+        lines.push(format!("{HUNK}{}{HUNK:#}{label}", hunk.header()));
         for change in hunk.ops().iter().flat_map(|op| diff.iter_inline_changes(op)) {
-            let (sign, style) = match change.tag() {
-                ChangeTag::Delete => ('-', AnsiColor::Red.on_default()),
-                ChangeTag::Insert => ('+', AnsiColor::Green.on_default()),
-                ChangeTag::Equal => (' ', Style::new()),
-            };
-            let mut line = format!("{style}{sign}{style:#}");
-            for (is_changed, words) in change.iter_strings_lossy() {
-                let style = if is_changed { style.invert() } else { style };
-                let _ = write!(line, "{style}{}{style:#}", Visible(words.trim_end_matches('\n')));
-            }
-            lines.push(line);
+            lines.push(render_line(&change));
         }
     }
+
     if lines.len() > LINES_MAX {
         let omitted = lines.len() - LINES_MAX;
         lines.truncate(LINES_MAX);
         lines.push(format!("... and {omitted} more lines of diff"));
     }
     lines.iter().flat_map(|line| [line, "\n"]).collect()
+}
+
+/// Labels a hunk with the command whose output changed, the way git labels it with the enclosing
+/// function.
+fn hunk_label(ops: &[DiffOp], old_lines: &[&str]) -> Option<String> {
+    let first_change = ops.iter().find(|op| op.tag() != DiffTag::Equal)?;
+    let above = &old_lines[..first_change.old_range().start];
+    let heading = above.iter().rfind(|line| line.starts_with("$ ") || line.starts_with("# "))?;
+    Some(format!(" {}", Visible(heading.trim_end())))
+}
+
+fn render_line(change: &InlineChange<'_, str>) -> String {
+    let (sign, style) = match change.tag() {
+        ChangeTag::Delete => ('-', AnsiColor::Red.on_default()),
+        ChangeTag::Insert => ('+', AnsiColor::Green.on_default()),
+        ChangeTag::Equal => (' ', Style::new()),
+    };
+
+    let mut line = format!("{style}{sign}{style:#}");
+    for (is_changed, words) in change.iter_strings_lossy() {
+        let style = if is_changed { style.invert() } else { style };
+        let _ = write!(line, "{style}{}{style:#}", Visible(words.trim_end_matches('\n')));
+    }
+    line
 }
 
 #[cfg(test)]

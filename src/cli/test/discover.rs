@@ -23,8 +23,10 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
     const HINT: &str =
         "name scenario files or directories; `sim new first.toml` creates a scenario";
     let default = [PathBuf::from(SCENARIOS)];
+    let paths = if paths.is_empty() { &default } else { paths };
+
     let mut found = Discovered::default();
-    for path in if paths.is_empty() { &default } else { paths } {
+    for path in paths {
         let name = path.display().to_string();
         match fs::metadata(path) {
             Ok(metadata) if metadata.is_dir() => {
@@ -38,6 +40,7 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
             Err(error) if !input::is_stdin(path) && !name.starts_with('@') => {
                 return Err(CliError::Read(name, error, HINT.to_owned()));
             }
+            // Standard input, a built-in scenario, a pipe or a device.
             _ => {
                 let message = format!("`{name}` is not a file, so it has no snapshot");
                 let hint = "save it first, for example `sim examples @node_down > node_down.toml`";
@@ -45,25 +48,31 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
             }
         }
     }
+
+    // Several arguments can lead to the same file. Keep its first occurrence.
     let mut seen = BTreeSet::new();
     found.files.retain(|file| seen.insert(super::layout::resolve(file)));
     Ok(found)
 }
 
+/// Returns false for hidden entries and generated directories, unless the search starts there.
+fn is_wanted(entry: &DirEntry) -> bool {
+    let name = entry.file_name().to_string_lossy();
+    let is_generated = entry.file_type().is_dir()
+        && (name == SNAPSHOTS
+            || name == "node_modules"
+            || entry.path().join("CACHEDIR.TAG").exists());
+    entry.depth() == 0 || !(name.starts_with('.') || is_generated)
+}
+
+/// Adds the scenarios and directories below `directory` to `found`.
 fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
-    let is_wanted = |entry: &DirEntry| {
-        let name = entry.file_name().to_string_lossy();
-        let is_generated = entry.file_type().is_dir()
-            && (name == SNAPSHOTS
-                || name == "node_modules"
-                || entry.path().join("CACHEDIR.TAG").exists());
-        entry.depth() == 0 || !(name.starts_with('.') || is_generated)
-    };
     for entry in WalkDir::new(directory).sort_by_file_name().into_iter().filter_entry(is_wanted) {
         let path = entry.map(DirEntry::into_path).map_err(|error| {
             let name = error.path().unwrap_or(directory).display().to_string();
             CliError::Read(name, error.into(), String::new())
         })?;
+
         if path.is_dir() && path.is_symlink() && path != directory {
             // Skip symbolic links, because their snapshots would be written next to the target,
             // possibly outside the project.
@@ -73,7 +82,7 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
             ));
         } else if path.is_dir() {
             found.directories.push(path);
-        } else if path.extension().is_some_and(|it| it == "toml") && may_be_scenario(&path) {
+        } else if path.extension() == Some("toml".as_ref()) && may_be_scenario(&path) {
             found.files.push(path.strip_prefix(".").unwrap_or(&path).to_owned());
         }
     }
@@ -100,17 +109,18 @@ pub(super) fn display_name(path: &Path) -> String {
 
 /// Returns the scenarios whose name contains one of the filters, or all if there is no filter.
 pub(super) fn filter<'f>(found: &'f Discovered, filters: &[String]) -> CliResult<Vec<&'f Path>> {
-    let matches = |path: &Path, filter: &String| display_name(path).contains(filter.as_str());
-    let all = found.files.iter().map(PathBuf::as_path);
-    if let Some(filter) =
-        filters.iter().find(|filter| !all.clone().any(|path| matches(path, filter)))
-    {
-        let message = format!("`--filter {filter}` matches no scenario");
-        return Err(CliError::usage(
-            message,
-            "a filter must be a substring of the scenario's path",
-        ));
+    let mut paths: Vec<&Path> = found.files.iter().map(PathBuf::as_path).collect();
+    if filters.is_empty() {
+        return Ok(paths);
     }
-    let is_selected = |path: &&Path| filters.iter().any(|filter| matches(path, filter));
-    Ok(all.filter(|path| filters.is_empty() || is_selected(path)).collect())
+
+    for filter in filters {
+        if !paths.iter().any(|path| display_name(path).contains(filter)) {
+            let message = format!("`--filter {filter}` matches no scenario");
+            let hint = "a filter must be a substring of the scenario's path";
+            return Err(CliError::usage(message, hint));
+        }
+    }
+    paths.retain(|path| filters.iter().any(|filter| display_name(path).contains(filter)));
+    Ok(paths)
 }

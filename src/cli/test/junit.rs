@@ -34,29 +34,52 @@ pub(in crate::cli) enum JunitOutcome {
     },
 }
 
+impl JunitOutcome {
+    fn of(result: &CaseResult, mode: TestMode<'_>) -> JunitOutcome {
+        if let CaseOutcome::Ignored(reason) = &result.outcome {
+            return JunitOutcome::Skipped(reason.clone());
+        }
+        let Some(failure) = failure(result, mode) else { return JunitOutcome::Passed(None) };
+
+        let details = anstream::adapter::strip_str(&failure.details).to_string();
+        let summary = failure.summary;
+        match result.status() {
+            ExitStatus::Invalid => JunitOutcome::Error { summary, details },
+            _ => JunitOutcome::Failure { summary, details },
+        }
+    }
+
+    /// Returns the content of the `testcase` element.
+    fn to_xml(&self) -> String {
+        match self {
+            JunitOutcome::Passed(None) => String::new(),
+            JunitOutcome::Passed(Some(text)) => {
+                format!("<system-out>{}</system-out>", Escaped(text))
+            }
+            JunitOutcome::Skipped(reason) => format!(r#"<skipped message="{}"/>"#, Escaped(reason)),
+            JunitOutcome::Failure { summary, details } => {
+                format!(r#"<failure message="{}">{}</failure>"#, Escaped(summary), Escaped(details))
+            }
+            JunitOutcome::Error { summary, details } => {
+                format!(r#"<error message="{}">{}</error>"#, Escaped(summary), Escaped(details))
+            }
+        }
+    }
+}
+
 pub(super) fn write(
     results: &[CaseResult],
     mode: TestMode<'_>,
     elapsed: Duration,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let case = |result: &CaseResult| {
-        let outcome = if let CaseOutcome::Ignored(reason) = &result.outcome {
-            JunitOutcome::Skipped(reason.to_string())
-        } else if let Some(failure) = failure(result, mode) {
-            let details = anstream::adapter::strip_str(&failure.details).to_string();
-            let summary = failure.summary;
-            match result.status() {
-                ExitStatus::Invalid => JunitOutcome::Error { summary, details },
-                _ => JunitOutcome::Failure { summary, details },
-            }
-        } else {
-            JunitOutcome::Passed(None)
-        };
-        JunitCase { name: result.name.clone(), elapsed: result.elapsed, outcome }
-    };
+    let mut cases = Vec::new();
+    for result in results {
+        let outcome = JunitOutcome::of(result, mode);
+        cases.push(JunitCase { name: result.name.clone(), elapsed: result.elapsed, outcome });
+    }
     let suite = mode.version.map_or("sim".to_owned(), |version| format!("sim@{version}"));
-    write_suite(&suite, &results.iter().map(case).collect::<Vec<_>>(), elapsed, out)
+    write_suite(&suite, &cases, elapsed, out)
 }
 
 pub(in crate::cli) fn write_suite(
@@ -65,35 +88,31 @@ pub(in crate::cli) fn write_suite(
     elapsed: Duration,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let count =
-        |fits: fn(&JunitOutcome) -> bool| cases.iter().filter(|case| fits(&case.outcome)).count();
-    let errors = count(|it| matches!(it, JunitOutcome::Error { .. }));
-    let failures = count(|it| matches!(it, JunitOutcome::Failure { .. }));
-    let skipped = count(|it| matches!(it, JunitOutcome::Skipped(_)));
+    let mut errors = 0;
+    let mut failures = 0;
+    let mut skipped = 0;
+    for case in cases {
+        match case.outcome {
+            JunitOutcome::Error { .. } => errors += 1,
+            JunitOutcome::Failure { .. } => failures += 1,
+            JunitOutcome::Skipped(_) => skipped += 1,
+            JunitOutcome::Passed(_) => {}
+        }
+    }
     let totals = format!(
         r#"name="{suite}" tests="{}" failures="{failures}" errors="{errors}" time="{:.3}""#,
         cases.len(),
         elapsed.as_secs_f64()
     );
+
     writeln!(out, r#"<?xml version="1.0" encoding="UTF-8"?>"#)?;
     writeln!(out, "<testsuites {totals}>")?;
     writeln!(out, r#"  <testsuite {totals} skipped="{skipped}">"#)?;
     for case in cases {
-        let (name, time) = (Escaped(&case.name), case.elapsed.as_secs_f64());
-        let problem = |tag: &str, summary: &str, details: &str| {
-            format!(r#"<{tag} message="{}">{}</{tag}>"#, Escaped(summary), Escaped(details))
-        };
-        let content = match &case.outcome {
-            JunitOutcome::Passed(None) => String::new(),
-            JunitOutcome::Passed(Some(text)) => {
-                format!("<system-out>{}</system-out>", Escaped(text))
-            }
-            JunitOutcome::Skipped(reason) => format!(r#"<skipped message="{}"/>"#, Escaped(reason)),
-            JunitOutcome::Failure { summary, details } => problem("failure", summary, details),
-            JunitOutcome::Error { summary, details } => problem("error", summary, details),
-        };
+        let name = Escaped(&case.name);
+        let time = case.elapsed.as_secs_f64();
         write!(out, r#"    <testcase name="{name}" classname="{suite}" time="{time:.3}">"#)?;
-        writeln!(out, "{content}</testcase>")?;
+        writeln!(out, "{}</testcase>", case.outcome.to_xml())?;
     }
     writeln!(out, "  </testsuite>\n</testsuites>")
 }

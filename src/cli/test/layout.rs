@@ -43,12 +43,14 @@ fn absolute(directory: &Path) -> PathBuf {
 /// must be an absolute path.
 fn snapshot_directory(directory: &Path) -> (&Path, PathBuf) {
     // A `scenarios` directory above the repository does not belong to the project.
-    let mut inside_project = directory.ancestors().take_while(|it| !it.join(".git").exists());
-    let scenarios = inside_project.find(|it| it.ends_with(SCENARIOS));
-    match scenarios.and_then(|it| Some((it.parent()?, directory.strip_prefix(it).ok()?))) {
-        Some((root, below)) => (root, root.join(SNAPSHOTS).join(below)),
-        None => (directory, directory.join(SNAPSHOTS)),
+    let mut inside_project = directory.ancestors().take_while(|dir| !dir.join(".git").exists());
+    if let Some(scenarios) = inside_project.find(|dir| dir.ends_with(SCENARIOS))
+        && let Some(root) = scenarios.parent()
+        && let Ok(relative) = directory.strip_prefix(scenarios)
+    {
+        return (root, root.join(SNAPSHOTS).join(relative));
     }
+    (directory, directory.join(SNAPSHOTS))
 }
 
 fn shortened(path: &Path) -> PathBuf {
@@ -82,8 +84,9 @@ pub(super) fn stale_snapshots(directories: &[PathBuf]) -> Vec<PathBuf> {
         let (root, snapshots) = snapshot_directory(&directory);
         let files = WalkDir::new(snapshots).sort_by_file_name().into_iter().flatten();
         for file in files.map(walkdir::DirEntry::into_path) {
-            let is_snapshot = file.extension().is_some_and(|it| it == "snap");
-            if is_snapshot && visited.insert(file.clone()) && is_stale(&file, root) {
+            let is_snapshot = file.extension().is_some_and(|extension| extension == "snap");
+            let is_first_visit = visited.insert(file.clone());
+            if is_snapshot && is_first_visit && is_stale(&file, root) {
                 stale.push(shortened(&file));
             }
         }

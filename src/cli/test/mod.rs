@@ -40,17 +40,11 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
         include_ignored: args.include_ignored,
         writes_pending: writes_pending(),
     };
+
     let found = discover::scenarios(&args.paths)?;
     let selected = discover::filter(&found, &args.filter)?;
     let cases = TestCase::load_all(&selected, &args.paths, mode)?;
-    let is_snapshot =
-        |path: &&Path| path.to_string_lossy().trim_end_matches(".new").ends_with(".snap");
-    if let Some(path) = args.junit.as_deref().filter(is_snapshot) {
-        let message = format!("`--junit {}` could overwrite a snapshot", path.display());
-        return Err(CliError::usage(message, "choose a name such as report.xml"));
-    }
-    let junit =
-        args.junit.as_deref().map(|path| OutputFile::at(path, junit::REPORTS)).transpose()?;
+    let junit = args.junit.as_deref().map(junit_file).transpose()?;
     let pool = jobs::pool(&args.jobs)?;
     note_slow_build_for(cases.len() * args.seeds.map_or(1, Seeds::count));
 
@@ -59,6 +53,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     let results = run_in_order(&cases, &pool, |result| printer.line(result));
     let stale = layout::stale_snapshots(&found.directories);
     let elapsed = stopwatch.elapsed();
+
     printer.failures(&results);
     printer.stale(&stale);
     printer.summary(&results, found.files.len() - cases.len(), elapsed);
@@ -67,12 +62,24 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     }
     printer.finish()?;
 
-    let statuses: Vec<ExitStatus> = results.iter().map(CaseResult::status).collect();
-    let by_severity = [ExitStatus::Invalid, ExitStatus::Failure, ExitStatus::Timeout];
-    Ok(by_severity
-        .into_iter()
-        .find(|status| statuses.contains(status))
-        .unwrap_or(ExitStatus::Success))
+    Ok(most_severe_status(&results))
+}
+
+fn junit_file(path: &Path) -> CliResult<OutputFile> {
+    if path.to_string_lossy().trim_end_matches(".new").ends_with(".snap") {
+        let message = format!("`--junit {}` could overwrite a snapshot", path.display());
+        return Err(CliError::usage(message, "choose a name such as report.xml"));
+    }
+    OutputFile::at(path, junit::REPORTS)
+}
+
+fn most_severe_status(results: &[CaseResult]) -> ExitStatus {
+    for status in [ExitStatus::Invalid, ExitStatus::Failure, ExitStatus::Timeout] {
+        if results.iter().any(|result| result.status() == status) {
+            return status;
+        }
+    }
+    ExitStatus::Success
 }
 
 /// Runs the test cases in parallel. Results are reported in the original order, so that the output
@@ -91,6 +98,8 @@ fn run_in_order(
                 let _ = sender.send((index, case.run()));
             });
         });
+
+        // Hold each result back until all of its predecessors have been reported.
         let mut early = BTreeMap::new();
         for (index, result) in receiver {
             early.insert(index, result);

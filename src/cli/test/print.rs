@@ -52,7 +52,7 @@ impl<'o> TestPrinter<'o> {
     }
 
     pub(super) fn line(&mut self, result: &CaseResult) {
-        let (style, word, rest) = match &result.outcome {
+        let (style, word, detail) = match &result.outcome {
             CaseOutcome::Passed => (GOOD, "ok", String::new()),
             CaseOutcome::ExitCodePassed => {
                 (GOOD, "ok", ", exit code only (`test.stable` is not set)".to_owned())
@@ -62,8 +62,9 @@ impl<'o> TestPrinter<'o> {
             CaseOutcome::Ignored(reason) => (NOTICE, "ignored", format!(", {reason}")),
             _ => (BAD, "FAILED", String::new()),
         };
-        let (name, rest) = (Visible(&result.name), Visible(&rest));
-        self.print(format_args!("test {name} ... {style}{word}{style:#}{rest}\n"));
+        let name = Visible(&result.name);
+        let detail = Visible(&detail);
+        self.print(format_args!("test {name} ... {style}{word}{style:#}{detail}\n"));
     }
 
     pub(super) fn failures(&mut self, results: &[CaseResult]) {
@@ -92,18 +93,29 @@ impl<'o> TestPrinter<'o> {
         filtered_out: usize,
         elapsed: Duration,
     ) {
-        let count =
-            |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
-        let failed = count(|it| it.status() != ExitStatus::Success);
-        let ignored = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));
-        let written = count(|it| matches!(it.outcome, CaseOutcome::Created | CaseOutcome::Updated));
+        let failed = results.iter().filter(|result| result.status() != ExitStatus::Success).count();
+        let mut ignored = 0;
+        let mut updated = 0;
+        for result in results {
+            match result.outcome {
+                CaseOutcome::Ignored(_) => ignored += 1,
+                CaseOutcome::Created | CaseOutcome::Updated => updated += 1,
+                _ => {}
+            }
+        }
         let passed = results.len() - failed - ignored;
-        let optional = [(ignored, "ignored"), (written, "updated"), (filtered_out, "filtered out")];
-        let optional = optional.iter().filter(|(count, _)| *count > 0);
-        let optional: String = optional.map(|(count, what)| format!("; {count} {what}")).collect();
+
+        let mut counts = format!("{passed} passed; {failed} failed");
+        let optional = [(ignored, "ignored"), (updated, "updated"), (filtered_out, "filtered out")];
+        for (count, label) in optional {
+            if count > 0 {
+                counts += &format!("; {count} {label}");
+            }
+        }
+
         let (style, word) = if failed == 0 { (GOOD, "ok") } else { (BAD, "FAILED") };
         self.print(format_args!(
-            "\ntest result: {style}{word}{style:#}. {passed} passed; {failed} failed{optional}; finished in {:.2}s\n",
+            "\ntest result: {style}{word}{style:#}. {counts}; finished in {:.2}s\n",
             elapsed.as_secs_f64()
         ));
     }

@@ -22,17 +22,18 @@ pub(super) fn load(
     mode: TestMode<'_>,
 ) -> Result<Plan, CaseOutcome> {
     let plan = real.load_unchecked(path, &text(path)?, &[])?;
-    if let Some(reason) = plan.test.ignore.as_ref().filter(|_| !mode.include_ignored) {
+    if let Some(reason) = &plan.test.ignore
+        && !mode.include_ignored
+    {
         return Err(CaseOutcome::Ignored(reason.clone()));
     }
+
     let Err(refusals) = preflight(&plan, real.servers()) else { return Ok(plan) };
-    Err(match refusals.first().filter(|_| !is_named) {
-        Some(first) => {
-            let line = plan.source.location(first.span.start).line;
-            CaseOutcome::Ignored(format!("line {line}: {}", first.message))
-        }
-        None => run_error(&plan, RunError::Refused(refusals)).into(),
-    })
+    if !is_named && let Some(first) = refusals.first() {
+        let line = plan.source.location(first.span.start).line;
+        return Err(CaseOutcome::Ignored(format!("line {line}: {}", first.message)));
+    }
+    Err(run_error(&plan, RunError::Refused(refusals)).into())
 }
 
 /// Runs a scenario, and fails if a server crashes.

@@ -44,10 +44,13 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(invalid(os_message(&error))),
     }
+
     // insta would parse a file without a header as its legacy format.
-    if !has_header(&fs::read_to_string(path).map_err(|error| invalid(os_message(&error)))?) {
+    let contents = fs::read_to_string(path).map_err(|error| invalid(os_message(&error)))?;
+    if !has_header(&contents) {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
+
     let snapshot = insta::Snapshot::from_file(path).map_err(|error| invalid(error.to_string()))?;
     let text = snapshot.as_text().ok_or_else(|| invalid("it is binary".to_owned()))?;
     let source = snapshot.metadata().source().unwrap_or_default().to_owned();
