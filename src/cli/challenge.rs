@@ -5,7 +5,9 @@ mod exercise;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
-use crate::challenge::{AttemptResult, Challenge, ChallengeError, ChallengeStart, steps};
+use crate::challenge::{
+    AttemptResult, AttemptReview, Challenge, ChallengeError, ChallengeStart, steps,
+};
 use crate::cli::args::ChallengeArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{name, text};
@@ -30,36 +32,54 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = LessonWriter { out, width: width() };
     let Some(requested) = &args.challenge else { return list(&mut sheet) };
     let challenge = Challenge::named(requested)?;
+
+    if let Some(file) = &args.export {
+        return export(&challenge, file, sheet.out);
+    }
+    if let Some(file) = &args.solution {
+        let review = challenge.review(&name(file), &text(file)?).map_err(CliError::Rejected)?;
+        return report_review(&challenge, &review, &mut sheet);
+    }
+
     let is_interactive = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let attempt = match (&args.export, &args.solution) {
-        (Some(file), _) => return export(&challenge, file, sheet.out),
-        (None, Some(file)) => challenge.review(&name(file), &text(file)?),
-        (None, None) if args.steps == ["-"] || args.steps.is_empty() && is_interactive => {
-            return play(&challenge, &mut sheet);
-        }
-        (None, None) if args.steps.is_empty() => {
-            return describe_with_usage(&challenge, &mut sheet);
-        }
-        (None, None) => challenge.review_steps("your steps", &args.steps.join("\n")),
-    };
-    let review = attempt.map_err(CliError::Rejected)?;
-    for (step, why) in &review.ignored {
-        sheet.paragraph(&format!("Ignored `{step}` ({why})."))?;
+    if args.steps == ["-"] || (args.steps.is_empty() && is_interactive) {
+        return play(&challenge, &mut sheet);
     }
-    if review.delay.0 > 0 {
-        let (begins, delay) = (duration(challenge.begins), duration(review.delay));
-        sheet.paragraph(&format!("The setup takes {begins}, so your steps run {delay} later."))?;
+    if args.steps.is_empty() {
+        return describe_with_usage(&challenge, &mut sheet);
     }
-    print_verdict(&challenge, &review.result, &mut sheet)?;
-    match (review.result, review.first_invalid) {
-        (AttemptResult::Done(_), _) => Ok(ExitStatus::Success),
-        (AttemptResult::NotYet(_), None) => Ok(ExitStatus::Failure),
-        // The typo may be the reason, so it is reported as bad input.
-        (AttemptResult::NotYet(_), Some(step)) => Err(CliError::usage(
-            format!("invalid step `{}`", Visible(&step)),
-            &format!("`sim challenge {}` lists the allowed steps", challenge.name),
-        )),
+
+    let script = args.steps.join("\n");
+    let review = challenge.review_steps("your steps", &script).map_err(CliError::Rejected)?;
+    report_review(&challenge, &review, &mut sheet)
+}
+
+/// Prints the review of an attempt, and returns its exit status.
+fn report_review(
+    challenge: &Challenge,
+    review: &AttemptReview,
+    sheet: &mut LessonWriter<'_>,
+) -> CliResult {
+    for (step, reason) in &review.ignored {
+        sheet.paragraph(&format!("Ignored `{step}` ({reason})."))?;
     }
+    if review.delay > Span::ZERO {
+        let setup = duration(challenge.begins);
+        let delay = duration(review.delay);
+        sheet.paragraph(&format!("The setup takes {setup}, so your steps run {delay} later."))?;
+    }
+    print_verdict(challenge, &review.result, sheet)?;
+
+    if matches!(review.result, AttemptResult::Done(_)) {
+        return Ok(ExitStatus::Success);
+    }
+    // A typo may be the reason for the failure, so it is reported as bad input.
+    if let Some(step) = &review.first_invalid {
+        let message = format!("invalid step `{}`", Visible(step));
+        let hint = format!("`sim challenge {}` lists the allowed steps", challenge.name);
+        return Err(CliError::Usage(message, hint));
+    }
+    Ok(ExitStatus::Failure)
 }
 
 fn play(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
@@ -108,18 +128,25 @@ fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
 fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult<ChallengeStart> {
     sheet.heading(&challenge.title)?;
     sheet.paragraph(&challenge.task)?;
+
     let start = ChallengeStart::of(challenge).map_err(CliError::Rejected)?;
-    sheet.heading(&match challenge.begins.0 {
-        0 => "Starting state".to_owned(),
-        _ => format!("Starting state, after {} of setup", duration(challenge.begins)),
-    })?;
-    start.states.iter().try_for_each(|state| sheet.point(state))?;
+    if challenge.begins == Span::ZERO {
+        sheet.heading("Starting state")?;
+    } else {
+        sheet.heading(&format!("Starting state, after {} of setup", duration(challenge.begins)))?;
+    }
+    for state in &start.states {
+        sheet.point(state)?;
+    }
+
     sheet.heading("Allowed steps")?;
     for tool in &challenge.tools {
         sheet.point(&tool.to_string())?;
     }
-    let (time, best) = (duration(challenge.lasts), steps(challenge.best()));
-    sheet.paragraph(&format!("Time limit: {time}. Best known solution: {best}."))?;
+
+    let limit = duration(challenge.lasts);
+    let best = steps(challenge.best());
+    sheet.paragraph(&format!("Time limit: {limit}. Best known solution: {best}."))?;
     Ok(start)
 }
 

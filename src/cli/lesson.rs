@@ -83,41 +83,45 @@ fn glossary(sheet: &mut LessonWriter<'_>) -> CliResult {
 /// Loads a built-in lesson by number, or a lesson file by path. `version` overrides the server
 /// version of its nodes.
 fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
-    let count = BuiltIn::lessons().count();
-    let path = match requested.parse::<usize>() {
-        Ok(number) => {
-            let shipped = number.checked_sub(1).and_then(|number| BuiltIn::lessons().nth(number));
-            let name = shipped.map(|shipped| format!("@{}", shipped.name()));
-            PathBuf::from(name.ok_or_else(|| {
-                let message = format!("no lesson {number}");
-                CliError::Usage(message, format!("lessons are numbered from 1 to {count}"))
-            })?)
-        }
-        // Treat a bare word as a mistyped lesson number rather than a missing file.
-        Err(_) if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() => {
-            let message = format!("no lesson `{}`", Visible(requested));
-            let hint =
-                format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
-            return Err(CliError::Usage(message, hint));
-        }
-        Err(_) => PathBuf::from(requested),
-    };
+    let path = lesson_path(requested)?;
+
     // Read the text only once, because standard input cannot be read a second time.
     let mut bytes = text(&path)?;
     if let Some(version) = version {
-        let file = parse(&name(&path), &bytes, &[version_key(version)]);
-        let file = file.map_err(CliError::Rejected)?.to_toml();
-        bytes = file.map_err(|error| CliError::Usage(error.to_string(), String::new()))?.into();
+        let file =
+            parse(&name(&path), &bytes, &[version_key(version)]).map_err(CliError::Rejected)?;
+        let toml = file.to_toml().map_err(|error| CliError::usage(error.to_string(), ""))?;
+        bytes = toml.into_bytes();
     }
+
     let plan = load_text(&path, &bytes, &[])?;
-    let lesson = plan.lesson.clone().ok_or_else(|| {
+    let Some(lesson) = plan.lesson.clone() else {
         let message = format!("`{}` is not a lesson", Visible(requested));
-        CliError::usage(
-            message,
-            "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)",
-        )
-    })?;
+        let hint = "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)";
+        return Err(CliError::usage(message, hint));
+    };
     Ok(OpenLesson { argument: shell::quote(requested), path, bytes, plan, lesson })
+}
+
+/// Resolves a lesson number to `@NAME`. Any other argument is a path.
+fn lesson_path(requested: &str) -> CliResult<PathBuf> {
+    let count = BuiltIn::lessons().count();
+    if let Ok(number) = requested.parse::<usize>() {
+        let shipped = number.checked_sub(1).and_then(|index| BuiltIn::lessons().nth(index));
+        let Some(shipped) = shipped else {
+            let hint = format!("lessons are numbered from 1 to {count}");
+            return Err(CliError::Usage(format!("no lesson {number}"), hint));
+        };
+        return Ok(PathBuf::from(format!("@{}", shipped.name())));
+    }
+
+    // Treat a bare word as a mistyped lesson number rather than a missing file.
+    if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() {
+        let message = format!("no lesson `{}`", Visible(requested));
+        let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
+        return Err(CliError::Usage(message, hint));
+    }
+    Ok(PathBuf::from(requested))
 }
 
 /// Returns a function that loads variants of the scenario at `path`, with the files next to it.
@@ -135,9 +139,11 @@ fn teach(
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
+
     sheet.heading("Make a prediction")?;
     let prediction = ask(&lesson.predict, sheet)?;
     let summary = demonstrate(plan, color, sheet)?;
+
     sheet.heading("The answer")?;
     reveal(&lesson.predict, &prediction, sheet)?;
     sheet.paragraph(&lesson.answer)?;
@@ -209,10 +215,12 @@ fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<Strin
 
 /// Prints the correct answer, and whether the user gave it.
 fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-    let verdict = match question.is_right(answer) {
-        true => "Correct",
-        false if answer.is_empty() => "The answer is",
-        false => "Not quite. The answer is",
+    let verdict = if question.is_right(answer) {
+        "Correct"
+    } else if answer.is_empty() {
+        "The answer is"
+    } else {
+        "Not quite. The answer is"
     };
     sheet.paragraph(&format!("{verdict}: {}", question.answer))
 }
@@ -232,20 +240,26 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
 
 /// Formats the lesson's task as a header comment for the exported scenario.
 fn task(found: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
-    let (argument, file) = (Visible(&found.argument), file.display().to_string());
-    let file = if file == "-" { "FILE" } else { &file };
-    let mut lines: Vec<String> = exercise.task().iter().map(|text| for_script(text)).collect();
-    lines.push(
-        "Add steps before the last `wait` (`sim help steps` lists them), then run:".to_owned(),
-    );
-    let file = &shell::quote(file);
-    lines.push(format!("  sim run {}", Visible(file)));
+    let path = file.display().to_string();
+    let file = shell::quote(if path == "-" { "FILE" } else { &path });
+
+    let mut paragraphs: Vec<String> = exercise.task().iter().map(|text| for_script(text)).collect();
+    let instructions = "Add steps before the last `wait` (`sim help steps` lists them), then run:";
+    paragraphs.push(instructions.to_owned());
+    paragraphs.push(format!("  sim run {}", Visible(&file)));
     if exercise.goal.is_some() {
-        lines.push(format!("  sim lesson {argument} --solution {}", Visible(file)));
+        let lesson = Visible(&found.argument);
+        paragraphs.push(format!("  sim lesson {lesson} --solution {}", Visible(&file)));
     }
-    let width = Width::default().minus(2);
-    let lines = lines.iter().filter(|line| !line.is_empty()).flat_map(|line| wrap(line, width));
-    lines.map(|line| format!("# {line}\n")).collect()
+
+    let width = Width::default().minus("# ".len());
+    let mut comment = String::new();
+    for paragraph in paragraphs.iter().filter(|paragraph| !paragraph.is_empty()) {
+        for line in wrap(paragraph, width) {
+            comment += &format!("# {line}\n");
+        }
+    }
+    comment
 }
 
 fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliResult {

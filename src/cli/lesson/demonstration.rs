@@ -1,7 +1,7 @@
 //! Shows the run of a lesson. A terminal gets an animation and then the script's commands. Other
 //! outputs get still frames between the commands.
 
-use std::io::{self, Write};
+use std::io;
 
 use crate::cli::args::Color;
 use crate::cli::error::{CliError, CliResult};
@@ -25,35 +25,46 @@ pub(super) fn demonstrate(
     let mut log = LessonLog::new(plan);
     let story = Story::with_deliveries(plan, &Options::default(), &mut log);
     let run = WatchedRun::of(&story);
-    if interactive_height().is_some() {
-        sheet.out.flush()?;
-        let animated = WatchedRun::with_moments(&story, log.replies());
-        if play_in_lesson(&animated, log.asked_at(), color)? == PlayerExit::Cancelled {
-            return Err(CliError::ChildExited(INTERRUPTED));
-        }
-        sheet.heading("What happens")?;
-        write!(sheet.out, "{}", log.passages(&run, &[story.ended], sheet.width)?.concat())?;
+    if interactive_height().is_none() {
+        print_stills(&run, &log, sheet)?;
         return Ok(story.summary.clone());
     }
 
-    let times = run.key_times(log.asked_at());
+    sheet.out.flush()?;
+    let animation = WatchedRun::with_moments(&story, log.replies());
+    let exit = play_in_lesson(&animation, log.asked_at(), color)?;
+    if exit == PlayerExit::Cancelled {
+        return Err(CliError::ChildExited(INTERRUPTED));
+    }
+
     sheet.heading("What happens")?;
-    let mut printer = StillPrinter::of(&run);
-    let mut passages = log.passages(&run, &times, sheet.width)?.into_iter();
-    let mut is_first = true;
-    let mut separate = |out: &mut dyn Write| -> io::Result<()> {
-        if std::mem::take(&mut is_first) { Ok(()) } else { writeln!(out) }
-    };
-    for (number, &at) in times.iter().enumerate() {
-        if let Some(passage) = passages.next().filter(|passage| !passage.is_empty()) {
-            separate(sheet.out)?;
-            write!(sheet.out, "{passage}")?;
+    let transcript = log.passages(&run, &[story.ended], sheet.width)?.concat();
+    write!(sheet.out, "{transcript}")?;
+    Ok(story.summary.clone())
+}
+
+/// Prints the key frames of a run, each after the part of the transcript that leads to it.
+fn print_stills(
+    run: &WatchedRun<'_>,
+    log: &LessonLog<'_>,
+    sheet: &mut LessonWriter<'_>,
+) -> io::Result<()> {
+    sheet.heading("What happens")?;
+    let times = run.key_times(log.asked_at());
+    let passages = log.passages(run, &times, sheet.width)?;
+
+    let mut printer = StillPrinter::of(run);
+    for (index, (&time, passage)) in times.iter().zip(&passages).enumerate() {
+        if index > 0 {
+            writeln!(sheet.out)?;
         }
-        separate(sheet.out)?;
-        printer.excerpt(at, sheet.out)?;
-        if number == 0 {
+        if !passage.is_empty() {
+            writeln!(sheet.out, "{passage}")?;
+        }
+        printer.excerpt(time, sheet.out)?;
+        if index == 0 {
             printer.legend(sheet.out)?;
         }
     }
-    Ok(story.summary.clone())
+    Ok(())
 }

@@ -94,9 +94,11 @@ impl<'l> LessonExercise<'l> {
         }
 
         let setup = if let ExerciseStart::Experiment(actions) = start { &actions[..] } else { &[] };
-        let steps = setup.iter().chain(attempt).flat_map(|typed| script_steps(typed));
-        file.script.value.steps.extend(steps.map(|step| line(&step)));
-        file.script.value.steps.push(line(last_step));
+        let script = &mut file.script.value.steps;
+        for typed in setup.iter().chain(attempt) {
+            script.extend(script_steps(typed).iter().map(|step| line(step)));
+        }
+        script.push(line(last_step));
         to_toml(&file)
     }
 }

@@ -40,6 +40,7 @@ fn action<'t>(code: &str, after: &'t str) -> (String, &'t str) {
         return (format!("send on all {code}"), after);
     }
 
+    // In "`CODE` at 7000.", the port is the target and the full stop belongs to the text.
     let target = after.strip_prefix(" at ").unwrap_or_default();
     let word = target.split(' ').next().unwrap_or_default();
     let port = word.trim_end_matches(|letter: char| letter.is_ascii_punctuation());

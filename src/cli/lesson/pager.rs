@@ -27,6 +27,16 @@ impl<'o> LessonPager<'o> {
         Ok(self.out)
     }
 
+    fn must_pause_before(&self, line_count: usize) -> bool {
+        let Some(height) = self.height else { return false };
+        // A line or two, such as a heading, is not worth a page of its own.
+        if self.unread <= 3 {
+            return false;
+        }
+        // The last row of the screen is needed for the prompt.
+        self.unread + line_count >= height
+    }
+
     fn wait(&mut self) -> io::Result<()> {
         write!(self.out, "{FAINT}Press Enter to continue.{FAINT:#}")?;
         self.out.flush()?;
@@ -49,16 +59,16 @@ impl Write for LessonPager<'_> {
         let pending = mem::take(&mut self.pending);
         let text = String::from_utf8_lossy(&pending);
         let lines: Vec<&str> = text.split_inclusive('\n').collect();
+
+        // Each blank line starts a new paragraph.
         for paragraph in lines.chunk_by(|_, next| *next != "\n") {
-            // The last row of the screen is needed for the prompt.
-            let is_full = |height| self.unread + paragraph.len() >= height;
-            // A line or two, such as a heading, is not worth a page of its own.
-            if self.unread > 3 && self.height.is_some_and(is_full) {
+            if self.must_pause_before(paragraph.len()) {
                 self.wait()?;
             }
             self.out.write_all(paragraph.concat().as_bytes())?;
             self.unread += paragraph.len();
         }
+
         // An unfinished line is a question, so the user reads the page before anything follows.
         if !text.is_empty() && !text.ends_with('\n') {
             self.unread = 0;

@@ -27,10 +27,13 @@ pub(super) fn print_statistics(
     }
 
     sheet.heading(&format!("Over {runs} runs with different seeds"))?;
-    match stored.filter(|stored| stored.runs == runs) {
-        Some(stored) => Ok(stored.sentences.iter().try_for_each(|text| sheet.point(text))?),
-        None => measure(open, runs, sheet),
+    let Some(stored) = stored.filter(|stored| stored.runs == runs) else {
+        return measure(open, runs, sheet);
+    };
+    for sentence in &stored.sentences {
+        sheet.point(sentence)?;
     }
+    Ok(())
 }
 
 /// Runs the lesson's sweeps and prints each statistic as soon as it is available.
@@ -38,12 +41,14 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
     let OpenLesson { lesson, bytes, path, .. } = open;
     sheet.out.flush()?;
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
+
     for figure in &lesson.figures {
         let prepared = prepare_figure_with(figure, &name(path), bytes, &loader(path));
         let prepared = prepared.map_err(|error| match error {
             FigureError::Rejected(rejected) => CliError::Rejected(rejected),
             FigureError::Measure(error) => CliError::Usage(error.message, error.hint),
         })?;
+
         let seeds = Seeds::up_to(Seed(u64::from(runs - 1)));
         let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
         note_slow_build_for(seeds.count());
@@ -52,6 +57,7 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
             .run(threads, &|| progress.increment())
             .map_err(|error| CliError::Usage(error.to_string(), String::new()))?;
         drop(progress);
+
         let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
         sheet.point(&prepared.sentence(&values))?;
         sheet.out.flush()?;

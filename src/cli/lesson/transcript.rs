@@ -34,7 +34,8 @@ impl Sink for RecordList {
 
 impl Sink for LessonLog<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let (RecordEvent::Note(text), Some(lesson)) = (&record.what, &self.view.plan.lesson)
+        if let RecordEvent::Note(text) = &record.what
+            && let Some(lesson) = &self.view.plan.lesson
             && lesson.predict.lines().next().as_ref() == Some(text)
         {
             self.asked_at.get_or_insert(record.at);
@@ -53,9 +54,13 @@ impl<'p> LessonLog<'p> {
         self.asked_at.unwrap_or(Time::ZERO)
     }
 
+    fn records(&self) -> &[Record] {
+        &self.view.sink.0
+    }
+
     /// Returns the command of a timed step, such as `after 1s redis-cli ping`.
     fn timed_command(&self, number: u32) -> Option<&str> {
-        let mut commands = self.view.sink.0.iter().filter_map(|record| match &record.what {
+        let mut commands = self.records().iter().filter_map(|record| match &record.what {
             RecordEvent::Step(text, _) if text.contains("redis-cli") && !is_omitted(text) => {
                 Some(text.as_str())
             }
@@ -66,29 +71,33 @@ impl<'p> LessonLog<'p> {
 
     /// Returns a caption for each command that has a one-line reply.
     pub(super) fn replies(&self) -> Vec<Moment> {
-        let records = &self.view.sink.0;
-        let reply = |(index, record): (usize, &Record)| {
-            let RecordEvent::Output(job, _, output) = &record.what else { return None };
-            let command = match (job, &records[index.checked_sub(1)?].what) {
-                (Job::Beside(number), _) => self.timed_command(*number)?.to_owned(),
-                (Job::Foreground, RecordEvent::Command(text)) => text.clone(),
-                (Job::Foreground, RecordEvent::Typed(text)) => format!("redis-cli> {text}"),
-                _ => return None,
-            };
-            // In a session, the next prompt follows the reply.
-            let (reply, _) = output.split_once('\n').filter(|(_, rest)| !rest.contains('\n'))?;
-            let next = records.get(index + 1).map(|record| &record.what);
-            let continues = matches!(next, Some(RecordEvent::Output(other, ..)) if other == job);
-            let text = shorten_ids(&format!("{command}  →  {reply}"));
-            (!continues).then(|| Moment {
-                at: record.at,
-                text,
-                because: None,
-                name: None,
-                before: Vec::new(),
-            })
+        (1..self.records().len()).filter_map(|index| self.reply_caption(index)).collect()
+    }
+
+    /// Returns a caption if the record at `index`, which must not be 0, is a one-line reply.
+    fn reply_caption(&self, index: usize) -> Option<Moment> {
+        let records = self.records();
+        let record = &records[index];
+        let RecordEvent::Output(job, _, output) = &record.what else { return None };
+
+        let previous = &records[index - 1].what;
+        let command = match (job, previous) {
+            (Job::Beside(number), _) => self.timed_command(*number)?.to_owned(),
+            (Job::Foreground, RecordEvent::Command(text)) => text.clone(),
+            (Job::Foreground, RecordEvent::Typed(text)) => format!("redis-cli> {text}"),
+            _ => return None,
         };
-        records.iter().enumerate().filter_map(reply).collect()
+
+        // In a session, the next prompt follows the reply, but has no newline.
+        let (reply, tail) = output.split_once('\n')?;
+        let next = records.get(index + 1).map(|record| &record.what);
+        let has_more_output = matches!(next, Some(RecordEvent::Output(other, ..)) if other == job);
+        if tail.contains('\n') || has_more_output {
+            return None;
+        }
+
+        let text = shorten_ids(&format!("{command}  →  {reply}"));
+        Some(Moment { at: record.at, text, because: None, name: None, before: Vec::new() })
     }
 
     /// Returns the transcript in one passage for each of `times`, which must end with the end of
@@ -99,47 +108,54 @@ impl<'p> LessonLog<'p> {
         times: &[Time],
         width: Width,
     ) -> io::Result<Vec<String>> {
-        let mut records = self.view.sink.0.iter().peekable();
-        let passage = |&until: &Time| {
-            let mut text = Vec::new();
-            let mut transcript = Transcript::new(&mut text).within(width);
+        let mut passages = Vec::new();
+        let mut remaining = self.records();
+        for &until in times {
             // A command stays together with its output.
-            let belongs = |record: &&Record| {
-                use RecordEvent::{Exited, Output, Typed};
-                record.at <= until
-                    || matches!(record.what, Output(Job::Foreground, ..) | Typed(_) | Exited(..))
-            };
-            while let Some(record) = records.next_if(belongs) {
-                for what in self.reword(record, run) {
-                    // A write error is reported by `finish`.
-                    let _ = transcript.record(&Record { at: record.at, wall: record.wall, what });
-                }
+            let length = remaining
+                .iter()
+                .take_while(|record| record.at <= until || continues_command(record))
+                .count();
+            passages.push(self.render(&remaining[..length], run, width)?);
+            remaining = &remaining[length..];
+        }
+        Ok(passages)
+    }
+
+    fn render(&self, records: &[Record], run: &WatchedRun<'_>, width: Width) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        let mut transcript = Transcript::new(&mut bytes).within(width);
+        for record in records {
+            for event in self.reword(record, run) {
+                // A write error is reported by `finish`.
+                let _ =
+                    transcript.record(&Record { at: record.at, wall: record.wall, what: event });
             }
-            transcript.finish()?;
-            let text = String::from_utf8_lossy(&text);
-            Ok(text.lines().map(|line| abridge(line) + "\n").collect())
-        };
-        times.iter().map(passage).collect()
+        }
+        transcript.finish()?;
+
+        Ok(String::from_utf8_lossy(&bytes).lines().map(|line| abridge(line) + "\n").collect())
     }
 
     /// Returns the events that the transcript shows for a record.
     fn reword(&self, record: &Record, run: &WatchedRun<'_>) -> Vec<RecordEvent> {
-        let timed = |at: Time, text: &str| RecordEvent::Note(format!("{}: {text}", run.clock(at)));
         match &record.what {
             RecordEvent::Step(text, _) if is_omitted(text) => Vec::new(),
             RecordEvent::Step(text, took) => {
-                vec![timed(Time(record.at.0.saturating_sub(took.time.0)), text)]
+                let began = Time(record.at.0.saturating_sub(took.time.0));
+                vec![timed_note(run, began, text)]
             }
             RecordEvent::Command(text) if record.at >= run.zero() => {
                 vec![RecordEvent::Command(format!("{text}  # {}", run.clock(record.at)))]
             }
             RecordEvent::Output(Job::Beside(number), channel, text) => {
                 let command = self.timed_command(*number).unwrap_or("redis-cli");
-                let output = RecordEvent::Output(Job::Foreground, *channel, text.clone());
-                vec![timed(record.at, &format!("the reply to `{command}`")), output]
+                let heading = timed_note(run, record.at, &format!("the reply to `{command}`"));
+                vec![heading, RecordEvent::Output(Job::Foreground, *channel, text.clone())]
             }
             RecordEvent::Workload(outcome) => {
-                let heading = timed(record.at, &format!("clients {}", outcome.summary.name));
+                let heading =
+                    timed_note(run, record.at, &format!("clients {}", outcome.summary.name));
                 vec![heading, RecordEvent::Workload(relative_to(outcome, run.zero()))]
             }
             other => vec![other.clone()],
@@ -149,7 +165,17 @@ impl<'p> LessonLog<'p> {
 
 /// Returns true for the steps that the frames and the workload summaries make redundant.
 fn is_omitted(step: &str) -> bool {
-    ["wait ", "sleep ", "start workload ", "stop workload "].iter().any(|it| step.starts_with(it))
+    const PREFIXES: [&str; 4] = ["wait ", "sleep ", "start workload ", "stop workload "];
+    PREFIXES.iter().any(|prefix| step.starts_with(prefix))
+}
+
+fn continues_command(record: &Record) -> bool {
+    use RecordEvent::{Exited, Output, Typed};
+    matches!(record.what, Output(Job::Foreground, ..) | Typed(_) | Exited(..))
+}
+
+fn timed_note(run: &WatchedRun<'_>, time: Time, text: &str) -> RecordEvent {
+    RecordEvent::Note(format!("{}: {text}", run.clock(time)))
 }
 
 /// Converts the times in a workload's results to the clock of the frames.
@@ -158,7 +184,8 @@ fn relative_to(outcome: &Outcome, zero: Time) -> Box<Outcome> {
     for outage in &mut outcome.summary.outages {
         // The first failed write may have been sent just before the fault.
         let shift = zero.min(outage.from).0;
-        (outage.from, outage.to) = (Time(outage.from.0 - shift), Time(outage.to.0 - shift));
+        outage.from = Time(outage.from.0 - shift);
+        outage.to = Time(outage.to.0 - shift);
     }
     for event in &mut outcome.summary.events {
         event.at = Time(event.at.0.saturating_sub(zero.0));
@@ -176,15 +203,20 @@ fn is_id(word: &str) -> bool {
 }
 
 fn shorten_ids(text: &str) -> String {
-    let is_boundary = |letter: char| !letter.is_ascii_alphanumeric();
-    let shorten = |part: &str| {
-        let word = part.trim_end_matches(is_boundary);
-        match is_id(word) {
-            true => format!("{}…{}", &word[..SHORT_ID_DIGITS], &part[ID_DIGITS..]),
-            false => part.to_owned(),
+    let mut shortened = String::new();
+    for part in text.split_inclusive(is_word_boundary) {
+        let word = part.trim_end_matches(is_word_boundary);
+        if is_id(word) {
+            shortened += &format!("{}…{}", &word[..SHORT_ID_DIGITS], &part[ID_DIGITS..]);
+        } else {
+            shortened += part;
         }
-    };
-    text.split_inclusive(is_boundary).map(shorten).collect()
+    }
+    shortened
+}
+
+fn is_word_boundary(letter: char) -> bool {
+    !letter.is_ascii_alphanumeric()
 }
 
 /// Elides the ping and pong times if the line comes from CLUSTER NODES.
@@ -197,5 +229,18 @@ fn without_timestamps(line: &str) -> String {
             [&fields[..4], &["…"], &fields[6..]].concat().join(" ")
         }
         _ => line.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_ids_and_the_timestamps_of_a_listing_are_abridged() {
+        let id = "ab".repeat(20);
+        let listed = format!("{id} :7000 slave {id} 0 1620000000000 1 connected");
+        assert_eq!(abridge(&listed), "ababab… :7000 slave ababab… … 1 connected");
+        assert_eq!(abridge(&format!("({id}) {id}0")), format!("(ababab…) {id}0"));
     }
 }

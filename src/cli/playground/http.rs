@@ -34,12 +34,13 @@ pub(super) fn listen(
     let mut address = SocketAddr::from((Ipv4Addr::LOCALHOST, *ports.start()));
     loop {
         let site = PlaygroundSite::new(scenario);
-        let server = Server::new(move |request| site.respond(request));
-        let error =
-            match server.bind(address).with_max_concurrent_connections(CONNECTIONS_MAX).spawn() {
-                Ok(server) => return Ok((server, address)),
-                Err(error) => error,
-            };
+        let server = Server::new(move |request| site.respond(request))
+            .bind(address)
+            .with_max_concurrent_connections(CONNECTIONS_MAX);
+        let error = match server.spawn() {
+            Ok(server) => return Ok((server, address)),
+            Err(error) => error,
+        };
 
         if error.kind() != io::ErrorKind::AddrInUse || address.port() == *ports.end() {
             let message = format!("cannot listen on {address}: {}", os_message(&error));

@@ -63,5 +63,6 @@ fn self_contained(path: &Path) -> CliResult<String> {
 fn with_embedded_files(path: &Path, bytes: &[u8]) -> Option<String> {
     let file = sim_scenario::parse("scenario", bytes, &[]).ok()?;
     let text = embed_files(file, &ScenarioFiles::of(path))?.to_toml().ok()?;
-    sim_scenario::load("scenario", text.as_bytes(), &[]).is_ok().then_some(text)
+    sim_scenario::load("scenario", text.as_bytes(), &[]).ok()?;
+    Some(text)
 }

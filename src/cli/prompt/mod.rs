@@ -105,13 +105,20 @@ impl<'e> Prompt<'e> {
             }
         }
 
-        if !has_goal || current_attempt(&self.lines).is_empty() && !self.is_checked {
+        self.leave(sheet)
+    }
+
+    /// Checks the last attempt, unless the user has already done so.
+    fn leave(&self, sheet: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
+        if self.is_checked {
+            return Ok(PromptExit::Unsolved);
+        }
+        if !self.exercise.has_goal() || current_attempt(&self.lines).is_empty() {
             return Ok(PromptExit::NotAttempted);
         }
-        if !self.is_checked && self.exercise.check(&self.lines, sheet)? {
-            return Ok(PromptExit::Solved);
-        }
-        Ok(PromptExit::Unsolved)
+
+        let is_solved = self.exercise.check(&self.lines, sheet)?;
+        Ok(if is_solved { PromptExit::Solved } else { PromptExit::Unsolved })
     }
 
     fn execute(&mut self, line: String, sheet: &mut LessonWriter<'_>) -> io::Result<()> {

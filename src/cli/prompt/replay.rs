@@ -121,6 +121,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
+    /// Runs `plan` up to [`PRESENT_MARKER`]. Fails if the run ends before it gets there.
     pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
         let mut output = StepOutput::default();
         let options = Options { until: deadline, ..Options::default() };
@@ -136,6 +137,7 @@ impl Replay {
         let mut moments = visible_moments(&story);
         moments.retain(|moment| !output.steps.contains(&moment.text));
         moments.sort_by_key(|moment| moment.at);
+
         let mut playback = Playback::of(&story);
         playback.go_to(now);
         Ok(Replay {
@@ -174,12 +176,21 @@ impl Replay {
             let _ = transcript.record(record);
         }
         transcript.finish()?;
+
         for line in String::from_utf8_lossy(&output).lines() {
             writeln!(sheet.out, "{}", abridge(line))?;
         }
+        self.print_new_events(previous, sheet)?;
+        if output.is_empty() || self.headline != previous.headline {
+            sheet.paragraph(&self.headline)?;
+        }
+        Ok(())
+    }
 
+    fn print_new_events(&self, previous: &Replay, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
         let recent = self.events.iter().filter(|(at, _)| *at >= previous.now);
         let events: Vec<_> = recent.filter(|event| !previous.events.contains(event)).collect();
+
         let omitted = events.len().saturating_sub(EVENTS_MAX);
         if omitted > 0 {
             writeln!(sheet.out, "  ({} not shown)", plural(omitted, "earlier event"))?;
@@ -187,10 +198,6 @@ impl Replay {
         for (at, text) in &events[omitted..] {
             let time = format!("{:>9}  ", self.time(*at));
             write!(sheet.out, "{}", sheet.width.hanging(&time, &Visible(text).to_string()))?;
-        }
-
-        if output.is_empty() || self.headline != previous.headline {
-            sheet.paragraph(&self.headline)?;
         }
         Ok(())
     }

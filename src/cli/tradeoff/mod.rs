@@ -7,10 +7,9 @@ use std::io;
 
 use crate::cli::args::{TradeoffArgs, TradeoffFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::input::note;
-use crate::cli::jobs;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::tradeoff::report::TradeoffReport;
+use crate::cli::{jobs, versions};
 use crate::tradeoff::{
     DEFAULT_TIMEOUTS, TradeoffCase, TradeoffError, TradeoffPoint, TradeoffSample,
 };
@@ -22,15 +21,13 @@ use sim_store::time::Span;
 const TIMEOUTS_MAX: usize = 30;
 
 pub(super) fn run(args: &TradeoffArgs, out: &mut dyn io::Write) -> CliResult {
-    let resolved = args.version.as_deref().map(Version::resolve).transpose();
-    let resolved = resolved.map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
-    if let Some(text) = resolved.as_ref().and_then(|resolved| resolved.note.as_ref()) {
-        note(text);
+    let requested = args.version.as_deref().map(versions::named).transpose()?;
+    let version = requested.map(|(name, _)| name);
+    let mut cases = Vec::new();
+    for timeout in timeouts(args)? {
+        cases.push(TradeoffCase::new(timeout, args.jitter, args.pause, version)?);
     }
-    let version = resolved.as_ref().map(|resolved| resolved.name);
-    let case = |timeout| TradeoffCase::new(timeout, args.jitter, args.pause, version);
-    let cases: Vec<TradeoffCase> =
-        timeouts(args)?.into_iter().map(case).collect::<Result<_, _>>()?;
+
     if let Some(run) = args.print_scenario {
         let [case] = cases.as_slice() else {
             let message = "`--print-scenario` needs exactly one timeout";
@@ -39,10 +36,12 @@ pub(super) fn run(args: &TradeoffArgs, out: &mut dyn io::Write) -> CliResult {
         write!(out, "{}", case.scenario(run, Seed(args.seed.into())))?;
         return Ok(ExitStatus::Success);
     }
+
     let samples = measure(args, &cases)?;
     let groups = cases.iter().zip(samples.chunks(args.runs as usize));
     let points: Vec<_> = groups.map(|(case, samples)| TradeoffPoint::of(case, samples)).collect();
-    let server = resolved.map_or_else(Version::default, |resolved| resolved.version).title();
+
+    let server = requested.map_or_else(Version::default, |(_, version)| version).title();
     let report = TradeoffReport { args, version, server, points: &points, samples: &samples };
     match args.format {
         TradeoffFormat::Text => report.text(out)?,
@@ -71,13 +70,14 @@ fn measure(args: &TradeoffArgs, cases: &[TradeoffCase]) -> CliResult<Vec<Tradeof
     let total = cases.len() * runs;
     note_slow_build_for(total);
     let progress = Progress::start(move |done| format!("{done} of {total} runs"));
-    let sample = |index: usize| {
-        let sample =
-            cases[index / runs].sample(Seed(u64::from(args.seed) + (index % runs) as u64))?;
+
+    in_parallel(total, jobs::count(&args.jobs), &|index: usize| {
+        let case = &cases[index / runs];
+        let seed = Seed(u64::from(args.seed) + (index % runs) as u64);
+        let sample = case.sample(seed)?;
         progress.increment();
         Ok(Some(sample))
-    };
-    in_parallel(total, jobs::count(&args.jobs), &sample)
+    })
 }
 
 impl From<TradeoffError> for CliError {

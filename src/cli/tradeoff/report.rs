@@ -85,38 +85,53 @@ struct TradeoffLine<'a> {
     record: TradeoffRecord<'a>,
 }
 
+impl TradeoffRecord<'_> {
+    fn write(self, out: &mut dyn Write) -> io::Result<()> {
+        write_json_line(out, &TradeoffLine { v: VERSION, record: self })
+    }
+}
+
+fn table_cells(point: &TradeoffPoint) -> [String; 8] {
+    let p10 = detection_time(point.detection_p10_us);
+    let p90 = detection_time(point.detection_p90_us);
+    [
+        human(Span(point.timeout_us)),
+        detection_time(point.detection_median_us),
+        format!("{p10} to {p90}"),
+        point.undetected.to_string(),
+        point.unreplaced.to_string(),
+        point.false_failovers.to_string(),
+        format!("{:.1}", point.per_hour),
+        format!("({} to {})", point.per_hour_low.round(), point.per_hour_high.round()),
+    ]
+}
+
+fn detection_time(micros: Option<u64>) -> String {
+    micros.map_or("never".to_owned(), |micros| rounded_seconds(Span(micros), 1))
+}
+
 impl TradeoffReport<'_> {
     pub(super) fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", width().paragraph(&self.method()))?;
         writeln!(out, "{TABLE_HEAD}")?;
         for point in self.points {
-            let seconds =
-                |us: Option<u64>| us.map_or("never".to_owned(), |us| rounded_seconds(Span(us), 1));
-            let spread = [point.detection_p10_us, point.detection_p90_us].map(seconds);
-            let cells = [
-                human(Span(point.timeout_us)),
-                seconds(point.detection_median_us),
-                spread.join(" to "),
-                point.undetected.to_string(),
-                point.unreplaced.to_string(),
-                point.false_failovers.to_string(),
-                format!("{:.1}", point.per_hour),
-                format!("({} to {})", point.per_hour_low.round(), point.per_hour_high.round()),
-            ];
-            writeln!(out, "{}", padded_row(&TABLE_COLUMNS, &cells))?;
+            writeln!(out, "{}", padded_row(&TABLE_COLUMNS, &table_cells(point)))?;
         }
+
         if self.points.iter().any(|point| point.unreplaced > 0) {
             let text = "Some dead masters were not replaced within a minute (○ in the plot). Such a \
                         cluster may have few false failovers only because it cannot fail over at \
                         all. A timeout whose median is `never` is not plotted.";
             write!(out, "\n{}", width().paragraph(text))?;
         }
+
         for line in plot(self.points) {
             writeln!(out, "{}", line.trim_end())?;
         }
         self.replay_hint(out)
     }
 
+    /// Describes how the figures were measured.
     fn method(&self) -> String {
         let TradeoffArgs { jitter, pause, runs, seed, .. } = *self.args;
         let jitter = match jitter {
@@ -169,27 +184,28 @@ impl TradeoffReport<'_> {
     }
 
     pub(super) fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut line = |record| write_json_line(out, &TradeoffLine { v: VERSION, record });
-        line(TradeoffRecord::Tradeoff {
+        let header = TradeoffRecord::Tradeoff {
             version: &self.server,
             jitter_us: self.args.jitter.as_micros(),
             pause_us: self.args.pause.as_micros(),
             run_us: PAUSE_RUN.as_micros(),
             first_seed: self.args.seed,
             runs: self.args.runs,
-        })?;
-        for (point, samples) in self.points.iter().zip(self.samples.chunks(self.args.runs as usize))
-        {
-            line(TradeoffRecord::Point(point))?;
-            for &TradeoffSample { seed, detection_us, replaced, false_failovers, .. } in samples {
-                let timeout_us = point.timeout_us;
-                line(TradeoffRecord::Run {
-                    timeout_us,
-                    seed,
-                    detection_us,
-                    replaced,
-                    false_failovers,
-                })?;
+        };
+        header.write(out)?;
+
+        let samples_by_point = self.samples.chunks(self.args.runs as usize);
+        for (point, samples) in self.points.iter().zip(samples_by_point) {
+            TradeoffRecord::Point(point).write(out)?;
+            for sample in samples {
+                let run = TradeoffRecord::Run {
+                    timeout_us: point.timeout_us,
+                    seed: sample.seed,
+                    detection_us: sample.detection_us,
+                    replaced: sample.replaced,
+                    false_failovers: sample.false_failovers,
+                };
+                run.write(out)?;
             }
         }
         Ok(())
