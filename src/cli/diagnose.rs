@@ -8,7 +8,7 @@ use crate::cli::existing;
 use crate::cli::input::warn;
 use crate::cli::load::print_notes;
 use sim_advice::diagnosis::{Diagnosis, Excerpt, Staleness};
-use sim_advice::incident::{FailoverOutcome, LogAnalysis, LoggedIncident};
+use sim_advice::incident::{FailoverOutcome, LogAnalysis};
 use sim_advice::report::diagnosis::{DiagnosisReport, excerpt};
 use sim_scenario::draft;
 use sim_scenario::listing::ListingError;
@@ -20,17 +20,16 @@ enum Input {
 
 /// Reads a whole cluster or, failing that, the symptoms in the texts.
 fn read(texts: &[(usize, &str)]) -> Result<Input, Vec<ListingError>> {
-    let errors = match Diagnosis::read(texts) {
-        Ok(diagnosis) => {
-            return Ok(match Excerpt::of_changes(texts, &diagnosis) {
-                Some(excerpt) => Input::Partial(excerpt),
-                None => Input::Complete(Box::new(diagnosis)),
-            });
+    match Diagnosis::read(texts) {
+        Ok(diagnosis) => match Excerpt::of_changes(texts, &diagnosis) {
+            Some(excerpt) => Ok(Input::Partial(excerpt)),
+            None => Ok(Input::Complete(Box::new(diagnosis))),
+        },
+        Err(errors) => {
+            let excerpt = errors.first().and_then(|error| Excerpt::read(texts, error));
+            excerpt.map(Input::Partial).ok_or(errors)
         }
-        Err(errors) => errors,
-    };
-    let excerpt = errors.first().and_then(|error| Excerpt::read(texts, error));
-    excerpt.map(Input::Partial).ok_or(errors)
+    }
 }
 
 /// Returns true if [`listings`] would print a report for the texts.
@@ -46,11 +45,12 @@ fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
 
     for node in diagnosis.cluster().nodes.clone() {
         let address = Some(node.display_name());
-        let is_about_node = |it: &&LoggedIncident| match it.node.id {
+        let last_incident = logs.incidents.iter().rfind(|incident| match incident.node.id {
             Some(id) => id == node.id,
-            None => it.node.address == address,
-        };
-        let Some(incident) = logs.incidents.iter().rfind(is_about_node) else { continue };
+            None => incident.node.address == address,
+        });
+        let Some(incident) = last_incident else { continue };
+
         if incident.wiped_replica {
             diagnosis.add_staleness(node.id, Staleness::Wiped);
         } else if incident.outcome == FailoverOutcome::DataTooOld && incident.back_at.is_none() {
@@ -68,34 +68,37 @@ pub(super) fn listings(
 ) -> CliResult {
     let mut diagnosis = match draft::read_all(files, read).map_err(CliError::Rejected)? {
         Input::Complete(diagnosis) => diagnosis,
-        Input::Partial(partial) => {
-            if args.config.is_some() || !args.zone.is_empty() {
-                warn("`--config` and `--zone` need a complete listing, and were ignored");
-            }
-            match args.format {
-                DiagnoseFormat::Text => excerpt::write_text(&partial, out)?,
-                DiagnoseFormat::Json => excerpt::write_json(&partial, out)?,
-            }
-            return Ok(ExitStatus::Failure);
-        }
+        Input::Partial(partial) => return report_excerpt(&partial, args, out),
     };
-
     existing::configure(&mut diagnosis, args, files)?;
     if let Some(logs) = logs {
         add_log_evidence(&mut diagnosis, logs);
     }
     print_notes(&diagnosis.cluster().notes);
-    let troubles = diagnosis.troubles();
+
+    // Print the problems at once, because trying remedies takes much longer than finding them.
+    let problems = diagnosis.troubles();
     if args.format == DiagnoseFormat::Text {
-        // Trying remedies takes much longer than finding the problems.
-        DiagnosisReport { diagnosis: &diagnosis, findings: &[] }.problems(&troubles, out)?;
+        DiagnosisReport { diagnosis: &diagnosis, findings: &[] }.problems(&problems, out)?;
         out.flush()?;
     }
-    let findings = diagnosis.plan(troubles);
+
+    let findings = diagnosis.plan(problems);
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &findings };
     match args.format {
         DiagnoseFormat::Text => report.plan(out)?,
         DiagnoseFormat::Json => report.json(out)?,
     }
     Ok(if report.is_all_clear() { ExitStatus::Success } else { ExitStatus::Failure })
+}
+
+fn report_excerpt(partial: &Excerpt, args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
+    if args.config.is_some() || !args.zone.is_empty() {
+        warn("`--config` and `--zone` need a complete listing, and were ignored");
+    }
+    match args.format {
+        DiagnoseFormat::Text => excerpt::write_text(partial, out)?,
+        DiagnoseFormat::Json => excerpt::write_json(partial, out)?,
+    }
+    Ok(ExitStatus::Failure)
 }

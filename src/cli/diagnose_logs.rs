@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
 use crate::cli::diagnose::{can_report, listings};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::existing::invalid_version;
 use crate::cli::input::{self, BYTES_MAX, note, warn};
 use crate::cli::load::name;
 use crate::cli::output::{OutputFile, OutputKind};
@@ -26,54 +27,98 @@ const SCENARIO: OutputKind = OutputKind {
 const EXPECTED: &str = "expected the output of `redis-cli cluster nodes`, the log of a Redis or \
                         Valkey cluster node, or `-` for standard input";
 
+const READ_BUFFER_BYTES: usize = 1 << 16;
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+/// The number of lines that are sampled to recognise the log of another program.
+const SAMPLE_LINES: usize = 200;
+
 type NamedText = (String, Vec<u8>);
 
 pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
-    let (reader, files) = read(args)?;
-    let Some(reader) = reader else {
-        if args.scenario.is_some() {
-            let hint = "to generate a scenario from a listing, use `sim new --from`";
-            return Err(CliError::usage("`--scenario` needs server logs", hint));
-        }
-        return listings(&files, None, args, out);
-    };
-    let (cluster, views) = survey(&files).unzip();
-    let views = views.unwrap_or_default();
-    if cluster.is_none() && !files.is_empty() {
-        // Report the mistakes in the listing before any other output.
-        listings(&files, None, args, &mut io::sink())?;
+    let (logs, listing_files) = read(args)?;
+    if let Some(logs) = logs {
+        return diagnose_logs(logs, &listing_files, args, out);
     }
-    let analysis = LogAnalysis::of(reader, cluster.as_ref(), &views).map_err(|error| {
-        let hint = match error {
-            LogError::Sentinel(_) | LogError::Standalone(_) => EXPECTED,
-            _ => "diagnose each cluster separately",
-        };
-        CliError::usage(error.to_string(), hint)
-    })?;
+
+    if args.scenario.is_some() {
+        let hint = "to generate a scenario from a listing, use `sim new --from`";
+        return Err(CliError::usage("`--scenario` needs server logs", hint));
+    }
+    listings(&listing_files, None, args, out)
+}
+
+/// Reports the incidents in the logs, and the problems in any listings that accompany them.
+fn diagnose_logs(
+    logs: LogReader,
+    listing_files: &[NamedText],
+    args: &DiagnoseArgs,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    let (cluster, views) = survey(listing_files).unzip();
+    let views = views.unwrap_or_default();
+    if cluster.is_none() && !listing_files.is_empty() {
+        // Report the mistakes in the listing before any other output.
+        listings(listing_files, None, args, &mut io::sink())?;
+    }
+
+    let analysis = LogAnalysis::of(logs, cluster.as_ref(), &views).map_err(log_error)?;
     if let Some(path) = &args.scenario {
         write_scenario(path, args, &analysis, cluster.as_ref())?;
     }
-    if files.is_empty() && (args.config.is_some() || !args.zone.is_empty()) {
+    if listing_files.is_empty() && (args.config.is_some() || !args.zone.is_empty()) {
         warn("`--config` and `--zone` only apply to a listing, and were ignored");
     }
-    let report = IncidentReport { analysis: &analysis };
-    let mut status =
+
+    let log_status =
         if analysis.is_all_clear() { ExitStatus::Success } else { ExitStatus::Failure };
-    if args.format == DiagnoseFormat::Text {
-        report.text(out)?;
-        if !files.is_empty() {
-            writeln!(out, "\nIn the listing:\n")?;
-            status = status.max(listings(&files, Some(&analysis), args, out)?);
-        }
-        return Ok(status);
+    let listing_status = match args.format {
+        DiagnoseFormat::Text => write_text(&analysis, listing_files, args, out)?,
+        DiagnoseFormat::Json => write_json(&analysis, listing_files, args, out)?,
+    };
+    Ok(log_status.max(listing_status))
+}
+
+fn log_error(error: LogError) -> CliError {
+    let hint = match error {
+        LogError::Sentinel(_) | LogError::Standalone(_) => EXPECTED,
+        _ => "diagnose each cluster separately",
+    };
+    CliError::usage(error.to_string(), hint)
+}
+
+/// Writes the reports on the logs and the listings. Returns the status of the listings.
+fn write_text(
+    analysis: &LogAnalysis,
+    listing_files: &[NamedText],
+    args: &DiagnoseArgs,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    IncidentReport { analysis }.text(out)?;
+    if listing_files.is_empty() {
+        return Ok(ExitStatus::Success);
     }
+    writeln!(out, "\nIn the listing:\n")?;
+    listings(listing_files, Some(analysis), args, out)
+}
+
+/// Merges the reports on the logs and the listings into one object, and writes it. Returns the
+/// status of the listings.
+fn write_json(
+    analysis: &LogAnalysis,
+    listing_files: &[NamedText],
+    args: &DiagnoseArgs,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    let mut status = ExitStatus::Success;
     let mut object = serde_json::Map::new();
-    if !files.is_empty() {
+    if !listing_files.is_empty() {
         let mut json = Vec::new();
-        status = status.max(listings(&files, Some(&analysis), args, &mut json)?);
+        status = listings(listing_files, Some(analysis), args, &mut json)?;
         object = serde_json::from_slice(&json).map_err(io::Error::from)?;
     }
-    if let Value::Object(fields) = report.json() {
+
+    let incidents = IncidentReport { analysis };
+    if let Value::Object(fields) = incidents.json() {
         object.extend(fields);
     }
     write_json_line(out, &object)?;
@@ -82,43 +127,50 @@ pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
 
 /// Streams all files. Returns the logs, if there are any, and the texts for the listing reader.
 fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
-    let (mut reader, mut files, mut has_logs) = (LogReader::default(), Vec::new(), false);
+    let mut reader = LogReader::default();
+    let mut has_logs = false;
+    let mut listing_files = Vec::new();
+    // The text that is left of each log file once its log lines are removed.
     let mut remainders = Vec::new();
+
     for path in &args.files {
-        let failed = |error| CliError::Read(name(path), error, EXPECTED.to_owned());
-        let mut input = io::BufReader::with_capacity(1 << 16, input::open(path).map_err(failed)?);
-        let rest = reader.read(&name(path), &mut input, BYTES_MAX as usize).map_err(failed)?;
-        has_logs |= rest.has_log;
-        match rest.text {
-            Some(text) if rest.has_log => {
-                if rest.has_other_text {
-                    remainders.push((rest.file, (name(path), text)));
-                }
+        let read_error = |error| CliError::Read(name(path), error, EXPECTED.to_owned());
+        let file = input::open(path).map_err(read_error)?;
+        let mut input = io::BufReader::with_capacity(READ_BUFFER_BYTES, file);
+        let content =
+            reader.read(&name(path), &mut input, BYTES_MAX as usize).map_err(read_error)?;
+
+        if content.has_log {
+            has_logs = true;
+            if content.has_other_text
+                && let Some(text) = content.text
+            {
+                remainders.push((content.file, (name(path), text)));
             }
-            Some(text) => {
-                refuse_other_formats(path, &text)?;
-                files.push((name(path), text));
-            }
-            None if rest.has_log => {}
-            None => {
-                let message = format!(
-                    "the file is larger than {BYTES_MAX} bytes and is not recognised as a log"
-                );
-                return Err(failed(io::Error::other(message)));
-            }
+            continue;
         }
+
+        let Some(text) = content.text else {
+            let message =
+                format!("the file is larger than {BYTES_MAX} bytes and is not recognised as a log");
+            return Err(read_error(io::Error::other(message)));
+        };
+        refuse_other_formats(path, &text)?;
+        listing_files.push((name(path), text));
     }
-    if has_logs {
-        files.retain(|(name, text)| {
-            let is_empty = text.trim_ascii().is_empty();
-            if is_empty {
-                note(&format!("{name} is empty"));
-            }
-            !is_empty
-        });
+
+    if !has_logs {
+        return Ok((None, listing_files));
     }
-    add_remainders(&mut reader, remainders, &mut files);
-    Ok((has_logs.then_some(reader), files))
+    discard_empty(&mut listing_files);
+    add_remainders(&mut reader, remainders, &mut listing_files);
+    Ok((Some(reader), listing_files))
+}
+
+fn discard_empty(files: &mut Vec<NamedText>) {
+    for (name, _) in files.extract_if(.., |(_, text)| text.trim_ascii().is_empty()) {
+        note(&format!("{name} is empty"));
+    }
 }
 
 /// Adds the other text of each log file to `files` if the listing reader accepts it. If not, the
@@ -173,7 +225,7 @@ fn compact<'f>(files: impl IntoIterator<Item = &'f NamedText>) -> Vec<NamedText>
     let mut compact = Vec::new();
     for (name, text) in files {
         // Each log line has left an empty line, and parsing millions of them takes memory.
-        let lines = text.split_inclusive(|&byte| byte == b'\n').filter(|it| *it != b"\n");
+        let lines = text.split_inclusive(|&byte| byte == b'\n').filter(|line| *line != b"\n");
         compact.push((name.clone(), lines.flatten().copied().collect()));
     }
     compact
@@ -185,29 +237,25 @@ fn has_node_id(bytes: &[u8]) -> bool {
 
 fn survey(files: &[NamedText]) -> Option<(ListedCluster, Vec<NodeListing>)> {
     let has_text = files.iter().any(|(_, text)| !text.trim_ascii().is_empty());
-    let survey = has_text.then(|| draft::read_all(files, listing::survey))?;
-    survey.ok().map(|(survey, views)| (survey.cluster, views))
+    if !has_text {
+        return None;
+    }
+    let (survey, views) = draft::read_all(files, listing::survey).ok()?;
+    Some((survey.cluster, views))
 }
 
 /// Recognises compressed files and the logs of other programs, which would otherwise get a
 /// confusing error from the listing reader.
 fn refuse_other_formats(path: &Path, bytes: &[u8]) -> CliResult<()> {
-    if bytes.starts_with(b"\x1f\x8b") {
+    if bytes.starts_with(GZIP_MAGIC) {
         let hint = "decompress it first, for example with `zcat FILE | sim diagnose -`";
         return Err(CliError::usage(format!("{} is compressed", name(path)), hint));
     }
-    let is_time = |it: &[u8]| {
-        it.iter().zip(b"00:00:00").all(|(byte, form)| match form {
-            b':' => byte == form,
-            _ => byte.is_ascii_digit(),
-        })
-    };
-    let lines = || bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).take(200);
-    let dated = lines().filter(|line| line.windows(8).any(is_time)).count();
-    if dated * 2 > lines().count()
+
+    let is_foreign_log = is_mostly_timestamped(bytes)
         && !has_node_id(bytes)
-        && survey(&[(name(path), bytes.to_vec())]).is_none()
-    {
+        && survey(&[(name(path), bytes.to_vec())]).is_none();
+    if is_foreign_log {
         let message = format!(
             "{} has no line that is recognised as a server's: expected a form such as \
              `1:M 04 May 2026 03:12:21.410 * message`, syslog, or Valkey's JSON or logfmt",
@@ -218,6 +266,24 @@ fn refuse_other_formats(path: &Path, bytes: &[u8]) -> CliResult<()> {
     Ok(())
 }
 
+fn is_mostly_timestamped(bytes: &[u8]) -> bool {
+    let lines = bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+    let sample = lines.take(SAMPLE_LINES);
+    let timestamped = sample.clone().filter(|line| has_time_of_day(line)).count();
+    timestamped * 2 > sample.count()
+}
+
+fn has_time_of_day(line: &[u8]) -> bool {
+    const PATTERN: &[u8] = b"00:00:00";
+    line.windows(PATTERN.len()).any(|window| {
+        window.iter().zip(PATTERN).all(|(byte, expected)| match expected {
+            b':' => byte == expected,
+            _ => byte.is_ascii_digit(),
+        })
+    })
+}
+
+/// Writes a scenario that reproduces the latest incident in the logs.
 fn write_scenario(
     path: &Path,
     args: &DiagnoseArgs,
@@ -226,31 +292,40 @@ fn write_scenario(
 ) -> CliResult<()> {
     let file = OutputFile::at(path, SCENARIO)?;
     let version = match &args.version {
-        Some(text) => {
-            Version::resolve(text)
-                .map_err(|error| {
-                    CliError::usage(format!("invalid `--as {text}`: {error}"), "see `sim versions`")
-                })?
-                .name
-        }
+        Some(text) => Version::resolve(text).map_err(|error| invalid_version(text, error))?.name,
         None => analysis.origin.map_or(Version::newest(), Origin::version),
     };
+
     let Some(scenario) = Reenactment::of(analysis, cluster, version) else {
         let message = "cannot write a scenario, because the logs do not show how a master failed";
-        return Err(CliError::usage(
-            message,
-            "run the command without `--scenario` to see what is missing",
-        ));
+        let hint = "run the command without `--scenario` to see what is missing";
+        return Err(CliError::usage(message, hint));
     };
     file.write(|out| out.write_all(scenario.text.as_bytes()))?;
-    let (name, number) = (name(path), scenario.incident + 1);
+
+    let name = name(path);
+    let number = scenario.incident + 1;
     let assumed = format!("`{version}` with a node timeout of {} ms", scenario.node_timeout);
     if scenario.is_reproduced {
         note(&format!("wrote {name}, which reproduces incident {number} as {assumed}"));
     } else {
         warn(&format!(
-            "wrote {name}, but it does not reproduce incident {number} as {assumed}; adjust its settings and steps"
+            "wrote {name}, but it does not reproduce incident {number} as {assumed}; adjust its \
+             settings and steps"
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_has_a_time_on_more_than_half_of_its_non_empty_lines() {
+        assert!(is_mostly_timestamped(b"[03:12:21] up\n\n\nat 03:12:22\ndetails\n"));
+        assert!(!is_mostly_timestamped(b"03:12:21 up\ndetails\n"));
+        assert!(!is_mostly_timestamped(b"03-12-21 aa:bb:cc"));
+        assert!(!is_mostly_timestamped(b""));
+    }
 }

@@ -1,5 +1,6 @@
 //! Reads the options that describe an existing cluster: `--with`, `--config`, `--zone` and `--as`.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use crate::cli::args::{DiagnoseArgs, version_key};
@@ -41,63 +42,74 @@ pub(super) struct ConfigFile {
 impl ConfigFile {
     /// Reads the file, and prints notes about its conversion.
     pub(super) fn read(config: Option<&Path>, nodes: &Path) -> CliResult<ConfigFile> {
-        let directory = ScenarioFiles::of(config.unwrap_or(nodes));
-        let file_name =
-            config.and_then(Path::file_name).map(|it| it.to_string_lossy().into_owned());
         let mut file = ConfigFile {
-            name: file_name,
-            directory,
+            name: config.and_then(Path::file_name).map(|name| name.to_string_lossy().into_owned()),
+            directory: ScenarioFiles::of(config.unwrap_or(nodes)),
             converted: None,
             origin: None,
             default_origin: None,
             pods: None,
             account: SettingsAccount::default(),
         };
+
         // A read error is reported when the settings are loaded.
-        let Some((path, Ok(bytes))) = config.map(|path| (name(path), read(path))) else {
-            return Ok(file);
-        };
-        let text = draft::decode(&bytes);
-        let converted = settings::convert(&text).map_err(|error| {
+        if let Some(path) = config
+            && let Ok(bytes) = read(path)
+        {
+            file.import(name(path), &draft::decode(&bytes))?;
+        }
+        Ok(file)
+    }
+
+    /// Detects the server that `text` comes from, and converts the text unless it is a redis.conf.
+    fn import(&mut self, path: String, text: &str) -> CliResult<()> {
+        let converted = settings::convert(text).map_err(|error| {
             let hint = "expected a redis.conf, the output of `redis-cli config get '*'`, or the \
                         Helm values of a Bitnami or OT-CONTAINER-KIT cluster chart";
             CliError::usage(format!("{path}: {error}"), hint)
         })?;
-        let mut origin = Origin::of_conf(&text);
-        if let Some(converted) = converted {
-            converted.notes.iter().for_each(|text| note(text));
-            file.name = Some(format!("{path} (as redis.conf)"));
-            file.converted = Some(converted.conf);
-            file.default_origin = converted.default_origin;
-            file.pods = converted.pods;
-            file.account = converted.account;
-            origin = converted.origin;
-        }
-        file.origin = origin.map(|origin| (path, origin));
-        Ok(file)
+        let Some(converted) = converted else {
+            self.origin = Origin::of_conf(text).map(|origin| (path, origin));
+            return Ok(());
+        };
+
+        print_notes(&converted.notes);
+        self.name = Some(format!("{path} (as redis.conf)"));
+        self.converted = Some(converted.conf);
+        self.origin = converted.origin.map(|origin| (path, origin));
+        self.default_origin = converted.default_origin;
+        self.pods = converted.pods;
+        self.account = converted.account;
+        Ok(())
     }
 
     /// Returns the version to simulate. Detects it from the input files or the settings, and prints
     /// a note. Falls back to the newest Redis version.
     pub(super) fn version(&self, files: &[InputFile]) -> &'static str {
-        let detect =
-            |(name, bytes): &InputFile| Some((name.clone(), Origin::of(&draft::decode(bytes))?));
-        let Some((file, origin)) = files.iter().find_map(detect).or_else(|| self.origin.clone())
-        else {
-            let Some(origin) = self.default_origin else { return Version::newest() };
+        let detected = files.iter().find_map(|(name, bytes)| {
+            let origin = Origin::of(&draft::decode(bytes))?;
+            Some((name.clone(), origin))
+        });
+        if let Some((file, origin)) = detected.or_else(|| self.origin.clone()) {
+            let version = origin.version();
+            note(&format!(
+                "{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)"
+            ));
+            return version;
+        }
+
+        if let Some(origin) = self.default_origin {
             note(&format!("assuming the chart's default image, which has {origin} (see --as)"));
             return origin.version();
-        };
-        let version = origin.version();
-        note(&format!(
-            "{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)"
-        ));
-        version
+        }
+        Version::newest()
     }
 
     /// Prints the notes and warnings of a plan that was loaded with this file.
     pub(super) fn print_diagnostics(&self, plan: &Plan) {
-        if let Some(node) = plan.nodes.first().filter(|_| self.converted.is_some()) {
+        if self.converted.is_some()
+            && let Some(node) = plan.nodes.first()
+        {
             let changed = settings::changed(&node.config);
             let changed = if changed.is_empty() { "none".to_owned() } else { changed.join(", ") };
             note(&format!("settings that differ from the defaults: {changed}"));
@@ -108,10 +120,12 @@ impl ConfigFile {
 
 impl FileSource for ConfigFile {
     fn read(&self, name: &str) -> Result<Vec<u8>, String> {
-        match self.converted.as_ref().filter(|_| self.name.as_deref() == Some(name)) {
-            Some(conf) => Ok(conf.clone().into_bytes()),
-            None => self.directory.read(name),
+        if let Some(conf) = &self.converted
+            && self.name.as_deref() == Some(name)
+        {
+            return Ok(conf.clone().into_bytes());
         }
+        self.directory.read(name)
     }
 
     fn is_outside(&self, name: &str) -> bool {
@@ -148,30 +162,41 @@ pub(super) fn configure(
         let hint = "assign each address, worker or range such as `10.0.1.0/24` to one zone";
         CliError::usage(format!("invalid `--zone`: {error}"), hint)
     })?;
+
     let config = ConfigFile::read(args.config.as_deref(), Path::new("."))?;
     let version = match &args.version {
         Some(text) => {
-            let resolved = Version::resolve(text).map_err(|error| {
-                CliError::usage(format!("invalid `--as {text}`: {error}"), "see `sim versions`")
-            })?;
+            let resolved = Version::resolve(text).map_err(|error| invalid_version(text, error))?;
             print_notes(resolved.note.as_slice());
             resolved.name
         }
         None => config.version(files),
     };
     diagnosis.set_version(version);
+
+    apply_settings(diagnosis, &config, version)
+}
+
+/// Validates the directives of `--config`, if it was given, and passes them to the diagnosis.
+fn apply_settings(diagnosis: &mut Diagnosis, config: &ConfigFile, version: &str) -> CliResult<()> {
     let Some(name) = &config.name else { return Ok(()) };
+
     // The directives are validated on a stand-in, because the listed cluster may be broken.
     let name = toml::Value::from(name.as_str());
     let scenario = format!(
         "redis-conf = {name}\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\"wait 1s\"]\n"
     );
-    let plan =
-        sim_scenario::load_from("--config", scenario.as_bytes(), &[version_key(version)], &config);
-    let plan = plan.map_err(CliError::Rejected)?;
+    let overrides = [version_key(version)];
+    let plan = sim_scenario::load_from("--config", scenario.as_bytes(), &overrides, config)
+        .map_err(CliError::Rejected)?;
     config.print_diagnostics(&plan);
+
     let account = config.account.completed(&plan, diagnosis.cluster());
     diagnosis.set_unknown_settings(Vec::from_iter(account.not_understood));
     diagnosis.set_directives(settings::non_default(&plan.nodes[0].config));
     Ok(())
+}
+
+pub(super) fn invalid_version(text: &str, error: impl Display) -> CliError {
+    CliError::usage(format!("invalid `--as {text}`: {error}"), "see `sim versions`")
 }

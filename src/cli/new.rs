@@ -2,7 +2,7 @@
 //! cluster.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::cli::args::NewArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
@@ -19,31 +19,36 @@ const TEMPLATE: &str = include_str!("new.toml");
 
 pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
     let text = match &args.from {
-        Some(nodes) => {
-            let files = existing::read_files(nodes, &args.with)?;
-            let cluster =
-                draft::read_all(&files, listing::read_files).map_err(CliError::Rejected)?;
-            print_notes(&cluster.notes);
-            print_notes(cluster.hostname_note().as_slice());
-            print_notes(&caveats(&cluster));
-            draft::generate_with_version(
-                &cluster,
-                Some(ConfigFile::read(None, nodes)?.version(&files)),
-            )
-        }
+        Some(nodes) => scenario_from_listing(nodes, &args.with)?,
         None => TEMPLATE.to_owned(),
     };
-    if let Some(name) = write_new(&args.file, &text, out)? {
-        let file = Visible(&shell::quote(&name)).to_string();
-        let rows = [
-            [&format!("  sim run {file}"), "# run it"],
-            [&format!("  sim test {file} --update"), "# save its output as a snapshot"],
-            ["  sim help steps", "# list the steps"],
-        ];
-        let commands = table(&[Column::left(0), Column::left(0).gap(3)], &rows);
-        write!(out, "Created {}. Next:\n\n{commands}", Visible(&name))?;
+    let created = write_new(&args.file, &text, out)?;
+    if let Some(name) = created {
+        print_next_steps(&name, out)?;
     }
     Ok(ExitStatus::Success)
+}
+
+fn scenario_from_listing(nodes: &Path, with: &[PathBuf]) -> CliResult<String> {
+    let files = existing::read_files(nodes, with)?;
+    let cluster = draft::read_all(&files, listing::read_files).map_err(CliError::Rejected)?;
+    print_notes(&cluster.notes);
+    print_notes(cluster.hostname_note().as_slice());
+    print_notes(&caveats(&cluster));
+
+    let version = ConfigFile::read(None, nodes)?.version(&files);
+    Ok(draft::generate_with_version(&cluster, Some(version)))
+}
+
+fn print_next_steps(name: &str, out: &mut dyn io::Write) -> io::Result<()> {
+    let file = Visible(&shell::quote(name)).to_string();
+    let rows = [
+        [&format!("  sim run {file}"), "# run it"],
+        [&format!("  sim test {file} --update"), "# save its output as a snapshot"],
+        ["  sim help steps", "# list the steps"],
+    ];
+    let commands = table(&[Column::left(0), Column::left(0).gap(3)], &rows);
+    write!(out, "Created {}. Next:\n\n{commands}", Visible(name))
 }
 
 /// Creates a file and returns its name, failing if it exists. For `-`, writes to standard output

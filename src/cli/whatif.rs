@@ -6,7 +6,7 @@ use std::io;
 use crate::cli::args::{WhatifArgs, WhatifFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::existing::{self, ConfigFile};
-use crate::cli::input::warn;
+use crate::cli::input::{note, warn};
 use crate::cli::jobs;
 use crate::cli::load::{name, print_notes};
 use crate::cli::progress::{Progress, note_slow_build_for};
@@ -21,6 +21,7 @@ use sim_advice::report::whatif::{
 use sim_advice::settings::SettingsAccount;
 use sim_advice::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed, pods};
 use sim_runner::report::shell;
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::read_files_for_analysis;
 use sim_scenario::step::is_kubectl_flag;
 use sim_scenario::{FileSource, draft};
@@ -40,30 +41,20 @@ pub(super) fn run(
     reject_seed_override(args)?;
     let files = existing::read_files(&args.nodes, &args.with)?;
     let config = ConfigFile::read(args.config.as_deref(), &args.nodes)?;
-    let version = match has_version_option(args) {
-        true => args.version.as_deref(),
-        false => Some(config.version(&files)),
+    let version = if has_version_option(args) {
+        args.version.as_deref()
+    } else {
+        Some(config.version(&files))
     };
+
     let mut cluster = match draft::read_all(&files, read_files_for_analysis) {
         Ok(cluster) => cluster,
-        Err(rejected) => {
-            // If the cluster is already down, report that instead of complaining about incomplete
-            // CLUSTER NODES output.
-            let diagnosis = draft::read_all(&files, Diagnosis::read);
-            return match diagnosis {
-                Ok(known)
-                    if args.format == WhatifFormat::Text && down_already(&known, width(), out)? =>
-                {
-                    Ok(ExitStatus::Success)
-                }
-                _ => Err(CliError::Rejected(rejected)),
-            };
-        }
+        Err(rejected) => return report_unusable_listing(args, &files, rejected, out),
     };
     cluster.deployment.chart = config.pods;
     print_notes(&cluster.notes);
     print_notes(&placement::caveats(&cluster));
-    let read = |name: &str| FileSource::read(&config, name);
+
     let mut question = WhatifQuestion {
         cluster,
         faults: as_typed(&args.faults),
@@ -72,14 +63,47 @@ pub(super) fn run(
         set: args.set.iter().cloned().chain(version.map(version_key)).collect(),
         rate: args.rate,
         runs: args.runs.unwrap_or(RUNS),
-        files: &read,
+        files: &|name: &str| FileSource::read(&config, name),
     };
-    let pool = jobs::pool(&args.jobs)?;
-    let compares = args.without_each || question.each().is_some();
-    if args.runs.is_none() && compares {
+    let has_many_cases = args.without_each || question.each().is_some();
+    if args.runs.is_none() && has_many_cases {
         question.runs = RUNS_PER_CASE;
     }
-    match question.settings(&config) {
+    let pool = jobs::pool(&args.jobs)?;
+    check_settings(&question, &config)?;
+
+    // Point out the problems that are not simulated, but keep them out of CSV and JSON.
+    if let Ok(diagnosis) = draft::read_all(&files, Diagnosis::read) {
+        if args.format == WhatifFormat::Text {
+            concerns::write_unsimulated(&diagnosis, out)?;
+        } else {
+            concerns::write_unsimulated(&diagnosis, err)?;
+        }
+    }
+
+    WhatifRun { args, question: &question, pool: &pool, settings: &config.account }.answer(out, err)
+}
+
+/// Reports that the cluster is already down if it is. Otherwise returns the listing's errors.
+fn report_unusable_listing(
+    args: &WhatifArgs,
+    files: &[(String, Vec<u8>)],
+    rejected: Box<Rejected>,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    if args.format == WhatifFormat::Text
+        && let Ok(diagnosis) = draft::read_all(files, Diagnosis::read)
+    {
+        let has_reported = down_already(&diagnosis, width(), out)?;
+        if has_reported {
+            return Ok(ExitStatus::Success);
+        }
+    }
+    Err(CliError::Rejected(rejected))
+}
+
+fn check_settings(question: &WhatifQuestion<'_>, config: &ConfigFile) -> CliResult<()> {
+    match question.settings(config) {
         Ok(plan) => config.print_diagnostics(&plan),
         // Report this error now, because later error messages could quote the contents of a file
         // outside the scenario's directory.
@@ -90,79 +114,52 @@ pub(super) fn run(
         // applied.
         Err(_) => {}
     }
+
     question.check_credentials().map_err(|error| {
         let hint = "set `masterauth` on every node; if it is already set elsewhere, add \
             `--set config.masterauth=yes`";
         CliError::usage(error.to_string(), hint)
-    })?;
-
-    if let Ok(diagnosis) = draft::read_all(&files, Diagnosis::read) {
-        if args.format == WhatifFormat::Text {
-            concerns::write_unsimulated(&diagnosis, out)?;
-        } else {
-            concerns::write_unsimulated(&diagnosis, err)?;
-        }
-    }
-
-    let whatif = WhatifRun { args, question: &question, pool: &pool, settings: &config.account };
-    match (question.each(), &args.vary) {
-        (Some(_), Some(vary)) => {
-            let message = format!("`--vary {vary}` cannot be combined with `each`");
-            Err(CliError::usage(message, "name a single host, zone or master instead"))
-        }
-        (Some(each), None) => whatif.each(each, out, err),
-        (None, Some(vary)) => {
-            let (key, values) = varied(vary)?;
-            let set = |value: &str| (value.to_owned(), Some(format!("{key}={value}")));
-            whatif.compare(key, values.into_iter().map(set).collect(), out, err)
-        }
-        (None, None) if args.without_each => {
-            let version = question.plan().map_err(CliError::Rejected)?.version();
-            let is_text = args.format == WhatifFormat::Text;
-            let rule_name = if is_text { Rule::display_name } else { Rule::name };
-            let left_out =
-                without_each(version, rule_name)?.into_iter().map(|(name, set)| (name, Some(set)));
-            let all = [("all rules".to_owned(), None)].into_iter().chain(left_out);
-            whatif.compare(RULES, all.collect(), out, err)
-        }
-        (None, None) => whatif.one(out, err),
-    }
+    })
 }
 
 /// Prefixes the flags of an unquoted kubectl command with a space, so that they are parsed as words
 /// of the fault and not as options of `sim whatif`.
 pub(super) fn with_kubectl_flags(mut args: Vec<OsString>) -> Vec<OsString> {
     let verbs = ["kubectl", "delete", "drain", "rollout", "rolling"];
-    let own = args.iter_mut().skip_while(|arg| *arg != "whatif");
+    let whatif_args = args.iter_mut().skip_while(|arg| *arg != "whatif");
+    let kubectl_args = whatif_args.skip_while(|arg| !verbs.iter().any(|verb| *arg == verb));
+
     let mut follows_flag = false;
-    for arg in own.skip_while(|arg| !verbs.iter().any(|verb| *arg == verb)) {
+    for arg in kubectl_args {
         let word = arg.to_string_lossy().into_owned();
-        let is_negative_value = follows_flag && word.parse::<i64>().is_ok_and(|it| it < 0);
-        follows_flag = is_kubectl_flag(&word);
-        if follows_flag || is_negative_value {
+        let is_negative_value = follows_flag && word.parse::<i64>().is_ok_and(i64::is_negative);
+        let is_flag = is_kubectl_flag(&word);
+        if is_flag || is_negative_value {
             *arg = format!(" {word}").into();
         }
+        follows_flag = is_flag;
     }
     args
 }
 
 /// Returns true if `--as`, `--set` or `--vary` selects the version.
 fn has_version_option(args: &WhatifArgs) -> bool {
-    let is_version =
-        |pair: &String| pair.split('=').next().is_some_and(|key| key.trim() == "cluster.version");
-    args.version.is_some() || args.set.iter().chain(&args.vary).any(is_version)
+    args.version.is_some() || find_override(args, "cluster.version").is_some()
+}
+
+/// Returns the first `KEY=VALUE` of `--set` or `--vary` that has this key.
+fn find_override<'a>(args: &'a WhatifArgs, key: &str) -> Option<&'a String> {
+    let mut pairs = args.set.iter().chain(&args.vary);
+    pairs.find(|pair| pair.split('=').next().map(str::trim) == Some(key))
 }
 
 /// Rejects `--set seed=N`, which would be ignored because each run has its own seed.
 fn reject_seed_override(args: &WhatifArgs) -> CliResult<()> {
-    let is_seed = |pair: &&String| pair.split('=').next().is_some_and(|key| key.trim() == "seed");
-    match args.set.iter().chain(&args.vary).find(is_seed) {
-        Some(pair) => {
-            let message = format!("`{pair}` has no effect, because each run has its own seed");
-            Err(CliError::usage(message, "use `--runs` to set the number of runs"))
-        }
-        None => Ok(()),
+    if let Some(pair) = find_override(args, "seed") {
+        let message = format!("`{pair}` has no effect, because each run has its own seed");
+        return Err(CliError::usage(message, "use `--runs` to set the number of runs"));
     }
+    Ok(())
 }
 
 struct WhatifRun<'a> {
@@ -192,32 +189,47 @@ impl WhatifRun<'_> {
         answer.settings = self.settings.completed(&answer.plan, &self.question.cluster);
     }
 
-    fn one(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-        let runs = self.question.runs as usize;
-        let answer =
-            self.with_progress(Some(runs), |bench| self.question.answer_without_advice(bench));
-        let mut answer = answer.map_err(CliError::Rejected)?;
-        self.account_for_settings(&mut answer);
-        let outcome = print_run_failure(&answer, err);
-        if outcome != ExitStatus::Success {
-            return Ok(outcome);
+    /// Simulates the single case or the comparison that the arguments describe.
+    fn answer(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+        match (self.question.each(), &self.args.vary) {
+            (Some(_), Some(vary)) => {
+                let message = format!("`--vary {vary}` cannot be combined with `each`");
+                Err(CliError::usage(message, "name a single host, zone or master instead"))
+            }
+            (Some(each), None) => self.compare_targets(each, out, err),
+            (None, Some(vary)) => self.compare_values(vary, out, err),
+            (None, None) if self.args.without_each => self.compare_rules(out, err),
+            (None, None) => self.answer_single(out, err),
         }
-        self.with_progress(None, |bench| self.question.advise(bench, &mut answer));
-        for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
-            print_notes(&[format!(
-                "a mitigation was not tested: {}: {}",
-                error.message, error.label
-            )]);
-        }
-        if self.args.format == WhatifFormat::Text {
-            let report = WhatifReport { question: self.question, answer: &answer };
-            report.text_about(&name(&self.args.nodes), width(), out)?;
-            return Ok(ExitStatus::Success);
-        }
-        self.records(&[WhatifCaseResult { name: self.question.faults.join("; "), answer }], out)
     }
 
-    fn records(&self, tried: &[WhatifCaseResult], out: &mut dyn io::Write) -> CliResult {
+    /// Simulates the fault, tests mitigations, and prints the report.
+    fn answer_single(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+        let runs = self.question.runs as usize;
+        let mut answer = self
+            .with_progress(Some(runs), |runner| self.question.answer_without_advice(runner))
+            .map_err(CliError::Rejected)?;
+        self.account_for_settings(&mut answer);
+        let status = print_run_failure(&answer, err);
+        if status != ExitStatus::Success {
+            return Ok(status);
+        }
+
+        self.with_progress(None, |runner| self.question.advise(runner, &mut answer));
+        for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
+            note(&format!("a mitigation was not tested: {}: {}", error.message, error.label));
+        }
+
+        if self.args.format != WhatifFormat::Text {
+            let result = WhatifCaseResult { name: self.question.faults.join("; "), answer };
+            return self.write_records(&[result], out);
+        }
+        let report = WhatifReport { question: self.question, answer: &answer };
+        report.text_about(&name(&self.args.nodes), width(), out)?;
+        Ok(ExitStatus::Success)
+    }
+
+    fn write_records(&self, tried: &[WhatifCaseResult], out: &mut dyn io::Write) -> CliResult {
         match self.args.format {
             WhatifFormat::Csv => {
                 warn_about_csv(tried);
@@ -228,105 +240,159 @@ impl WhatifRun<'_> {
         Ok(ExitStatus::Success)
     }
 
-    /// Validates all questions, simulates each, and prints the results. `table` renders the text
-    /// format.
-    fn try_all(
+    /// Validates all questions, and then simulates each.
+    fn simulate_all(
         &self,
-        questions: Vec<(String, WhatifQuestion<'_>)>,
-        out: &mut dyn io::Write,
-        err: &mut dyn io::Write,
-        table: impl FnOnce(&[WhatifCaseResult], &mut dyn io::Write) -> io::Result<()>,
-    ) -> CliResult {
-        for (_, question) in &questions {
+        questions: &[(String, WhatifQuestion<'_>)],
+    ) -> CliResult<Vec<WhatifCaseResult>> {
+        for (_, question) in questions {
             question.plan().map_err(CliError::Rejected)?;
         }
+
         let runs = questions.len() * self.question.runs as usize;
-        let tried = self.with_progress(Some(runs), |bench| {
-            let each = questions.into_iter().map(|(name, question)| {
-                Ok(WhatifCaseResult { name, answer: question.answer_without_advice(bench)? })
-            });
-            each.collect::<Result<Vec<WhatifCaseResult>, _>>()
-        });
-        self.print_all(&mut tried.map_err(CliError::Rejected)?, out, err, table)
+        self.with_progress(Some(runs), |runner| {
+            let mut results = Vec::new();
+            for (name, question) in questions {
+                let answer = question.answer_without_advice(runner).map_err(CliError::Rejected)?;
+                results.push(WhatifCaseResult { name: name.clone(), answer });
+            }
+            Ok(results)
+        })
     }
 
+    /// Prints the results, unless a run has failed. `write_table` renders the text format.
     fn print_all(
         &self,
-        tried: &mut [WhatifCaseResult],
+        results: &mut [WhatifCaseResult],
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
-        table: impl FnOnce(&[WhatifCaseResult], &mut dyn io::Write) -> io::Result<()>,
+        write_table: impl FnOnce(&[WhatifCaseResult], &mut dyn io::Write) -> io::Result<()>,
     ) -> CliResult {
-        for case in tried.iter_mut() {
+        let mut worst_status = ExitStatus::Success;
+        for case in results.iter_mut() {
             self.account_for_settings(&mut case.answer);
+            let status = print_run_failure(&case.answer, err);
+            worst_status = worst_status.max(status);
         }
-        let outcomes = tried.iter().map(|tried| print_run_failure(&tried.answer, err));
-        match outcomes.max().unwrap_or(ExitStatus::Success) {
-            ExitStatus::Success if self.args.format == WhatifFormat::Text => table(tried, out)?,
-            ExitStatus::Success => return self.records(tried, out),
-            worse => return Ok(worse),
+        if worst_status != ExitStatus::Success {
+            return Ok(worst_status);
         }
+
+        if self.args.format != WhatifFormat::Text {
+            return self.write_records(results, out);
+        }
+        write_table(results, out)?;
         Ok(ExitStatus::Success)
     }
 
-    fn each(&self, each: Each, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    /// Simulates the fault on each host, zone or master, and prints a comparison.
+    fn compare_targets(
+        &self,
+        each: Each,
+        out: &mut dyn io::Write,
+        err: &mut dyn io::Write,
+    ) -> CliResult {
         let cases = self.question.cases(each);
         if cases.is_empty() {
             let message = format!("the cluster has no {} to test", each.word());
-            return Err(CliError::usage(
-                message,
-                "define a zone with `--zone a=10.0.0.1,10.0.1.*`",
-            ));
+            let hint = "define a zone with `--zone a=10.0.0.1,10.0.1.*`";
+            return Err(CliError::usage(message, hint));
         }
-        let (kind, nodes) = (each.word(), shell::quote(&name(&self.args.nodes)));
-        let with =
-            self.args.with.iter().map(|path| format!(" --with {}", shell::quote(&name(path))));
-        let nodes: String = std::iter::once(nodes).chain(with).collect();
-        let ask = |faults: &[String]| format!("sim whatif {nodes} {}", shell::join(faults));
-        let examples: Vec<String> = cases.iter().map(|case| ask(&case.faults)).collect();
-        let answers = self.with_progress(None, |bench| self.question.answer_cases(&cases, bench));
-        let tried = cases.into_iter().zip(answers.map_err(CliError::Rejected)?);
-        let tried = tried.map(|(case, answer)| WhatifCaseResult { name: case.name, answer });
-        self.print_all(&mut tried.collect::<Vec<_>>(), out, err, |tried, out| {
-            let first =
-                |predicate: fn(&Answer) -> bool| tried.iter().position(|it| predicate(&it.answer));
-            let worst = first(|it| !it.trial.shards_losing_keys().is_empty())
-                .or_else(|| first(|it| !it.is_survived()))
-                .or_else(|| first(Answer::needs_a_return));
-            let example = match is_down_already(tried) {
-                true => format!("sim diagnose {}", nodes.replace(" --with ", " ")),
-                false => examples[worst.unwrap_or(0)].clone(),
+
+        let answers = self
+            .with_progress(None, |runner| self.question.answer_cases(&cases, runner))
+            .map_err(CliError::Rejected)?;
+        let mut results = Vec::new();
+        for (case, answer) in cases.iter().zip(answers) {
+            results.push(WhatifCaseResult { name: case.name.clone(), answer });
+        }
+
+        self.print_all(&mut results, out, err, |results, out| {
+            // The table suggests a command to run next.
+            let inputs = self.quoted_inputs();
+            let example = if is_down_already(results) {
+                format!("sim diagnose {}", inputs.replace(" --with ", " "))
+            } else {
+                let worst = &cases[worst_case(results)];
+                format!("sim whatif {inputs} {}", shell::join(&worst.faults))
             };
-            Cases { kind, tried, example }.table_within(width(), out)
+            Cases { kind: each.word(), tried: results, example }.table_within(width(), out)
         })
+    }
+
+    /// Returns the listing and the `--with` options, quoted for a shell.
+    fn quoted_inputs(&self) -> String {
+        let mut inputs = shell::quote(&name(&self.args.nodes));
+        for path in &self.args.with {
+            inputs += &format!(" --with {}", shell::quote(&name(path)));
+        }
+        inputs
+    }
+
+    /// Runs `--vary`.
+    fn compare_values(
+        &self,
+        vary: &str,
+        out: &mut dyn io::Write,
+        err: &mut dyn io::Write,
+    ) -> CliResult {
+        let (key, values) = varied(vary)?;
+        let mut questions = Vec::new();
+        for value in values {
+            questions.push((value.to_owned(), self.question_with(format!("{key}={value}"))));
+        }
+        self.compare(key, &questions, out, err)
+    }
+
+    /// Runs `--without-each`.
+    fn compare_rules(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+        let version = self.question.plan().map_err(CliError::Rejected)?.version();
+        let is_text = self.args.format == WhatifFormat::Text;
+        let rule_name = if is_text { Rule::display_name } else { Rule::name };
+
+        let mut questions = vec![("all rules".to_owned(), self.question.clone())];
+        for (label, setting) in without_each(version, rule_name)? {
+            questions.push((label, self.question_with(setting)));
+        }
+        self.compare(RULES, &questions, out, err)
+    }
+
+    fn question_with(&self, setting: String) -> WhatifQuestion<'_> {
+        let mut question = self.question.clone();
+        question.set.push(setting);
+        question
     }
 
     /// Simulates the fault once for each setting and prints a comparison.
     fn compare(
         &self,
         key: &str,
-        cases: Vec<(String, Option<String>)>,
+        questions: &[(String, WhatifQuestion<'_>)],
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
-        let questions = cases.into_iter().map(|(name, set)| {
-            let mut question = self.question.clone();
-            question.set.extend(set);
-            (name, question)
-        });
-        let questions: Vec<_> = questions.collect();
-        let price = |bench: &TrialRunner<'_>| {
-            let each = questions.iter().map(|(_, question)| match key {
-                NODE_TIMEOUT => question.stall_failovers(bench),
-                _ => None,
+        let mut results = self.simulate_all(questions)?;
+        self.print_all(&mut results, out, err, |results, out| {
+            // A short node timeout has a cost: a master that only stalls may be replaced.
+            let stall_failovers = self.with_progress(None, |runner| {
+                if key != NODE_TIMEOUT {
+                    return vec![None; questions.len()];
+                }
+                questions.iter().map(|(_, question)| question.stall_failovers(runner)).collect()
             });
-            each.collect::<Vec<_>>()
-        };
-        self.try_all(questions.clone(), out, err, |tried, out| {
-            Varied { key, tried, hasty: &self.with_progress(None, price) }
-                .table_within(width(), out)
+            Varied { key, tried: results, hasty: &stall_failovers }.table_within(width(), out)
         })
     }
+}
+
+/// Returns the index of the first case with the most serious outcome.
+fn worst_case(results: &[WhatifCaseResult]) -> usize {
+    results
+        .iter()
+        .position(|case| !case.answer.trial.shards_losing_keys().is_empty())
+        .or_else(|| results.iter().position(|case| !case.answer.is_survived()))
+        .or_else(|| results.iter().position(|case| case.answer.needs_a_return()))
+        .unwrap_or(0)
 }
 
 /// Prints the caveats for which CSV has no columns.
