@@ -25,8 +25,8 @@ const NOTICE_DELAY: Span = Span::secs(1);
 /// Returns the lines to print after the error of a simulated run. They are empty if the error is
 /// not that of an assertion, or if nothing more is known.
 pub(super) fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic) -> String {
-    let has_failed = |step: &PlannedStep| step.span == failure.span && is_explainable(&step.step);
-    if !plan.steps.iter().any(has_failed) {
+    let mut failed_steps = plan.steps.iter().filter(|planned| planned.span == failure.span);
+    if !failed_steps.any(|planned| is_explainable(&planned.step)) {
         return String::new();
     }
     describe_run(plan, seed)
@@ -41,14 +41,14 @@ pub(super) fn describe_run(plan: &Plan, seed: Seed) -> String {
         Some(obstacle) => explain_obstacle(plan, &options, &assertion, obstacle),
         None => explain_loss(plan, &options, &assertion),
     };
+
     let mut text = String::new();
-    if let Some(answer) = answer.filter(|it| it.because.is_some() || !it.reasons.is_empty()) {
+    if let Some(answer) = answer
+        && (answer.because.is_some() || !answer.reasons.is_empty())
+    {
         text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width());
     }
-    if let (Step::ExpectReply(query), Some(Condition::Running(..))) =
-        (&assertion.step.step, &assertion.obstacle)
-        && matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode)
-    {
+    if may_be_redirected_to_dead_node(&assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
                        shows the last reply";
         text += &width().hanging("note: ", retries);
@@ -57,6 +57,13 @@ pub(super) fn describe_run(plan: &Plan, seed: Seed) -> String {
         text += &width().hanging("note: ", &advice(&assertion, outlook));
     }
     text
+}
+
+fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
+    let Step::ExpectReply(query) = &assertion.step.step else { return false };
+    let follows_redirections =
+        matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
+    follows_redirections && matches!(assertion.obstacle, Some(Condition::Running(..)))
 }
 
 /// Returns false for steps whose error already states all that a replay could find.
@@ -81,6 +88,7 @@ fn advice(assertion: &FailedAssertion, outlook: Outlook) -> String {
     format!("the condition holds {delay} later; {fix}")
 }
 
+/// Replays the run to explain why `obstacle`, a condition that the assertion needed, was false.
 fn explain_obstacle(
     plan: &Plan,
     options: &Options,
@@ -103,10 +111,7 @@ fn explain_obstacle(
     };
     let recording = question.recording_options();
     let story = Story::with_options(plan, options, &recording, &mut Silence);
-    let last_change = story.changes.iter().skip(1).next_back();
-    let is_recent =
-        last_change.is_some_and(|it| it.at > story.began && it.at + NOTICE_DELAY > story.ended);
-    if !is_recent || !is_passive(&assertion.step.step) {
+    if !changed_just_before_end(&story) || !is_passive(&assertion.step.step) {
         return answer(&story, &question, Some(story.ended)).ok();
     }
 
@@ -116,6 +121,11 @@ fn explain_obstacle(
     let answer = answer(&story, &question, Some(assertion.failed)).ok()?;
     // Notes describe the end of the run, which is now later than the failure.
     Some(Answer { notes: Vec::new(), ..answer })
+}
+
+fn changed_just_before_end(story: &Story<'_>) -> bool {
+    let [_, .., last_change] = &story.changes[..] else { return false };
+    last_change.at > story.began && last_change.at + NOTICE_DELAY > story.ended
 }
 
 /// Returns true if no notice reports the changes of a condition, so that any cause would be a guess.
@@ -148,11 +158,15 @@ fn waiting_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -> Plan 
 
 /// Explains a lost write, if the step reads its key or limits the number of losses.
 fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> Option<Answer> {
-    let (key, workload) = match &assertion.step.step {
-        Step::ExpectReply(query) | Step::WaitReply(query, _)
-            if !query.negated && query.times == 1 =>
-        {
-            (Some(query.key()?), None)
+    // The step concerns either a single key or a whole workload.
+    let mut key = None;
+    let mut workload = None;
+    match &assertion.step.step {
+        Step::ExpectReply(query) | Step::WaitReply(query, _) => {
+            if query.negated || query.times != 1 {
+                return None;
+            }
+            key = Some(query.key()?);
         }
         Step::ExpectWorkload(name, check) => {
             let is_upper_bound = matches!(check.comparison, Comparison::Less | Comparison::AtMost)
@@ -160,14 +174,17 @@ fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> 
             if check.figure != Figure::Lost || !is_upper_bound {
                 return None;
             }
-            (None, Some(name))
+            workload = Some(name);
         }
         _ => return None,
-    };
+    }
+
     let audits_script = key.is_some();
     let question = Question::Lost(key);
-    let mut story =
-        audited_story(plan, options, &question.recording_options(), audits_script, &mut Silence);
-    story.workloads.retain(|summary| workload.is_none_or(|name| summary.name == *name));
+    let recording = question.recording_options();
+    let mut story = audited_story(plan, options, &recording, audits_script, &mut Silence);
+    if let Some(name) = workload {
+        story.workloads.retain(|summary| summary.name == *name);
+    }
     answer(&story, &question, None).ok()
 }

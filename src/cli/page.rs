@@ -32,52 +32,73 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let real = args.servers.probe()?;
     let runs = load_runs(args, real.as_ref())?;
     let output = OutputFile::at(&args.output, PAGES)?;
-    let played = runs.iter().map(|run| play(run, real.as_ref()));
-    let played: Vec<RecordedRun<'_>> = played.collect::<CliResult<_>>()?;
-    let pairs = runs.iter().zip(&played);
-    let shown: Vec<Data<'_>> =
-        pairs.clone().map(|(run, played)| played.data(&run.name, &run.only)).collect();
-    output.write(|file| write_page(&shown, file))?;
-    let mut outcome = ExitStatus::Success;
-    for (run, RecordedRun { story, .. }) in pairs {
-        if let Some(failure) = &story.summary.failure {
+
+    let mut recordings = Vec::new();
+    for run in &runs {
+        recordings.push(play(run, real.as_ref())?);
+    }
+    let data: Vec<Data<'_>> = runs
+        .iter()
+        .zip(&recordings)
+        .map(|(run, recording)| recording.data(&run.name, &run.only))
+        .collect();
+    output.write(|file| write_page(&data, file))?;
+
+    let mut status = ExitStatus::Success;
+    for (run, recording) in runs.iter().zip(&recordings) {
+        let summary = &recording.story.summary;
+        if let Some(failure) = &summary.failure {
             print_failure(err, &run.plan, failure);
         }
-        outcome = outcome.max(story.summary.ending.into());
+        status = status.max(summary.ending.into());
     }
-    Ok(outcome)
+    Ok(status)
 }
 
 /// Loads the scenario and, with `--beside`, the one to compare it with.
 fn load_runs(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<LoadedRun>> {
-    let load_text = |path: &Path, text: &[u8], overrides: &[String]| match real {
-        Some(real) => real.load_text(path, text, overrides),
-        None => load_text(path, text, overrides),
-    };
-    let load = |path: &Path| load_text(path, &text(path)?, &args.scenario.overrides());
     if real.is_some() {
         refuse_model_versions(args)?;
     }
-    // Use only the file name, so that the page does not leak local paths.
-    let file_name = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
-    let first = file_name(&args.scenario.file);
-    let plans = match args.beside.as_deref() {
-        None => vec![(first, load(&args.scenario.file)?)],
-        Some(change) if change.contains('=') && !Path::new(change).exists() => {
-            let [plan, changed] = load_changed(&args.scenario, change, load_text)?;
-            let second = format!("{first} with {change}");
-            vec![(first, plan), (second, changed)]
-        }
-        Some(file) => {
-            let other = Path::new(file);
-            let second = load(other)?;
-            vec![(first, load(&args.scenario.file)?), (file_name(other), second)]
-        }
+
+    let mut runs = Vec::new();
+    for (name, plan) in load_plans(args, real)? {
+        let only = selected_nodes(&args.nodes, &plan)?;
+        runs.push(LoadedRun { name, plan, only });
+    }
+    Ok(runs)
+}
+
+/// Returns the name and plan of each run on the page.
+fn load_plans(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<(String, Plan)>> {
+    let load = |path: &Path, text: &[u8], overrides: &[String]| match real {
+        Some(real) => real.load_text(path, text, overrides),
+        None => load_text(path, text, overrides),
     };
-    let page_run = |(name, plan): (String, Plan)| -> CliResult<LoadedRun> {
-        Ok(LoadedRun { name, only: selected_nodes(&args.nodes, &plan)?, plan })
+    let path = &args.scenario.file;
+    let overrides = args.scenario.overrides();
+
+    let Some(beside) = args.beside.as_deref() else {
+        let plan = load(path, &text(path)?, &overrides)?;
+        return Ok(vec![(file_name(path), plan)]);
     };
-    plans.into_iter().map(page_run).collect()
+
+    // `--beside` is either an override or the path of another scenario.
+    let other_path = Path::new(beside);
+    if beside.contains('=') && !other_path.exists() {
+        let [plan, changed_plan] = load_changed(&args.scenario, beside, load)?;
+        let changed_name = format!("{} with {beside}", file_name(path));
+        return Ok(vec![(file_name(path), plan), (changed_name, changed_plan)]);
+    }
+
+    let other_plan = load(other_path, &text(other_path)?, &overrides)?;
+    let plan = load(path, &text(path)?, &overrides)?;
+    Ok(vec![(file_name(path), plan), (file_name(other_path), other_plan)])
+}
+
+/// Returns only the file name, so that the page does not leak local paths.
+fn file_name(path: &Path) -> String {
+    name(path.file_name().unwrap_or_default().as_ref())
 }
 
 /// Refuses the options that select a version of the model, which `--server` would ignore.

@@ -29,39 +29,48 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     }
     let plan = load_to_run(&args.scenario)?;
     let options = options(args, &plan)?;
+
     let stopwatch = Stopwatch::start();
     let Finished { summary, report, .. } =
         execute(args, &plan, &options, out, |sink| runner::run(&plan, &options, sink))?;
     let wall_time = stopwatch.elapsed();
+    out.flush()?;
+
+    // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
-        out.flush()?;
         print_failure(err, &plan, failure);
         let _ = write!(err, "{}", cause::describe(&plan, plan.header.seed, failure));
     }
-    out.flush()?;
-    let outcome = check(&plan, summary.ending, report.filter(|_| args.check), err);
+    let status = check(args, &plan, summary.ending, report, err);
     if args.stats {
-        out.flush()?;
-        // A write error here must not replace the run's exit code.
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
     }
-    Ok(outcome)
+    Ok(status)
 }
 
 /// Prints the report of `--check`, if there is one, and returns the exit status of the run.
 fn check(
+    args: &RunArgs,
     plan: &Plan,
     ending: Ending,
     report: Option<Report>,
     err: &mut dyn io::Write,
 ) -> ExitStatus {
-    let outcome = ending.into();
-    let Some(report) = report else { return outcome };
+    let status = ExitStatus::from(ending);
+    if !args.check {
+        return status;
+    }
+    let Some(report) = report else { return status };
     let _ = write!(err, "{}", ViolationReport { report: &report, plan });
+
     // A failure of the run itself takes precedence over invariant violations.
-    report.worst().filter(|_| outcome == ExitStatus::Success).map_or(outcome, ExitStatus::from)
+    if status != ExitStatus::Success {
+        return status;
+    }
+    report.worst().map_or(ExitStatus::Success, ExitStatus::from)
 }
 
+/// Runs the scenario on the programs of `--server`.
 fn run_real(
     args: &RunArgs,
     real: &RealServers,
@@ -71,50 +80,72 @@ fn run_real(
     let plan = real.load(&args.scenario)?;
     let options = options(args, &plan)?;
     let stop = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
+
     let stopwatch = Stopwatch::start();
-    let run = |sink: &mut dyn Sink| run_with_stop(&plan, real.servers(), &options, stop, sink);
+    let result = execute(args, &plan, &options, out, |sink| {
+        run_with_stop(&plan, real.servers(), &options, stop, sink)
+    })?;
     let RealFinished { summary, crashed, recording, report, .. } =
-        execute(args, &plan, &options, out, run)?.map_err(|error| run_error(&plan, error))?;
+        result.map_err(|error| run_error(&plan, error))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
+
+    // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
         print_failure(err, &plan, failure);
     }
-    // A write error here must not replace the run's exit code.
     if !crashed.is_empty() {
-        let _ =
-            writeln!(err, "To replay the crash: {}", real.replay(&args.scenario, plan.header.seed));
+        let command = real.replay(&args.scenario, plan.header.seed);
+        let _ = writeln!(err, "To replay the crash: {command}");
     }
-    let outcome = check(&plan, summary.ending, report.filter(|_| args.check), err);
+    let status = check(args, &plan, summary.ending, report, err);
     if args.stats {
         let _ = write!(err, "{}", RealStatsTable(StatsTable { summary: &summary, wall_time }));
     }
     if recording.missed_stop() {
         note("`--gdb` had no effect, because the node did not run at or after that time");
     }
-    // A failure is only useful if its seed replays it. A debugger may have changed the run.
-    let has_failed = matches!(summary.ending, Ending::Unexpected | Ending::InVain);
-    if args.twice && summary.ending != Ending::Unheard || has_failed && stop.is_none() {
-        let repetition = recording.repeat(&plan, real.servers(), &options);
-        match repetition.map_err(|error| run_error(&plan, error))? {
-            Repetition::Identical if args.twice => note("a second run was identical"),
-            Repetition::Identical => {}
-            Repetition::Differs(node, at) => {
-                let (name, at) = (plan.name(node), human(Span(at.0)));
-                let message = format!(
-                    "the server is not deterministic: in a second run with the same seed, node \
-                     {name} first behaves differently at +{at}"
-                );
-                if args.twice {
-                    let hint = "it may read the CPU's time stamp counter, make system calls \
-                        without libc or use uninitialised memory; see `sim help lockstep`";
-                    return Err(CliError::usage(message, hint));
-                }
-                note(&message);
-            }
-        }
+
+    if needs_second_run(args, summary.ending) {
+        let repetition = recording
+            .repeat(&plan, real.servers(), &options)
+            .map_err(|error| run_error(&plan, error))?;
+        report_repetition(args, &plan, repetition)?;
     }
-    Ok(outcome)
+    Ok(status)
+}
+
+fn needs_second_run(args: &RunArgs, ending: Ending) -> bool {
+    if args.twice {
+        return ending != Ending::Unheard;
+    }
+    // A failure is only useful if its seed replays it. A debugger may have changed the run.
+    let has_failed = matches!(ending, Ending::Unexpected | Ending::InVain);
+    has_failed && args.gdb.is_none()
+}
+
+/// Reports whether a second run differed from the first. That is only an error with `--twice`.
+fn report_repetition(args: &RunArgs, plan: &Plan, repetition: Repetition) -> CliResult<()> {
+    let Repetition::Differs(node, time) = repetition else {
+        if args.twice {
+            note("a second run was identical");
+        }
+        return Ok(());
+    };
+
+    let name = plan.name(node);
+    let offset = human(Span(time.0));
+    let message = format!(
+        "the server is not deterministic: in a second run with the same seed, node {name} first \
+         behaves differently at +{offset}"
+    );
+    if args.twice {
+        let hint = "it may read the CPU's time stamp counter, make system calls without libc or \
+                    use uninitialised memory; see `sim help lockstep`";
+        return Err(CliError::usage(message, hint));
+    }
+    note(&message);
+    Ok(())
 }
 
 /// Parses the value of `--gdb`.
@@ -154,6 +185,7 @@ fn execute<T>(
     if args.quiet {
         return Ok(run(&mut ProgressSink { sink: Silence, progress }));
     }
+
     match args.format {
         RunFormat::Text => {
             let mut watched = ProgressSink { sink: Transcript::new(out).within(width()), progress };

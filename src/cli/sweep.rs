@@ -18,7 +18,7 @@ use sim_runner::report::sweep::{SweepReport, VariedCase, VariedReport};
 use sim_runner::runner::record::Ending;
 use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_servers::real_runner::{self, RunError, SweepError, unobservable};
 use sim_store::rng::Seed;
@@ -28,64 +28,79 @@ use sim_store::rules::Rule;
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    // Check all inputs and the output file before the first run.
     reject_ignored_overrides(args)?;
     let comparison = comparison(args)?;
     let real = args.servers.probe()?;
-    let real = real.as_ref();
-    let settings = || comparison.cases.iter().map(|(_, set)| set);
-    let cases = settings().map(|set| {
+    let mut sweeps = Vec::new();
+    for (_, set) in &comparison.cases {
+        sweeps.push(LoadedSweep::load(ReplayOptions { args, real: real.as_ref(), set })?);
+    }
+    let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS)).transpose()?;
+
+    let signals = Signals::watch();
+    let mut results = Vec::new();
+    for LoadedSweep { plan, measures, replay } in &sweeps {
+        let sweep = Sweep { plan, measures, seeds: args.seeds };
+        results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay)?);
+    }
+    let done: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
+    let total = args.seeds.count() * sweeps.len();
+    let is_partial = done < total;
+    let reported_seeds = keep_complete(&mut results, args.seeds);
+
+    // Never overwrite an earlier result with a partial one.
+    let keeps_old_file = is_partial && output.as_ref().is_some_and(OutputFile::has_previous);
+    if let Some(seeds) = reported_seeds {
+        let title = &sweeps[0].plan.header.title;
+        if let Some(output) = output
+            && !keeps_old_file
+        {
+            output.write(|file| print(args, &comparison, title, seeds, &results, file))?;
+        } else {
+            print(args, &comparison, title, seeds, &results, out)?;
+        }
+        out.flush()?;
+    }
+
+    // With `--without-each`, most cases fail in the same way, so only print the first failure. The
+    // table already shows the failure counts.
+    let shown = if args.without_each { 1 } else { sweeps.len() };
+    for (sweep, results) in sweeps.iter().zip(&results).take(shown) {
+        print_failures(&sweep.replay, &sweep.plan, results, err);
+    }
+
+    if is_partial && let Some(signal) = signals.caught() {
+        let unit = if sweeps.len() > 1 { "runs" } else { "seeds" };
+        let message = format!("interrupted after {} of {} {unit}", count(done), count(total));
+        let hint = if keeps_old_file { "the output file was left unchanged" } else { "" };
+        return Err(CliError::Partial(message, hint.to_owned(), signal.exit_code()));
+    }
+    let failures = results.iter().map(outcome).filter(|status| *status != ExitStatus::Success);
+    Ok(failures.min().unwrap_or(ExitStatus::Success))
+}
+
+/// One case of a [`Comparison`], ready to run.
+struct LoadedSweep<'a> {
+    plan: Plan,
+    measures: Vec<Measure>,
+    replay: ReplayOptions<'a>,
+}
+
+impl<'a> LoadedSweep<'a> {
+    fn load(replay: ReplayOptions<'a>) -> CliResult<LoadedSweep<'a>> {
+        let ReplayOptions { args, real, set } = replay;
         let mut plan = match real {
             Some(real) => real.load_text(&args.file, &text(&args.file)?, set)?,
             None => load(&args.file, set)?,
         };
+
         let measures = measures(args, &plan)?;
         if measures.is_empty() {
             keep_only_invariant_checks(&mut plan);
         }
-        Ok((plan, measures))
-    });
-    let cases: Vec<(Plan, Vec<Measure>)> = cases.collect::<CliResult<_>>()?;
-    let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS));
-    let output = output.transpose()?;
-    let signals = Signals::watch();
-    let results = cases.iter().zip(settings()).map(|((plan, measures), set)| {
-        let sweep = Sweep { plan, measures, seeds: args.seeds };
-        run_sweep(&sweep, jobs::count(&args.jobs), &signals, &ReplayOptions { args, real, set })
-    });
-    let mut results: Vec<Results> = results.collect::<Result<_, _>>()?;
-    let (done, all): (usize, usize) =
-        (results.iter().map(|it| it.runs.len()).sum(), args.seeds.count() * cases.len());
-    let seeds = keep_complete(&mut results, args.seeds);
-    // Never overwrite an earlier result with a partial one.
-    let kept = output.as_ref().is_some_and(|output| done < all && output.has_previous());
-    if let Some(seeds) = seeds {
-        let title = &cases[0].0.header.title;
-        match output.filter(|_| !kept) {
-            Some(output) => {
-                output.write(|file| print(args, &comparison, title, seeds, &results, file))?
-            }
-            None => print(args, &comparison, title, seeds, &results, out)?,
-        }
-        out.flush()?;
+        Ok(LoadedSweep { plan, measures, replay })
     }
-    // With `--without-each`, most cases fail in the same way, so only print the first failure. The
-    // table already shows the failure counts.
-    let reported = if args.without_each { 1 } else { cases.len() };
-    for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(reported) {
-        print_failures(&ReplayOptions { args, real, set }, plan, results, err);
-    }
-    if let Some(signal) = signals.caught().filter(|_| done < all) {
-        let what = if comparison.cases.len() > 1 { "runs" } else { "seeds" };
-        let message = format!("interrupted after {} of {} {what}", count(done), count(all));
-        let hint = if kept { "the output file was left unchanged" } else { "" };
-        return Err(CliError::Partial(message, hint.to_owned(), signal.exit_code()));
-    }
-    Ok(results
-        .iter()
-        .map(outcome)
-        .filter(|it| *it != ExitStatus::Success)
-        .min()
-        .unwrap_or(ExitStatus::Success))
 }
 
 /// Returns true if the text looks like the output of a sweep: a table, CSV, JSON or SVG.
@@ -103,7 +118,7 @@ fn is_result(head: &str) -> bool {
 /// After an interruption, incomplete sweeps are dropped. If even the first sweep is incomplete, its
 /// finished runs are kept.
 fn keep_complete(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
-    let complete = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
+    let complete = results.iter().take_while(|sweep| sweep.runs.len() == seeds.count()).count();
     results.truncate(complete.max(1));
     seeds.first_few(results.first()?.runs.len())
 }
@@ -116,26 +131,37 @@ struct Comparison {
 
 /// Returns one case for each value of `--vary`, or for each rule disabled by `--without-each`.
 fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
-    let version = args.version.as_deref().map(version_key);
-    let set: Vec<String> = args.set.iter().cloned().chain(version).collect();
-    let with = |pair: String| set.iter().cloned().chain([pair]).collect::<Vec<String>>();
+    let mut common = args.set.clone();
+    common.extend(args.version.as_deref().map(version_key));
+
     if args.without_each {
-        let version = load(&args.file, &set)?.version();
+        let version = load(&args.file, &common)?.version();
         let rule_name = match args.format {
             SweepFormat::Table | SweepFormat::Svg => Rule::display_name,
             SweepFormat::Csv | SweepFormat::Json => Rule::name,
         };
-        let left_out =
-            without_each(version, rule_name)?.into_iter().map(|(name, rules)| (name, with(rules)));
-        let cases = [("all rules".to_owned(), set.clone())].into_iter().chain(left_out).collect();
+        let mut cases = vec![("all rules".to_owned(), common.clone())];
+        for (label, rules) in without_each(version, rule_name)? {
+            cases.push((label, with_override(&common, rules)));
+        }
         return Ok(Comparison { key: "rule".to_owned(), cases });
     }
-    let Some(vary) = &args.vary else {
-        return Ok(Comparison { key: String::new(), cases: vec![(String::new(), set)] });
-    };
-    let (key, values) = varied(vary)?;
-    let case = |value: &str| (value.to_owned(), with(format!("{key}={value}")));
-    Ok(Comparison { key: key.to_owned(), cases: values.into_iter().map(case).collect() })
+
+    if let Some(vary) = &args.vary {
+        let (key, values) = varied(vary)?;
+        let mut cases = Vec::new();
+        for value in values {
+            cases.push((value.to_owned(), with_override(&common, format!("{key}={value}"))));
+        }
+        return Ok(Comparison { key: key.to_owned(), cases });
+    }
+
+    // A plain sweep is a single case without a name.
+    Ok(Comparison { key: String::new(), cases: vec![(String::new(), common)] })
+}
+
+fn with_override(common: &[String], extra: String) -> Vec<String> {
+    [common, &[extra]].concat()
 }
 
 /// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`, and the
@@ -163,57 +189,80 @@ fn reject_ignored_overrides(args: &SweepArgs) -> CliResult<()> {
 /// The list may be empty if the scenarios check invariants. The sweep then compares their
 /// violations instead.
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
-    let requested: Result<Vec<Vec<Measure>>, BadMeasure> =
-        args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
-    let requested =
-        requested.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
-    let requested = requested.concat();
-    for (at, measure) in requested.iter().enumerate() {
-        if requested[..at].contains(measure) {
+    if !args.measure.is_empty() {
+        return requested_measures(args, plan);
+    }
+
+    let mut measures = Vec::new();
+    for measure in Measure::all_of(plan) {
+        if args.servers.is_given()
+            && let Some(reason) = unobservable(&measure, plan)
+        {
+            note(&format!("{}: {reason}", cannot_measure(&measure)));
+        } else {
+            measures.push(measure);
+        }
+    }
+
+    let is_comparison = args.without_each || args.vary.is_some();
+    let compares_violations = is_comparison
+        && plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
+    if measures.is_empty() && !compares_violations {
+        let hint = "specify one, for example `--measure \"heal -> ok last\"`";
+        return Err(CliError::usage("no default measure applies to this scenario", hint));
+    }
+    Ok(measures)
+}
+
+/// Parses and validates `--measure`.
+fn requested_measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
+    let mut measures = Vec::new();
+    for text in &args.measure {
+        match Measure::parse_all(text, plan) {
+            Ok(parsed) => measures.extend(parsed),
+            Err(BadMeasure { message, hint }) => return Err(CliError::Usage(message, hint)),
+        }
+    }
+
+    for (index, measure) in measures.iter().enumerate() {
+        if measures[..index].contains(measure) {
             let message = format!("measure `{}` is given twice", measure.name);
             return Err(CliError::usage(message, "remove the duplicate"));
         }
     }
-    let unavailable = |measure: &Measure| {
-        let reason = unobservable(measure, plan).filter(|_| args.servers.is_given())?;
-        Some((format!("`{}` cannot be measured on real servers", measure.name), reason))
-    };
-    if let Some((message, reason)) = requested.iter().find_map(unavailable) {
-        return Err(CliError::usage(message, reason));
+
+    if args.servers.is_given() {
+        for measure in &measures {
+            if let Some(reason) = unobservable(measure, plan) {
+                return Err(CliError::usage(cannot_measure(measure), reason));
+            }
+        }
     }
-    if !args.measure.is_empty() {
-        return Ok(requested);
-    }
-    let mut all = Measure::all_of(plan);
-    all.retain(|measure| {
-        let Some((message, reason)) = unavailable(measure) else { return true };
-        note(&format!("{message}: {reason}"));
-        false
-    });
-    let expects = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
-    let is_compared = args.without_each || args.vary.is_some();
-    if all.is_empty() && !(is_compared && plan.steps.iter().any(expects)) {
-        let message = "no default measure applies to this scenario".to_owned();
-        let hint = "specify one, for example `--measure \"heal -> ok last\"`".to_owned();
-        return Err(CliError::Usage(message, hint));
-    }
-    Ok(all)
+    Ok(measures)
 }
 
+fn cannot_measure(measure: &Measure) -> String {
+    format!("`{}` cannot be measured on real servers", measure.name)
+}
+
+/// Runs one sweep on the model or on real servers, until it is complete or a signal arrives.
 fn run_sweep(
     sweep: &Sweep<'_>,
     threads: NonZeroUsize,
     signals: &Signals,
     replay: &ReplayOptions<'_>,
 ) -> CliResult<Results> {
-    let all = sweep.seeds.count();
-    note_slow_build_for(all);
-    let progress = Progress::start(move |done| format!("{done} of {all} runs"));
-    let (should_continue, done) = (|| signals.caught().is_none(), || progress.increment());
+    let total = sweep.seeds.count();
+    note_slow_build_for(total);
+    let progress = Progress::start(move |done| format!("{done} of {total} runs"));
+    let should_continue = || signals.caught().is_none();
+    let after_run = || progress.increment();
+
     let Some(real) = replay.real else {
-        return sweep.run_while(threads, &should_continue, &done).map_err(jobs::no_threads);
+        return sweep.run_while(threads, &should_continue, &after_run).map_err(jobs::no_threads);
     };
-    let results = real_runner::sweep(sweep, real.servers(), threads, &should_continue, &done);
+
+    let results = real_runner::sweep(sweep, real.servers(), threads, &should_continue, &after_run);
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
@@ -236,6 +285,7 @@ impl ReplayOptions<'_> {
     }
 }
 
+/// Prints a comparison if a key was varied, and the report of the single sweep otherwise.
 fn print(
     args: &SweepArgs,
     comparison: &Comparison,
@@ -256,15 +306,15 @@ fn print(
             SweepFormat::Svg => report.svg(out),
         };
     }
-    results.iter().try_for_each(|results| {
-        let report = SweepReport { title, seeds, results };
-        match args.format {
-            SweepFormat::Table => report.table(out),
-            SweepFormat::Csv => report.csv(out),
-            SweepFormat::Json => report.json(out),
-            SweepFormat::Svg => report.svg(out),
-        }
-    })
+
+    let Some(results) = results.first() else { return Ok(()) };
+    let report = SweepReport { title, seeds, results };
+    match args.format {
+        SweepFormat::Table => report.table(out),
+        SweepFormat::Csv => report.csv(out),
+        SweepFormat::Json => report.json(out),
+        SweepFormat::Svg => report.svg(out),
+    }
 }
 
 /// Prints the first failed run and the command that reproduces it.
@@ -278,8 +328,10 @@ fn print_failures(
     if let Some(failure) = &first.failure {
         print_failure(err, plan, failure);
     }
-    let (failed, of, seed) = (results.failures().count(), results.runs.len(), first.seed.0);
-    let message = format!("{failed} of {of} runs failed, the first with seed {seed}");
+
+    let failed = results.failures().count();
+    let total = results.runs.len();
+    let message = format!("{failed} of {total} runs failed, the first with seed {}", first.seed.0);
     // If stderr is closed, the exit code still reports the failure.
     let _ = print_error(err, &message, &replay.hint(first.seed));
 }

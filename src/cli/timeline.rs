@@ -29,27 +29,43 @@ pub(super) fn run(
         Some(real) => real.load(&args.scenario)?,
         None => load_to_run(&args.scenario)?,
     };
-    // Validate the times before running the scenario.
+
+    // Validate the options before running the scenario.
     time("--since", args.since.as_ref(), &plan)?;
     time("--until", args.until.as_ref(), &plan)?;
+    if args.format == TimelineFormat::Svg && plan.nodes.len() > SVG_NODES_MAX {
+        let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
+        return Err(CliError::usage(message, "`sim page` shows larger clusters"));
+    }
+
     let options = Options { without_logs: true, ..Options::default() };
-    let story = match (args.format, &real) {
-        (TimelineFormat::Svg, _) if plan.nodes.len() > SVG_NODES_MAX => {
-            let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
-            return Err(CliError::usage(message, "`sim page` shows larger clusters"));
-        }
-        (_, Some(real)) => {
-            let progress = &Progress::of_run(&plan, None);
-            record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
-        }
-        (TimelineFormat::Svg, None) => with_deliveries(&plan),
-        _ => record(&plan, &options, &RecordingOptions::default(), false),
+    let story = if let Some(real) = &real {
+        let progress = &Progress::of_run(&plan, None);
+        record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
+    } else if args.format == TimelineFormat::Svg {
+        with_deliveries(&plan)
+    } else {
+        record(&plan, &options, &RecordingOptions::default(), false)
     };
-    let timeline = Timeline::of(&story);
+
+    print_timeline(args, &story, out)?;
+    if let Some(failure) = &story.summary.failure {
+        out.flush()?;
+        print_failure(err, &plan, failure);
+    }
+    Ok(story.summary.ending.into())
+}
+
+fn print_timeline(
+    args: &TimelineArgs,
+    story: &Story<'_>,
+    out: &mut dyn io::Write,
+) -> CliResult<()> {
+    let timeline = Timeline::of(story);
     let report = TimelineReport {
-        from: timeline_time("--since", args.since.as_ref(), &story, timeline.zero)?,
-        to: timeline_time("--until", args.until.as_ref(), &story, timeline.zero)?,
-        story: &story,
+        from: timeline_time("--since", args.since.as_ref(), story, timeline.zero)?,
+        to: timeline_time("--until", args.until.as_ref(), story, timeline.zero)?,
+        story,
         timeline: &timeline,
     };
     match args.format {
@@ -57,11 +73,7 @@ pub(super) fn run(
         TimelineFormat::Json => report.json(out)?,
         TimelineFormat::Svg => report.svg(out)?,
     }
-    if let Some(failure) = &story.summary.failure {
-        out.flush()?;
-        print_failure(err, &plan, failure);
-    }
-    Ok(story.summary.ending.into())
+    Ok(())
 }
 
 /// Runs a plan and records its events.

@@ -43,6 +43,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(count) = args.random.count {
         return super::verify_random::run(args, count, out);
     }
+
     let requested = requested_backend(args)?;
     let mut plan = load_to_run(&args.scenario)?;
     let all_steps = plan.steps.clone();
@@ -54,8 +55,11 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(keep) = &args.keep {
         // Otherwise the servers would load the nodes.conf and data files of an earlier run.
         let runs = runs(args, requested.unwrap_or(VerifyBackend::Virtual));
-        (0..runs).try_for_each(|index| output::check_unused(&run_directory(keep, index)))?;
+        for index in 0..runs {
+            output::check_unused(&run_directory(keep, index))?;
+        }
     }
+
     let server = RealServer::probe(&args.server, args.cli.as_deref())?;
     let experiment = experiment(args, requested, &plan, &server)?;
     print_backend_notes(&experiment);
@@ -65,16 +69,29 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         }
     }
 
+    compare(args, &experiment, &server, out)
+}
+
+/// Runs both samples of the experiment, and reports how they differ.
+fn compare(
+    args: &VerifyArgs,
+    experiment: &Experiment<'_>,
+    server: &RealServer,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    let plan = experiment.plan;
     let samples = [experiment.real, experiment.reference];
     let on_servers = samples.iter().filter(|sample| sample.backend.kind() != BackendKind::Model);
-    let all: usize = on_servers.map(|sample| sample.runs).sum();
+    let total: usize = on_servers.map(|sample| sample.runs).sum();
     note_slow_build_for(samples.iter().map(|sample| sample.runs).sum());
-    let progress = Progress::start(move |done| format!("{done} of {all} runs on real servers"));
+
+    let progress = Progress::start(move |done| format!("{done} of {total} runs on real servers"));
     let comparison = experiment.compare(&|| progress.increment());
     drop(progress);
-    let comparison = comparison.map_err(|error| failure(&plan, error))?;
+    let comparison = comparison.map_err(|error| failure(plan, error))?;
 
-    let (title, server) = (plan.header.title.as_str(), server.program.to_string());
+    let title = plan.header.title.as_str();
+    let server = server.program.to_string();
     let rules =
         if args.against == VerifyReference::Model { plan.servers() } else { server.clone() };
     let report = VerifyReport { title, server: &server, rules: &rules, comparison: &comparison };
@@ -83,6 +100,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         VerifyFormat::Json => report.json(out)?,
     }
     out.flush()?;
+
     if let Some(seed) = comparison.ended.real_failure_seed {
         note(&format!("run `{}` to reproduce the failure on real servers", replay(args, seed)));
     }
@@ -119,34 +137,54 @@ fn experiment<'a>(
     plan: &'a Plan,
     server: &'a RealServer,
 ) -> CliResult<Experiment<'a>> {
-    let refused = |refusal: Refusal<'_>| match refusal {
-        Refusal::Scenario(errors) => rejected(plan, errors),
-        Refusal::Program(_) => {
-            CliError::usage(refusal.to_string(), "only `--backend wall-clock` can run this server")
-        }
-        Refusal::NoClient(_) => CliError::usage(refusal.to_string(), "pass its path with `--cli`"),
-    };
-    let (backend, fallback) = match requested {
-        Some(VerifyBackend::Virtual) => (server.on_virtual_time(plan).map_err(refused)?, None),
-        Some(VerifyBackend::WallClock) => (server.on_wall_clock(plan).map_err(refused)?, None),
-        None => server.best_backend(plan).map_err(refused)?,
-    };
-    if let Some(reason) = fallback {
-        note(&format!("using the wall clock instead of virtual time: {reason}"));
-    }
+    let backend =
+        select_backend(requested, plan, server).map_err(|refusal| refusal_error(plan, refusal))?;
     let mut real = Sample::new(backend, plan.header.seed, runs(args, VerifyBackend::Virtual));
     if backend.kind() == BackendKind::WallClock {
-        (real.runs, real.threads) = (runs(args, VerifyBackend::WallClock), NonZeroUsize::MIN);
+        real.runs = runs(args, VerifyBackend::WallClock);
+        // Parallel runs can skew the timings.
+        real.threads = NonZeroUsize::MIN;
     }
-    real.threads =
-        args.jobs.and_then(|jobs| NonZeroUsize::new(jobs.into())).unwrap_or(real.threads);
+    if let Some(jobs) = args.jobs.and_then(|jobs| NonZeroUsize::new(jobs.into())) {
+        real.threads = jobs;
+    }
     real.keep = args.keep.as_deref();
-    let reference = match args.against {
+
+    let reference_backend = match args.against {
         VerifyReference::Model => RunBackend::Model,
-        VerifyReference::Virtual => server.on_virtual_time(plan).map_err(refused)?,
+        VerifyReference::Virtual => {
+            server.on_virtual_time(plan).map_err(|refusal| refusal_error(plan, refusal))?
+        }
     };
-    let reference = Sample::new(reference, args.seeds.first(), args.seeds.count());
+    let reference = Sample::new(reference_backend, args.seeds.first(), args.seeds.count());
     Ok(Experiment { plan, real, reference })
+}
+
+fn select_backend<'a>(
+    requested: Option<VerifyBackend>,
+    plan: &'a Plan,
+    server: &'a RealServer,
+) -> Result<RunBackend<'a>, Refusal<'a>> {
+    match requested {
+        Some(VerifyBackend::Virtual) => server.on_virtual_time(plan),
+        Some(VerifyBackend::WallClock) => server.on_wall_clock(plan),
+        None => {
+            let (backend, fallback_reason) = server.best_backend(plan)?;
+            if let Some(reason) = fallback_reason {
+                note(&format!("using the wall clock instead of virtual time: {reason}"));
+            }
+            Ok(backend)
+        }
+    }
+}
+
+fn refusal_error(plan: &Plan, refusal: Refusal<'_>) -> CliError {
+    let hint = match refusal {
+        Refusal::Scenario(errors) => return rejected(plan, errors),
+        Refusal::Program(_) => "only `--backend wall-clock` can run this server",
+        Refusal::NoClient(_) => "pass its path with `--cli`",
+    };
+    CliError::usage(refusal.to_string(), hint)
 }
 
 /// Points out known causes of differences.
@@ -161,8 +199,9 @@ fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
             }
         }
         (RunBackend::VirtualTime(servers), RunBackend::Model) => {
-            let (nearest, simulated) = (servers.version(), plan.version());
-            if Version::resolve(nearest).is_ok_and(|it| it.version.release() != simulated.release())
+            let nearest = servers.version();
+            if let Ok(resolved) = Version::resolve(nearest)
+                && resolved.version.release() != plan.version().release()
             {
                 note(&format!(
                     "the model simulates {}; `--as {nearest}` selects the version closest to {}",

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use crate::cli::args::{JobsArgs, VerifyArgs, VerifyFormat};
-use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus, cannot_write};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
@@ -24,34 +24,39 @@ impl From<CampaignError> for CliError {
 
 pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> CliResult {
     let first = args.scenario.seed.unwrap_or(1);
-    let end = first.checked_add(count.into()).ok_or_else(|| {
-        CliError::usage(format!("`--seed {first}` is too large"), "choose a smaller seed")
-    })?;
+    let Some(end) = first.checked_add(count.into()) else {
+        let message = format!("`--seed {first}` is too large");
+        return Err(CliError::usage(message, "choose a smaller seed"));
+    };
     let directory = args.random.out.as_deref();
-    directory.map_or(Ok(()), output::check_unused)?;
-    let servers = Servers::single(&args.server).map_err(program_error)?;
+    if let Some(directory) = directory {
+        output::check_unused(directory)?;
+    }
+
+    // Here `--seed` selects the first scenario, so it must not override the seed of each.
     let mut overrides = args.scenario.overrides();
-    overrides.retain(|it| *it != format!("seed={first}"));
+    overrides.retain(|setting| *setting != format!("seed={first}"));
+
+    let servers = Servers::single(&args.server).map_err(program_error)?;
     let reference = Reference::Binary(&servers);
     let campaign = Campaign { reference, overrides: &overrides, shrinks: !args.random.no_shrink };
     let (server, model) = campaign.titles().map_err(CliError::Rejected)?;
     if let Some(directory) = directory {
-        let failed = |error| CliError::Create(directory.display().to_string(), error);
-        fs::create_dir_all(directory).map_err(failed)?;
+        fs::create_dir_all(directory).map_err(cannot_write(directory))?;
     }
 
     note_slow_build();
     let progress = Progress::start_logged(move |done| format!("{done} of {count} scenarios"));
-    // Save each finding at once, so that an interrupted campaign keeps it.
-    let saved = Mutex::new(Ok(()));
-    let done = |result: &CaseResult| {
+    let save_error = Mutex::new(None);
+    let on_result = |result: &CaseResult| {
         progress.increment();
+        // Save each finding at once, so that an interrupted campaign keeps it.
         if let Err(error) = save(directory, result) {
-            *saved.lock().unwrap_or_else(PoisonError::into_inner) = Err(error);
+            *save_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
         }
     };
     let pool = jobs::pool(&JobsArgs { jobs: args.jobs })?;
-    let results = pool.install(|| campaign.run(first..end, &done))?;
+    let results = pool.install(|| campaign.run(first..end, &on_result))?;
     drop(progress);
 
     let report =
@@ -60,7 +65,10 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
         VerifyFormat::Text => write!(out, "{report}")?,
         VerifyFormat::Json => report.json(out)?,
     }
-    saved.into_inner().unwrap_or_else(PoisonError::into_inner)?;
+
+    if let Some(error) = save_error.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        return Err(error);
+    }
     let has_failed = results.iter().any(|result| result.verdict.is_failure());
     Ok(if has_failed { ExitStatus::Failure } else { ExitStatus::Success })
 }

@@ -16,29 +16,42 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {
         return weaknesses::run(&args.probes, out);
     }
+
     let requested = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
     match requested[..] {
+        [] => write_overview(out)?,
         [(name, version)] => {
             writeln!(out, "{name} is {}. Rules added since Redis 6.2.3:", version.title())?;
             write_rules(out, |rule| version.has(rule))?;
         }
-        [one, other, ..] => {
-            for ((name, version), (_, without)) in [(one, other), (other, one)] {
-                writeln!(out, "Only {name}:")?;
-                write_rules(out, |rule| version.has(rule) && !without.has(rule))?;
-                writeln!(out)?;
-            }
-        }
-        [] => {
-            let rows = Version::ALL.map(|(name, version)| [name.to_owned(), version.title()]);
-            write!(out, "{}", table(&[Column::left(0); 2], &rows))?;
-            let [(first, _), .., (last, _)] = Version::PATCHES;
-            writeln!(out, "\nThe versions {first} to {last} add backported fixes to 6.2.3.")?;
-            writeln!(out, "\nRules added since Redis 6.2.3:")?;
-            write_rules(out, |rule| !rule.is_retired())?;
+        [(first_name, first), (second_name, second), ..] => {
+            write_difference(out, first_name, first, second)?;
+            write_difference(out, second_name, second, first)?;
         }
     }
     Ok(ExitStatus::Success)
+}
+
+fn write_overview(out: &mut dyn io::Write) -> io::Result<()> {
+    let rows = Version::ALL.map(|(name, version)| [name.to_owned(), version.title()]);
+    write!(out, "{}", table(&[Column::left(0); 2], &rows))?;
+
+    let [(first, _), .., (last, _)] = Version::PATCHES;
+    writeln!(out, "\nThe versions {first} to {last} add backported fixes to 6.2.3.")?;
+    writeln!(out, "\nRules added since Redis 6.2.3:")?;
+    write_rules(out, |rule| !rule.is_retired())
+}
+
+/// Prints the rules that `version` has and `other` lacks.
+fn write_difference(
+    out: &mut dyn io::Write,
+    name: &str,
+    version: Version,
+    other: Version,
+) -> io::Result<()> {
+    writeln!(out, "Only {name}:")?;
+    write_rules(out, |rule| version.has(rule) && !other.has(rule))?;
+    writeln!(out)
 }
 
 /// Removes all assertions except invariant checks. The other assertions may not hold on a different

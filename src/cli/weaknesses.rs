@@ -15,6 +15,7 @@ use crate::cli::servers::{program_error, run_error};
 use crate::cli::{input, jobs};
 use sim_fuzz::catalogue::RootCause;
 use sim_runner::sweep::Seeds;
+use sim_scenario::plan::Plan;
 use sim_scenario::visible::sanitised;
 use sim_servers::real_runner::Servers;
 use sim_store::rng::Seed;
@@ -43,49 +44,73 @@ pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
         write!(out, "{}", Probe::new(finding(name)?, version).text())?;
         return Ok(ExitStatus::Success);
     }
+
     let targets = if real.is_empty() { Target::models() } else { real };
-    let titles: BTreeSet<&String> = targets.iter().map(|target| &target.title).collect();
-    if args.save.is_some() && titles.len() < targets.len() {
+    let distinct_titles: BTreeSet<&String> = targets.iter().map(|target| &target.title).collect();
+    if args.save.is_some() && distinct_titles.len() < targets.len() {
         let hint = "save each build to its own file";
         return Err(CliError::usage("two of the servers report the same release", hint));
     }
-    let mut saved = args.save.as_deref().map(open).transpose()?;
-    let pool = jobs::pool(&args.jobs)?;
 
+    let incomplete = measure_all(args, &findings, &targets, out)?;
+    write_incomplete(&incomplete, args.seeds.count(), out)?;
+    Ok(ExitStatus::Success)
+}
+
+/// Prints a row of measurements for each finding. Returns those that have incomplete runs.
+fn measure_all(
+    args: &WeaknessArgs,
+    findings: &[&Finding],
+    targets: &[Target],
+    out: &mut dyn io::Write,
+) -> CliResult<Vec<Measurement>> {
+    let mut save_file = args.save.as_deref().map(open).transpose()?;
+    let pool = jobs::pool(&args.jobs)?;
     note_slow_build_for(findings.len() * targets.len() * args.seeds.count());
+
     write_row(out, "", targets.iter().map(|target| target.title.clone()))?;
     let mut incomplete = Vec::new();
     for finding in findings {
-        let measure = |target: &Target| target.measure(finding, args.seeds);
-        let row: Vec<Measurement> =
-            pool.install(|| targets.par_iter().map(measure).collect::<CliResult<_>>())?;
-        incomplete.extend(row.iter().filter(|it| it.reason.is_some()).cloned());
+        let measurements = targets.par_iter().map(|target| target.measure(finding, args.seeds));
+        let row: Vec<Measurement> = pool.install(|| measurements.collect::<CliResult<_>>())?;
+
         // Save after each finding, so that an interrupted run keeps its results.
-        if let Some((file, all)) = &mut saved {
-            row.iter().for_each(|measurement| measurement.clone().merge_into(all));
-            file.write(|out| Measurement::write_all(all, out))?;
+        if let Some((file, saved)) = &mut save_file {
+            for measurement in &row {
+                measurement.clone().merge_into(saved);
+            }
+            file.write(|out| Measurement::write_all(saved, out))?;
         }
+
         write_row(out, &finding.name, row.iter().map(cell))?;
+        incomplete.extend(row.into_iter().filter(|measurement| measurement.reason.is_some()));
     }
-    if !incomplete.is_empty() {
-        writeln!(out, "\nThese runs could not be completed, and are not counted:")?;
+    Ok(incomplete)
+}
+
+fn write_incomplete(
+    incomplete: &[Measurement],
+    seed_count: usize,
+    out: &mut dyn io::Write,
+) -> io::Result<()> {
+    if incomplete.is_empty() {
+        return Ok(());
     }
+
+    writeln!(out, "\nThese runs could not be completed, and are not counted:")?;
     for Measurement { finding, server, not_run, reason, .. } in incomplete {
-        let (count, total, reason) =
-            (not_run.len(), args.seeds.count(), reason.unwrap_or_default());
-        writeln!(out, "  {finding} on {server} ({count} of {total}): {}", sanitised(&reason))?;
+        let reason = sanitised(reason.as_deref().unwrap_or_default());
+        writeln!(out, "  {finding} on {server} ({} of {seed_count}): {reason}", not_run.len())?;
     }
-    Ok(ExitStatus::Success)
+    Ok(())
 }
 
 impl Target {
     fn models() -> Vec<Target> {
-        let model = |(version, _): (&'static str, Version)| Target {
-            title: version.to_owned(),
-            version,
-            servers: None,
-        };
-        Version::ALL.into_iter().map(model).collect()
+        Version::ALL
+            .into_iter()
+            .map(|(version, _)| Target { title: version.to_owned(), version, servers: None })
+            .collect()
     }
 
     fn real(path: &Path) -> CliResult<Target> {
@@ -100,21 +125,24 @@ impl Target {
     fn measure(&self, finding: &Finding, seeds: Seeds) -> CliResult<Measurement> {
         let probe = Probe::new(finding, Some(self.version));
         let plan = probe.plan(&[]).map_err(CliError::Rejected)?;
-        let run = |seed| match &self.servers {
-            Some(servers) => Outcome::on_servers(&plan, servers, Seed(seed)),
-            None if finding.is_modelled() => Ok(Outcome::on_model(&plan, Seed(seed))),
-            None => Ok(Outcome::NotRun("only real servers can show this symptom".to_owned())),
-        };
-        let outcomes: Result<_, _> =
-            (seeds.first().0..=seeds.last().0).into_par_iter().map(run).collect();
-        let outcomes = outcomes.map_err(|error| run_error(&plan, error))?;
-        Ok(Measurement::new(
-            finding.name.clone(),
-            self.title.clone(),
-            probe.digest(),
-            seeds,
-            outcomes,
-        ))
+
+        let outcomes = (seeds.first().0..=seeds.last().0)
+            .into_par_iter()
+            .map(|seed| self.run(finding, &plan, Seed(seed)))
+            .collect::<CliResult<_>>()?;
+        let name = finding.name.clone();
+        Ok(Measurement::new(name, self.title.clone(), probe.digest(), seeds, outcomes))
+    }
+
+    fn run(&self, finding: &Finding, plan: &Plan, seed: Seed) -> CliResult<Outcome> {
+        if let Some(servers) = &self.servers {
+            return Outcome::on_servers(plan, servers, seed)
+                .map_err(|error| run_error(plan, error));
+        }
+        if !finding.is_modelled() {
+            return Ok(Outcome::NotRun("only real servers can show this symptom".to_owned()));
+        }
+        Ok(Outcome::on_model(plan, seed))
     }
 }
 

@@ -19,11 +19,15 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     let question = Question::parse(text, &plan).map_err(CliError::Rejected)?;
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
-    let answer = match (find(args, &plan, &question)?, question.fallback()) {
-        (Err(_), Some(milder)) => find(args, &plan, &milder)?,
-        (found, _) => found,
-    };
+
+    let mut answer = find(args, &plan, &question)?;
+    if answer.is_err()
+        && let Some(fallback) = question.fallback()
+    {
+        answer = find(args, &plan, &fallback)?;
+    }
     let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage(message, hint))?;
+
     let report = WhyReport { question: text, answer: &answer };
     match args.format {
         WhyFormat::Text => report.text_within(width(), out)?,
@@ -45,18 +49,18 @@ fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<An
 
 /// Prints questions that can be asked about this run.
 fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
-    let needs_question = match (&args.at, args.format) {
-        (Some(_), _) => Some("`--at`"),
-        (None, WhyFormat::Dot) => Some("`--format dot`"),
-        _ => None,
-    };
-    if let Some(option) = needs_question {
-        let hint = "run `sim why FILE` without options to list possible questions".to_owned();
-        return Err(CliError::Usage(format!("{option} needs a question"), hint));
+    const HINT: &str = "run `sim why FILE` without options to list possible questions";
+    if args.at.is_some() {
+        return Err(CliError::usage("`--at` needs a question", HINT));
     }
+    if args.format == WhyFormat::Dot {
+        return Err(CliError::usage("`--format dot` needs a question", HINT));
+    }
+
     let options = Options { without_logs: true, judged: true, ..Options::default() };
-    let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = record(plan, &options, &attention, false);
+    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+    let story = record(plan, &options, &recording, false);
+
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };
