@@ -7,7 +7,7 @@ use crate::cli::args::{SweepArgs, SweepFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_error, print_failure};
 use crate::cli::input::note;
 use crate::cli::jobs;
-use crate::cli::load::{load, text};
+use crate::cli::load::{load_text, text};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{RealServers, replay_command, run_error};
@@ -30,11 +30,14 @@ const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: 
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     // Check all inputs and the output file before the first run.
     reject_ignored_overrides(args)?;
-    let comparison = comparison(args)?;
+    // Standard input cannot be read again for each case.
+    let scenario = text(&args.file)?;
+    let comparison = comparison(args, &scenario)?;
     let real = args.servers.probe()?;
     let mut sweeps = Vec::new();
     for (_, set) in &comparison.cases {
-        sweeps.push(LoadedSweep::load(ReplayOptions { args, real: real.as_ref(), set })?);
+        sweeps
+            .push(LoadedSweep::load(&scenario, ReplayOptions { args, real: real.as_ref(), set })?);
     }
     let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS)).transpose()?;
 
@@ -88,11 +91,11 @@ struct LoadedSweep<'a> {
 }
 
 impl<'a> LoadedSweep<'a> {
-    fn load(replay: ReplayOptions<'a>) -> CliResult<LoadedSweep<'a>> {
+    fn load(scenario: &[u8], replay: ReplayOptions<'a>) -> CliResult<LoadedSweep<'a>> {
         let ReplayOptions { args, real, set } = replay;
         let mut plan = match real {
-            Some(real) => real.load_text(&args.file, &text(&args.file)?, set)?,
-            None => load(&args.file, set)?,
+            Some(real) => real.load_text(&args.file, scenario, set)?,
+            None => load_text(&args.file, scenario, set)?,
         };
 
         let measures = measures(args, &plan)?;
@@ -130,12 +133,12 @@ struct Comparison {
 }
 
 /// Returns one case for each value of `--vary`, or for each rule disabled by `--without-each`.
-fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
+fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<Comparison> {
     let mut common = args.set.clone();
     common.extend(args.version.as_deref().map(version_key));
 
     if args.without_each {
-        let version = load(&args.file, &common)?.version();
+        let version = load_text(&args.file, scenario, &common)?.version();
         let rule_name = match args.format {
             SweepFormat::Table | SweepFormat::Svg => Rule::display_name,
             SweepFormat::Csv | SweepFormat::Json => Rule::name,

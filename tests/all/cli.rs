@@ -90,6 +90,8 @@ fn a_scenario_is_read_from_standard_input() {
         0,
         "",
     );
+    let vary = "--vary=network.latency=1ms,2ms";
+    assert_exits(&with_input(&["sweep", "-", "--seeds=1", "--measure=pfail", vary], &dies), 0, "");
     let wrong = VALID.replace("wait 1s", "explode");
     assert_exits(&with_input(&["run", "-"], &wrong), 2, "<stdin>:7:11");
     assert_exits(&with_input(&["run", "-"], ""), 2, "the scenario is empty");
