@@ -46,6 +46,24 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
     ("crates/servers/src", &[&["real"], &["real_runner"], &["verify"], &["report"]]),
     (
+        "crates/fuzz/src",
+        &[
+            &["coverage", "cut", "find_first", "legacy", "names", "server_evidence", "trigger"],
+            &["change", "kind", "signature"],
+            &["catalogue", "promise"],
+            &["known", "trial"],
+            &["aftermath", "base", "harm", "related"],
+            &["exhaustive", "hits"],
+            &["profile", "triage"],
+            &["evidence", "generate", "tally"],
+            &["cause"],
+            &["shrink"],
+            &["campaign"],
+            &["differential", "effects", "on_server", "remedy", "search"],
+            &["report"],
+        ],
+    ),
+    (
         "crates/advice/src",
         &[
             &["settings", "traffic"],

@@ -10,13 +10,13 @@ use std::fmt;
 use rayon::prelude::*;
 
 pub use crate::change::RuleChange;
-use crate::change::{known_fix_reverts, with_change, with_changes};
+use crate::change::{with_change, with_changes};
 pub use crate::evidence::FixEffect;
 use crate::evidence::SeedSample;
 use crate::find_first::find_first;
-use crate::known::Weakness;
-use crate::signature::Signature;
-use crate::triage::property;
+use crate::known::{Weakness, known_fix_reverts};
+use crate::names::serde_by_name;
+use crate::signature::{Signature, property};
 use crate::trial;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
@@ -241,6 +241,8 @@ impl fmt::Display for ViolationCause {
         }
     }
 }
+
+serde_by_name!(ViolationCause, ViolationCause::named);
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::known::Weakness;
+use crate::names::serde_by_name;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;
@@ -23,23 +23,6 @@ impl RuleChange {
         rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
     }
 
-    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
-    /// and another fix disables it, the fix that comes first in priority order wins.
-    #[must_use]
-    pub fn fixes(version: Version) -> Vec<RuleChange> {
-        let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
-        for change in Weakness::fixes() {
-            let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
-            if let Some(version) = change.apply(changed).filter(|_| !is_taken) {
-                let rival = change.rule.conflicting_rule().filter(|&rival| changed.has(rival));
-                remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
-                changed = version;
-                remedies.push(change);
-            }
-        }
-        remedies
-    }
-
     /// Parses a change such as `+votes-are-not-spaced`.
     #[must_use]
     pub fn named(text: &str) -> Option<RuleChange> {
@@ -52,7 +35,7 @@ impl RuleChange {
     /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
     /// are mutually exclusive, enabling one disables the other. Reverting the change enables the
     /// other rule again.
-    fn apply(self, version: Version) -> Option<Version> {
+    pub(crate) fn apply(self, version: Version) -> Option<Version> {
         if version.has(self.rule) == self.has {
             return None;
         }
@@ -96,21 +79,6 @@ impl fmt::Display for RuleChange {
     }
 }
 
-/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
-/// known fix.
-pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
-    let version = plan.nodes.first()?.config.version;
-    let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {
-        true => baseline.without(rule),
-        false => baseline.with(rule),
-    });
-    let fixes = RuleChange::fixes(baseline);
-    let follows = |it: &RuleChange| version.has(it.rule) == it.has;
-    let revert = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
-    (!fixes.is_empty() && fixes.iter().all(follows))
-        .then(|| fixes.iter().rev().map(revert).collect())
-}
-
 pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
     plan.header.seed = Seed(seed);
     plan
@@ -152,31 +120,11 @@ fn apply_change(plan: &mut Plan, change: RuleChange) -> bool {
     is_changed
 }
 
+serde_by_name!(RuleChange, RuleChange::named);
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::Campaign;
-    use crate::profile::Profile;
-    use crate::trial;
-
-    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
-        let mut profile = Profile::default();
-        (profile.version, profile.rules) = (Some(version), rules);
-        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
-    }
-
-    #[test]
-    fn known_fixes_are_reverted_only_if_all_are_enabled() {
-        for (name, version) in Version::ALL {
-            let mut remedies = RuleChange::fixes(version);
-            let plan = plan_with(name, remedies.clone());
-            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
-            let usual = with_changes(&plan, back.into_iter());
-            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
-            remedies.pop();
-            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
-        }
-    }
 
     #[test]
     fn enabling_a_rule_disables_its_rival() {

@@ -3,11 +3,11 @@
 use sim_store::renamed_methods;
 use sim_store::rules::Version;
 
-use crate::Signature;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{RuleChange, ViolationCause};
 use crate::kind::{FaultKind, FaultSource};
 use crate::known::Weakness;
+use crate::signature::Signature;
 use crate::tally::Tally;
 
 impl Campaign {

@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use crate::change::with_seed;
 use crate::harm;
-use crate::signature::Signature;
-use crate::triage::{FailureClass, property};
+use crate::signature::{Signature, property};
+use crate::triage::FailureClass;
 use crate::trial::{self, LoggedTrial, TrialResult};
 use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Signature, trial};
+use crate::signature::Signature;
+use crate::trial;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::file::ScenarioFile;
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::names::serde_by_name;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 
 /// The source of a fault.
@@ -278,6 +279,13 @@ impl fmt::Display for Kinds {
     }
 }
 
+serde_by_name!(FaultKind, FaultKind::named);
+serde_by_name!(Kinds, parse_kinds);
+
+fn parse_kinds(names: &str) -> Option<Kinds> {
+    names.split(", ").filter(|name| !name.is_empty()).map(FaultKind::named).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -299,5 +307,18 @@ mod tests {
             assert_eq!(kind as usize, index);
             assert_eq!(FaultKind::named(kind.name()), Some(kind));
         }
+    }
+
+    #[test]
+    fn kinds_round_trip_through_strings() {
+        for all in [
+            vec![],
+            vec![FaultKind::Kill],
+            vec![FaultKind::Kill, FaultKind::Reshard, FaultKind::Partition],
+        ] {
+            let all: Kinds = all.into_iter().collect();
+            assert_eq!(parse_kinds(&all.to_string()), Some(all));
+        }
+        assert_eq!(parse_kinds("kill, foo"), None);
     }
 }

@@ -2,14 +2,13 @@
 
 use std::sync::LazyLock;
 
-use crate::campaign::Finding;
 use crate::catalogue::{CauseVariant, RootCause, WeaknessKind};
-use crate::cause::{RuleChange, ViolationCause};
-use crate::signature::Signature;
-use crate::triage::property;
+use crate::change::RuleChange;
+use crate::signature::{Signature, property};
 use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;
 use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
 #[derive(Debug, PartialEq, Eq)]
@@ -127,16 +126,40 @@ impl Weakness {
         };
         self.variant.violates.iter().any(matches)
     }
+}
 
-    /// Returns the known weakness that caused a finding. If there are several, returns the first.
+impl RuleChange {
+    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
+    /// and another fix disables it, the fix that comes first in priority order wins.
     #[must_use]
-    pub fn of(finding: &Finding) -> Option<&'static Weakness> {
-        match &finding.cause {
-            ViolationCause::Known(weakness) => Some(weakness),
-            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
-            _ => None,
+    pub fn fixes(version: Version) -> Vec<RuleChange> {
+        let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
+        for change in Weakness::fixes() {
+            let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
+            if let Some(version) = change.apply(changed).filter(|_| !is_taken) {
+                let rival = change.rule.conflicting_rule().filter(|&rival| changed.has(rival));
+                remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
+                changed = version;
+                remedies.push(change);
+            }
         }
+        remedies
     }
+}
+
+/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
+/// known fix.
+pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
+    let version = plan.nodes.first()?.config.version;
+    let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {
+        true => baseline.without(rule),
+        false => baseline.with(rule),
+    });
+    let fixes = RuleChange::fixes(baseline);
+    let follows = |it: &RuleChange| version.has(it.rule) == it.has;
+    let revert = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
+    (!fixes.is_empty() && fixes.iter().all(follows))
+        .then(|| fixes.iter().rev().map(revert).collect())
 }
 
 #[cfg(test)]
@@ -144,7 +167,30 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use sim_store::rules::Version;
+    use crate::campaign::Campaign;
+    use crate::change::with_changes;
+    use crate::profile::Profile;
+    use crate::trial;
+    use sim_store::rng::Seed;
+
+    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
+        let mut profile = Profile::default();
+        (profile.version, profile.rules) = (Some(version), rules);
+        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
+    }
+
+    #[test]
+    fn known_fixes_are_reverted_only_if_all_are_enabled() {
+        for (name, version) in Version::ALL {
+            let mut remedies = RuleChange::fixes(version);
+            let plan = plan_with(name, remedies.clone());
+            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
+            let usual = with_changes(&plan, back.into_iter());
+            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
+            remedies.pop();
+            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
+        }
+    }
 
     #[test]
     fn variants_are_valid() {

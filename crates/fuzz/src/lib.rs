@@ -16,13 +16,14 @@
 //! of threads or machines.
 
 mod aftermath;
+mod base;
 pub mod campaign;
 pub mod catalogue;
 pub mod cause;
 mod change;
 mod compat;
 pub mod coverage;
-mod dedup;
+mod cut;
 #[cfg(all(feature = "servers", unix))]
 pub mod differential;
 pub mod effects;
@@ -31,6 +32,7 @@ pub mod exhaustive;
 mod find_first;
 mod generate;
 pub mod harm;
+mod hits;
 pub mod kind;
 pub mod known;
 mod legacy;
@@ -42,15 +44,16 @@ mod related;
 pub mod remedy;
 pub mod report;
 pub mod search;
+mod server_evidence;
 pub mod shrink;
 mod signature;
 pub mod tally;
 pub mod triage;
 pub mod trial;
 pub mod trigger;
-mod upgrades;
 
-pub use generate::{
-    BaseScenario, InvalidBaseScenario, Topology, TopologyShard, embed_files, two_way_cut,
-};
+pub use base::topology::{Topology, TopologyShard};
+pub use base::{BaseScenario, InvalidBaseScenario};
+pub use cut::two_way_cut;
+pub use generate::embed_files;
 pub use signature::Signature;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Signature, trial};
+use crate::signature::Signature;
 use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -33,7 +33,7 @@ pub(crate) fn is_fault(planned: &PlannedStep) -> bool {
 /// A run stops at the first failed expectation. If other promises follow, the plan is therefore run
 /// again without the failed one. Expectations do not affect a run's random choices.
 pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BTreeSet<Signature> {
-    let mut plan = trial::without_invariant_steps(plan);
+    let mut plan = without_invariant_steps(plan);
     let mut broken = BTreeSet::new();
     loop {
         let Summary { ending, failure, .. } = run(&plan);
@@ -52,4 +52,11 @@ pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BT
 pub(crate) fn broken_in_model(plan: &Plan) -> BTreeSet<Signature> {
     let options = Options { without_logs: true, ..Options::default() };
     broken_promises(plan, |plan| runner::run(plan, &options, &mut Silence).summary)
+}
+
+/// Returns a copy of `plan` that does not stop at a violated invariant.
+pub(crate) fn without_invariant_steps(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
+    plan
 }

@@ -2,8 +2,7 @@
 
 use crate::change::with_change;
 use crate::known::Weakness;
-use crate::signature::Signature;
-use crate::triage::property;
+use crate::signature::{Signature, property};
 use crate::trial::{self, LoggedTrial};
 use sim_scenario::file::ScenarioFile;
 

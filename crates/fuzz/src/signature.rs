@@ -9,6 +9,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::legacy;
 use sim_engine::invariants::{Invariant, Report, Violation, violation_property};
+use sim_engine::workload::Figure;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
 
 const CRASH_PREFIX: &str = "the server crashed: ";
 
@@ -129,6 +132,26 @@ impl<'de> Deserialize<'de> for Signature {
         let text = String::deserialize(deserializer)?;
         Signature::parse(&text)
             .ok_or_else(|| D::Error::custom(format!("invalid signature `{text}`")))
+    }
+}
+
+/// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
+pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
+    let Some(promise) = signature.promise() else { return violation_property(signature.id()) };
+    match &plan.steps.iter().find(|step| step.text == promise)?.step {
+        Step::ExpectWorkload(_, assertion) => match assertion.figure {
+            Figure::Kept
+            | Figure::Lost
+            | Figure::LostByFailover
+            | Figure::LostByMerge
+            | Figure::NoticedLost => Some(Invariant::Durability),
+            Figure::Unknown | Figure::SlotSeconds | Figure::LongestOutage => {
+                Some(Invariant::Availability)
+            }
+            _ => None,
+        },
+        Step::Expect(_) => Some(Invariant::Availability),
+        _ => None,
     }
 }
 

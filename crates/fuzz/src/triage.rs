@@ -10,16 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::change::{RuleChange, with_change};
 use crate::harm;
+use crate::hits::Hits;
 use crate::kind::Kinds;
 use crate::known::Weakness;
-use crate::signature::Signature;
-use crate::tally::Hits;
+use crate::signature::{Signature, property};
 use crate::trial;
 use crate::trigger::{EventLog, Triggers};
-use sim_engine::invariants::{Harm, Invariant, Report, violation_property};
-use sim_engine::workload::Figure;
+use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::plan::Plan;
-use sim_scenario::step::Step;
 use sim_store::rng::Seed;
 
 /// A coarse measure of the harm that a violation stands for. Shrinking never lowers it.
@@ -45,26 +43,6 @@ impl HarmClass {
             Some(Invariant::Availability) if harm.is_down => HarmClass::StaysDown,
             _ => HarmClass::Minor,
         }
-    }
-}
-
-/// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
-pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
-    let Some(promise) = signature.promise() else { return violation_property(signature.id()) };
-    match &plan.steps.iter().find(|step| step.text == promise)?.step {
-        Step::ExpectWorkload(_, assertion) => match assertion.figure {
-            Figure::Kept
-            | Figure::Lost
-            | Figure::LostByFailover
-            | Figure::LostByMerge
-            | Figure::NoticedLost => Some(Invariant::Durability),
-            Figure::Unknown | Figure::SlotSeconds | Figure::LongestOutage => {
-                Some(Invariant::Availability)
-            }
-            _ => None,
-        },
-        Step::Expect(_) => Some(Invariant::Availability),
-        _ => None,
     }
 }
 

@@ -63,13 +63,6 @@ pub(crate) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
     sim_scenario::load_settings(settings).ok()
 }
 
-/// Returns a copy of `plan` that does not stop at a violated invariant.
-pub(crate) fn without_invariant_steps(plan: &Plan) -> Plan {
-    let mut plan = plan.clone();
-    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
-    plan
-}
-
 /// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
 /// no such step.
 #[must_use]

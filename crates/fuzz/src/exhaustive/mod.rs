@@ -25,21 +25,16 @@ pub use bounds::{
 };
 pub use identity::KEY_SKEW_PERCENT;
 
-use std::sync::Arc;
-
-use crate::campaign::Campaign;
+use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::exhaustive::block::ScheduleBlock;
 use crate::exhaustive::layout::ClusterLayout;
 use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
 use crate::exhaustive::timing::Timings;
-use crate::generate::{self, BaseScenario, InvalidBaseScenario, TIMEOUT, TestCase};
-use crate::profile::Profile;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{ClusterTable, Directive, Directives, ScenarioFile};
-use sim_scenario::located::Located;
-use sim_store::rng::Seed;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::TimedStep;
 use sim_store::time::Span;
 
 /// The maximum number of test cases. They would keep a hundred cores busy for days.
@@ -98,69 +93,49 @@ pub struct ScheduleSpace {
     equivalence: Equivalence,
 }
 
-impl Campaign {
-    /// Turns the campaign into an exhaustive search. Without a base scenario, the search uses the
-    /// profile's smallest cluster.
-    ///
-    /// # Errors
-    /// Fails if the bounds allow no schedules or too many.
-    pub fn exhaustive(self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
-        self.exhaustive_with(bounds, Numbering::Current)
-    }
+impl SearchBounds {
+    /// Checks that there is a schedule of each length, given the cluster's node timeout.
+    pub(crate) fn validate(&self, timeout: Span) -> Result<(), InvalidSearch> {
+        if !(1..=usize::from(PARTITIONS_MAX)).contains(&self.grids.len()) {
+            return Err(InvalidSearch::Length);
+        }
 
-    /// Like [`Campaign::exhaustive`], but with the numbering of a stored campaign.
-    ///
-    /// # Errors
-    /// Fails if the bounds allow no schedules or too many.
-    pub fn exhaustive_with(
-        mut self,
-        bounds: SearchBounds,
-        numbering: Numbering,
-    ) -> Result<Campaign, InvalidSearch> {
-        let base = self.ground.clone().map_or_else(|| smallest_cluster(&self.profile), Ok)?;
-        let space = ScheduleSpace::new(base, &self.profile, bounds, numbering)?;
-        self.profile.exhaustive = Some(Arc::new(space));
-        Ok(self)
+        for (length, grid) in (1..).zip(&self.grids) {
+            let timings = Timings::new(length, &grid.durations, &self.gaps, timeout);
+            if timings.count() == 0 || grid.runs == 0 {
+                return Err(InvalidSearch::NoTiming(length));
+            }
+        }
+        Ok(())
     }
 }
 
 impl ScheduleSpace {
-    fn new(
+    /// Enumerates the schedules within `bounds`, which must be valid. `plan` is a test case of
+    /// `base` without faults.
+    pub(crate) fn enumerate(
         base: BaseScenario,
-        profile: &Profile,
+        plan: &Plan,
         bounds: SearchBounds,
         numbering: Numbering,
     ) -> Result<ScheduleSpace, InvalidSearch> {
-        let (length, unit) = (bounds.grids.len(), bounds.unit);
-        if !(1..=usize::from(PARTITIONS_MAX)).contains(&length) {
-            return Err(InvalidSearch::Length);
-        }
-        let mut timings = Vec::new();
-        for (length, grid) in (1..).zip(&bounds.grids) {
-            let of_length = Timings::new(length, &grid.durations, &bounds.gaps, base.timeout());
-            if of_length.count() == 0 || grid.runs == 0 {
-                return Err(InvalidSearch::NoTiming(length));
-            }
-            timings.push(of_length);
-        }
-        // The profile can change versions and add workloads, so the symmetries are read from a test
-        // case.
-        let faultless = base.test_case(profile, Seed(0), Vec::new(), Span::ZERO);
-        let plan = faultless.plan().map_err(InvalidSearch::Rejected)?;
-        let mut members = base.topology().nodes();
-        members.sort_unstable();
-        let layout = ClusterLayout::of(&plan, &members, unit, numbering)
+        let unit = bounds.unit;
+        let layout = ClusterLayout::of(plan, &base.topology().nodes(), unit, numbering)
             .ok_or(InvalidSearch::Unassigned(unit))?;
         let units = layout.units.len();
         if UnitSplit::count(&bounds.shapes, units) == 0 {
             return Err(InvalidSearch::NoPartition(unit));
         }
+
+        let length = bounds.grids.len();
         let sequences = SplitSequences::of(&layout, &bounds.shapes, length)
             .ok_or(InvalidSearch::TooManyPartitions { units, unit, length })?;
 
+        // Combine the sequences of each length with their timings.
         let risks = RiskModel::new(&plan.masters, &layout.units);
         let mut blocks = Vec::new();
-        for (timings, grid) in timings.into_iter().zip(&bounds.grids) {
+        for (length, grid) in (1..).zip(&bounds.grids) {
+            let timings = Timings::new(length, &grid.durations, &bounds.gaps, base.timeout());
             let mut block = ScheduleBlock::new(timings, &sequences, grid.runs);
             let mut overlapping = None;
             if numbering == Numbering::Current {
@@ -174,7 +149,10 @@ impl ScheduleSpace {
         let equivalence = layout.equivalence(numbering);
         let space =
             ScheduleSpace { bounds, base, units: layout.units, sequences, blocks, equivalence };
-        if space.cases() > CASES_MAX { Err(InvalidSearch::TooManyCases) } else { Ok(space) }
+        if space.cases() > CASES_MAX {
+            return Err(InvalidSearch::TooManyCases);
+        }
+        Ok(space)
     }
 
     #[must_use]
@@ -211,46 +189,26 @@ impl ScheduleSpace {
         self.blocks.iter().map(ScheduleBlock::cases).fold(0, u64::saturating_add)
     }
 
-    /// Returns the test case with the number `seed`. Numbers past the last test case repeat the
-    /// schedules with further seeds.
-    pub(crate) fn case(&self, seed: Seed, profile: &Profile) -> TestCase {
-        let mut index = seed.0 % self.cases();
-        let mut position = 0;
-        while index >= self.blocks[position].cases() {
-            index -= self.blocks[position].cases();
-            position += 1;
+    /// Returns the faults of the test case with this number, and the end of its schedule. Numbers
+    /// past the last test case repeat the schedules.
+    pub(crate) fn schedule(&self, number: u64) -> (Vec<TimedStep>, Span) {
+        // Find the block, and the offset of the test case within it.
+        let mut offset = number % self.cases();
+        let mut block_index = 0;
+        while offset >= self.blocks[block_index].cases() {
+            offset -= self.blocks[block_index].cases();
+            block_index += 1;
         }
+        let block = &self.blocks[block_index];
 
-        let block = &self.blocks[position];
-        let schedule = index % block.schedules();
-        let sequences = block.sequences.len() as u64;
-        let sequence = block.sequences[(schedule % sequences) as usize];
+        // Within a block, the sequence varies fastest, then the timing, and then the run.
+        let schedule = offset % block.schedules();
+        let sequence_count = block.sequences.len() as u64;
+        let sequence = block.sequences[(schedule % sequence_count) as usize];
+        let timing = schedule / sequence_count;
+
         let splits = self.sequences.get(block.timings.length(), sequence);
         let faults = splits.into_iter().map(|split| split.fault(&self.units)).collect();
-        let (steps, end) = block.timings.steps(schedule / sequences, faults);
-        self.base.test_case(profile, seed, steps, end)
+        block.timings.steps(timing, faults)
     }
-}
-
-/// Returns the smallest cluster of the profile, with its median node timeout and the settings that
-/// the profile does not vary.
-fn smallest_cluster(profile: &Profile) -> Result<BaseScenario, InvalidBaseScenario> {
-    let mut timeouts = profile.node_timeouts.clone();
-    timeouts.sort_unstable();
-    let timeout = timeouts.get(timeouts.len() / 2);
-    let timeout = timeout.map(|timeout| Directive::new(TIMEOUT, timeout.as_millis().to_string()));
-    let mut fixed = profile.settings.clone();
-    fixed.retain(|setting| setting.values.len() == 1);
-    let settings = generate::settings::generate(Seed(0), &fixed, profile.version);
-    BaseScenario::of(ScenarioFile {
-        config: Directives(timeout.into_iter().chain(settings).collect()),
-        cluster: Some(Located::new(ClusterTable {
-            masters: Located::new(profile.masters.0),
-            replicas_per_master: Some(Located::new(profile.replicas.0)),
-            formed: Some(Located::new(true)),
-            version: profile.version.map(|version| Located::new(version.to_owned())),
-            ..ClusterTable::default()
-        })),
-        ..ScenarioFile::default()
-    })
 }

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::generate::{self, TestCase};
+use crate::profile::Profile;
 use crate::{Signature, trial};
 use sim_engine::world::Fault;
-use sim_store::rng::{Purpose, SmallStream};
+use sim_store::rng::{Purpose, Seed, SmallStream};
 
 const NODES: u32 = 6;
 const RUNS: u32 = 3;

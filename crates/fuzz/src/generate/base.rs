@@ -1,12 +1,15 @@
-//! The base scenario: the cluster, workloads and script that test cases are built on.
+//! Builds a base scenario from a user's file or from a profile.
 
 use std::sync::Arc;
 
-use crate::generate::script::{LineRole, UserScript};
-use crate::generate::topology::Topology;
-use crate::generate::{OLDEST, TIMEOUT, TIMEOUT_MAX, between, default_workload, pick};
+use crate::base::script::{LineRole, UserScript};
+use crate::base::topology::Topology;
+use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
+use crate::generate::{TIMEOUT, between, default_workload, pick};
 use crate::profile::Profile;
-use crate::{Signature, promise, trial};
+use crate::promise;
+use crate::signature::Signature;
+use crate::trial;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, WorldView};
 use sim_scenario::diagnostic::Rejected;
@@ -21,49 +24,6 @@ use sim_store::time::Span;
 
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: usize = 1_000;
-
-/// The starting point of a test case: a healthy cluster, its configuration and its workloads.
-#[derive(Debug, Clone)]
-pub struct BaseScenario {
-    pub(super) file: ScenarioFile,
-    /// The cluster before the setup steps.
-    pub(super) formed: Arc<Topology>,
-    /// The cluster after the setup steps.
-    pub(super) topology: Arc<Topology>,
-    pub(super) timeout: Span,
-    /// Whether some nodes run a different version than others.
-    pub(super) is_mixed: bool,
-    /// `None` if the script is invalid. Stored campaigns may have such a script, because the first
-    /// generator ignored it.
-    pub(super) script: Option<Arc<UserScript>>,
-}
-
-/// Compares the files, from which all other fields are derived.
-impl PartialEq for BaseScenario {
-    fn eq(&self, other: &BaseScenario) -> bool {
-        self.file == other.file
-    }
-}
-
-impl Eq for BaseScenario {}
-
-/// Why a scenario cannot be used as the base for fuzzing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidBaseScenario {
-    #[error(
-        "test cases start from a running cluster; set `formed = true` or `nodes` in `[cluster]`, \
-         or create the cluster before the script's first fault"
-    )]
-    NotFormed,
-    #[error("the cluster must have at least two nodes")]
-    Alone,
-    #[error("the cluster must have at most 1,000 nodes")]
-    Crowded,
-    #[error("`cluster-node-timeout` must be at most 10 minutes")]
-    Patient,
-    #[error("the scenario is invalid, or refers to another file")]
-    Invalid,
-}
 
 impl BaseScenario {
     /// Uses `file` as the base for test cases. If its script has setup steps, this runs them to
@@ -94,48 +54,6 @@ impl BaseScenario {
             1 => Err(InvalidBaseScenario::Alone),
             _ => Ok(BaseScenario { file, ..base }),
         }
-    }
-
-    #[must_use]
-    pub fn file(&self) -> &ScenarioFile {
-        &self.file
-    }
-
-    /// Returns the cluster in which the faults occur.
-    #[must_use]
-    pub fn topology(&self) -> &Topology {
-        &self.topology
-    }
-
-    /// Returns the longest node timeout of any node.
-    #[must_use]
-    pub fn timeout(&self) -> Span {
-        self.timeout
-    }
-
-    /// Returns true if test cases include setup steps or promises from the scenario's script.
-    #[must_use]
-    pub fn has_script(&self) -> bool {
-        self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
-    }
-
-    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
-    #[must_use]
-    pub fn needs_all_nodes(&self) -> bool {
-        self.script.iter().any(|script| script.needs_all_nodes())
-    }
-
-    /// Returns true if test cases check any `expect` step of the scenario.
-    #[must_use]
-    pub fn has_promises(&self) -> bool {
-        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
-    }
-
-    /// Returns true if an `expect` step of the scenario rules out `signature`.
-    #[must_use]
-    pub fn promises(&self, signature: &Signature) -> bool {
-        let mut invariants = self.script.iter().flat_map(|script| script.invariants());
-        signature.promise().is_some() || invariants.any(|it| signature.violates(it))
     }
 
     fn read_script(&mut self) {
@@ -212,13 +130,6 @@ impl BaseScenario {
             script: None,
             ..self.clone()
         }
-    }
-
-    /// Returns the version that the nodes run. `given` overrides the version in the scenario.
-    pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
-        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
-        let own = own.and_then(|own| Version::resolve(&own.value).ok());
-        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
     }
 
     pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::generate::script::{LineRole, UserScript};
-use crate::generate::{BaseScenario, OLDEST, default_workload, with_version};
+use crate::base::script::{LineRole, UserScript};
+use crate::base::{BaseScenario, OLDEST};
+use crate::generate::{default_workload, with_version};
 use crate::profile::Profile;
 use crate::trial;
 use sim_engine::invariants::{Invariant, settling_bound};

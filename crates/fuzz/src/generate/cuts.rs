@@ -2,29 +2,16 @@
 //!
 //! Each change has its own random stream, so it leaves the rest of a seed's schedule unchanged.
 
+use crate::cut::{paths, two_way_cut};
 use crate::generate::pick;
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
-use sim_engine::network::{NodeNo, Site};
+use crate::profile::ORDINARY_TIMEOUTS;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::step::{Step, TimedStep};
 use sim_store::rng::SmallStream;
 use sim_store::rules::majority;
 use sim_store::time::Span;
-
-/// The longest ordinary fault, in node timeouts.
-pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
-
-/// Returns the fault that drops all traffic between two disjoint groups of nodes. If some nodes are
-/// in neither group, they bridge the cut.
-#[must_use]
-pub fn two_way_cut(one: &[NodeNo], other: &[NodeNo]) -> Fault {
-    Fault::Cut([paths(one, other), paths(other, one)].concat())
-}
-
-pub(crate) fn paths(from: &[NodeNo], to: &[NodeNo]) -> Vec<(Site, Site)> {
-    from.iter().flat_map(|&from| to.iter().map(move |&to| (from.into(), to.into()))).collect()
-}
 
 /// Returns the only fault of a step.
 pub(super) fn sole_fault(timed: &mut TimedStep) -> Option<&mut Fault> {

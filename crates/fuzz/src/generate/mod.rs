@@ -8,8 +8,9 @@
 mod base;
 mod case;
 mod concurrent_elections;
-pub(crate) mod cuts;
+mod cuts;
 mod domains;
+mod exhaustive;
 mod imports;
 mod members;
 mod moves;
@@ -17,21 +18,17 @@ mod nodes;
 mod restarts;
 mod review;
 mod schedule;
-mod script;
 pub(crate) mod settings;
-mod topology;
 
+pub(crate) use crate::base::{FIRST_PORT, OLDEST};
 pub(crate) use crate::generate::base::with_version;
-pub use crate::generate::base::{BaseScenario, InvalidBaseScenario};
 pub(crate) use crate::generate::case::TestCase;
-pub(crate) use crate::generate::cuts::ORDINARY_TIMEOUTS;
-pub use crate::generate::cuts::two_way_cut;
+pub(crate) use crate::generate::exhaustive::smallest_cluster;
 pub use crate::generate::imports::embed_files;
-pub(crate) use crate::generate::nodes::FIRST_PORT;
 pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
 pub(crate) use crate::generate::schedule::requests_before_a_move;
-pub use crate::generate::topology::{Topology, TopologyShard};
 
+use crate::base::BaseScenario;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
 use crate::generate::nodes::CaseNodes;
@@ -44,16 +41,8 @@ use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
-use sim_store::time::Span;
 
 pub(crate) const TIMEOUT: &str = "cluster-node-timeout";
-
-/// The longest supported node timeout. With a longer timeout, a single test case takes hours to
-/// converge.
-pub(crate) const TIMEOUT_MAX: Span = Span::secs(600);
-
-/// The default version when neither the profile nor the scenario specifies one.
-pub(crate) const OLDEST: &str = "6.2.3";
 
 /// The number of workload keys. It is chosen so that every shard holds some keys and each key is
 /// written repeatedly.

@@ -1,10 +1,9 @@
 //! Checks the script of a base scenario, and explains how test cases use it.
 
-use crate::generate::BaseScenario;
-use crate::generate::script::{LineRole, ScriptLine, UserScript};
+use crate::base::BaseScenario;
+use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::profile::Profile;
-use crate::promise::is_promise;
-use crate::trial;
+use crate::promise::{is_promise, without_invariant_steps};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -28,7 +27,7 @@ impl BaseScenario {
     pub fn check(&self, profile: &Profile, source: &Source) -> Result<(), Box<Rejected>> {
         let script = self.script.as_ref().filter(|_| !profile.is_first_generator());
         let Some(script) = script.filter(|_| self.has_script()) else { return Ok(()) };
-        let plan = trial::without_invariant_steps(&self.without_faults(profile)?);
+        let plan = without_invariant_steps(&self.without_faults(profile)?);
         let options = Options { without_logs: true, ..Options::default() };
         let Some(failure) = runner::run(&plan, &options, &mut Silence).summary.failure else {
             return Ok(());

@@ -4,6 +4,8 @@
 
 mod findings;
 
+pub use crate::server_evidence::ServerEvidence;
+
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -47,17 +49,6 @@ impl std::fmt::Display for ServerIdentity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} (hash {})", self.title, self.hash)
     }
-}
-
-/// The run of a shrunk test case on a real server. It is stored, so that reports need no server.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerEvidence {
-    /// The product and its version.
-    pub server: String,
-    /// The failure that `sim run` reports.
-    pub failure: String,
-    /// The output of `sim timeline`.
-    pub timeline: String,
 }
 
 /// The reason why a test case has no result.

@@ -3,11 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cause::RuleChange;
-use crate::generate::{ORDINARY_TIMEOUTS, TIMEOUT_MAX};
+use crate::base::TIMEOUT_MAX;
+use crate::change::RuleChange;
 use crate::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
-use crate::profile::{GENERATOR, Profile};
+use crate::profile::{GENERATOR, ORDINARY_TIMEOUTS, Profile};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;

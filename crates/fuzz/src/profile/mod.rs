@@ -7,7 +7,7 @@ pub use settings::VariedSetting;
 
 use std::sync::Arc;
 
-use crate::cause::RuleChange;
+use crate::change::RuleChange;
 use crate::exhaustive::ScheduleSpace;
 use crate::kind::{FaultKind, FaultSource};
 use sim_scenario::diagnostic::Rejected;
@@ -16,6 +16,9 @@ use sim_store::time::Span;
 
 /// The current revision of the generator.
 const GENERATOR: u32 = 2;
+
+/// The longest ordinary fault, in node timeouts.
+pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
 
 /// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]

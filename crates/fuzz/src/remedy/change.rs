@@ -3,7 +3,8 @@
 use std::fmt;
 use std::mem::discriminant;
 
-use crate::generate::{BaseScenario, TIMEOUT, TIMEOUT_MAX};
+use crate::base::{BaseScenario, TIMEOUT_MAX};
+use crate::generate::TIMEOUT;
 use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;

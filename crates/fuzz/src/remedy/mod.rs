@@ -15,10 +15,11 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 
+use crate::base::BaseScenario;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
 use crate::tally::Tally;
-use crate::{BaseScenario, trial};
+use crate::trial;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::Story;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crate::evidence::own_seed_and_others;
 use crate::promise::is_promise;
-use crate::{Signature, trial};
+use crate::signature::Signature;
+use crate::trial;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;

@@ -5,7 +5,8 @@
 
 use crate::promise::{is_fault, is_promise};
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
-use crate::{Signature, trial};
+use crate::signature::Signature;
+use crate::trial;
 use sim_engine::invariants::{Harm, Invariant, settling_bound};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};

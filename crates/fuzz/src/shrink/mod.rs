@@ -34,12 +34,12 @@ pub(crate) use predicate::shrink_violation_while;
 pub(crate) use predicate::shrink_while;
 
 use crate::cause::{self, ViolationCause, ViolationOrigin};
-use crate::on_server::ServerEvidence;
+use crate::server_evidence::ServerEvidence;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::goal::{CaseFailure, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
-use crate::signature::Signature;
-use crate::triage::{HarmClass, property};
+use crate::signature::{Signature, property};
+use crate::triage::HarmClass;
 use crate::trial;
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;

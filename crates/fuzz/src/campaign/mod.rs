@@ -3,14 +3,21 @@
 //! Shrinking is expensive and most violations share a few causes, so a failing test case is shrunk
 //! only if no earlier finding explains it (`dedup`).
 
+mod dedup;
+mod upgrades;
+
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rayon::prelude::*;
 
+use crate::base::BaseScenario;
+use crate::campaign::dedup::Analysis;
 use crate::cause::{RuleChange, ViolationCause};
-use crate::dedup::{self, Analysis};
-use crate::generate::{self, BaseScenario, TestCase};
+use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::generate::{self, TestCase};
 use crate::kind::{FaultKind, Kinds};
+use crate::known::Weakness;
 use crate::profile::Profile;
 use crate::shrink::Shrunk;
 use crate::signature::Signature;
@@ -105,6 +112,18 @@ impl Finding {
     }
 }
 
+impl Weakness {
+    /// Returns the known weakness that caused a finding. If there are several, returns the first.
+    #[must_use]
+    pub fn of(finding: &Finding) -> Option<&'static Weakness> {
+        match &finding.cause {
+            ViolationCause::Known(weakness) => Some(weakness),
+            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
+            _ => None,
+        }
+    }
+}
+
 /// Progress through the queue of failing test cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShrinkProgress {
@@ -115,6 +134,31 @@ pub struct ShrinkProgress {
 }
 
 impl Campaign {
+    /// Turns the campaign into an exhaustive search. Without a base scenario, the search uses the
+    /// profile's smallest cluster.
+    ///
+    /// # Errors
+    /// Fails if the bounds allow no schedules or too many.
+    pub fn exhaustive(self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
+        self.exhaustive_with(bounds, Numbering::Current)
+    }
+
+    /// Like [`Campaign::exhaustive`], but with the numbering of a stored campaign.
+    ///
+    /// # Errors
+    /// Fails if the bounds allow no schedules or too many.
+    pub fn exhaustive_with(
+        mut self,
+        bounds: SearchBounds,
+        numbering: Numbering,
+    ) -> Result<Campaign, InvalidSearch> {
+        let base =
+            self.ground.clone().map_or_else(|| generate::smallest_cluster(&self.profile), Ok)?;
+        let space = ScheduleSpace::new(base, &self.profile, bounds, numbering)?;
+        self.profile.exhaustive = Some(Arc::new(space));
+        Ok(self)
+    }
+
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
         self.case(seed).into_file()

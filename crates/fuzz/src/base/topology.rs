@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::generate::FIRST_PORT;
+use crate::base::FIRST_PORT;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Formation, FormedMaster};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
@@ -19,7 +19,7 @@ pub struct Topology {
     /// The members in each zone that the scenario names.
     pub zones: Vec<Vec<NodeNo>>,
     /// The name and address of every node in the scenario, including non-members.
-    pub(super) roster: Vec<(String, SocketAddr)>,
+    pub(crate) roster: Vec<(String, SocketAddr)>,
 }
 
 /// A master and its replicas.
@@ -32,7 +32,7 @@ pub struct TopologyShard {
 
 impl Topology {
     /// Returns the topology of a `[cluster]` table that sets only the number of nodes.
-    pub(super) fn even(masters: u32, replicas: u32) -> Topology {
+    pub(crate) fn even(masters: u32, replicas: u32) -> Topology {
         let node = |port: u32| (port.to_string(), SocketAddr::new(DEFAULT_IP, port as u16));
         Topology {
             shards: shards(&Formation::even(masters, replicas).masters, u32::MAX),
@@ -43,13 +43,13 @@ impl Topology {
     }
 
     /// Returns the cluster that is already formed when `plan` starts. It may have no shards.
-    pub(super) fn formed(plan: &Plan) -> Topology {
+    pub(crate) fn formed(plan: &Plan) -> Topology {
         let running = plan.formation.map_or(0, |formation| formation.running);
         Topology::new(shards(&plan.masters, running), &plan.roster)
     }
 
     /// Returns the cluster that the nodes report during a run.
-    pub(super) fn observed(view: &impl ClusterView, roster: &Roster) -> Topology {
+    pub(crate) fn observed(view: &impl ClusterView, roster: &Roster) -> Topology {
         let has_joined = |&node: &NodeNo| view.is_up(node) && view.known_nodes(node) > Some(1);
         let own_entry = |node| Some((node, view.myself(node)?));
         let members: Vec<_> = roster.members().filter(has_joined).filter_map(own_entry).collect();

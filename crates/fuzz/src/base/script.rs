@@ -14,7 +14,7 @@ use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 
 /// How test cases use a line of the base scenario's script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LineRole {
+pub(crate) enum LineRole {
     /// Runs before the faults.
     Setup,
     /// An `expect` step that runs after the quiet period.
@@ -31,26 +31,26 @@ pub(super) enum LineRole {
 
 /// A line of the script, with `repeat` blocks flattened.
 #[derive(Debug, Clone)]
-pub(super) struct ScriptLine {
+pub(crate) struct ScriptLine {
     /// The location in the user's file.
-    pub(super) span: ByteSpan,
-    pub(super) role: LineRole,
+    pub(crate) span: ByteSpan,
+    pub(crate) role: LineRole,
     /// `None` for a line of input to redis-cli, which has the role of the preceding line.
-    pub(super) step: Option<PlannedStep>,
+    pub(crate) step: Option<PlannedStep>,
     /// Whether a fault precedes the line in the script.
-    pub(super) follows_fault: bool,
+    pub(crate) follows_fault: bool,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct UserScript {
+pub(crate) struct UserScript {
     entries: Vec<Located<ScriptStep>>,
-    pub(super) lines: Vec<ScriptLine>,
+    pub(crate) lines: Vec<ScriptLine>,
 }
 
 impl UserScript {
     /// Assigns a role to each line of `file`, and also returns the plan of the script as written.
     /// Returns `None` if the script is invalid.
-    pub(super) fn of(file: &ScenarioFile) -> Option<(UserScript, Plan)> {
+    pub(crate) fn of(file: &ScenarioFile) -> Option<(UserScript, Plan)> {
         // The spans in `file` refer to a text that is not available here, so serialise it again to
         // match its lines to the planned steps.
         let text = trial::text(file);
@@ -116,35 +116,35 @@ impl UserScript {
     }
 
     /// Returns the steps that have `role`.
-    pub(super) fn steps(&self, role: LineRole) -> impl Iterator<Item = &Step> {
+    pub(crate) fn steps(&self, role: LineRole) -> impl Iterator<Item = &Step> {
         let lines = self.lines.iter().filter(move |line| line.role == role);
         lines.filter_map(|line| Some(&line.step.as_ref()?.step))
     }
 
     /// Returns true if a promise takes time, as `expect cluster ok for 20s` does.
-    pub(super) fn has_lasting_promise(&self) -> bool {
+    pub(crate) fn has_lasting_promise(&self) -> bool {
         let promises = self.lines.iter().filter(|line| line.role == LineRole::Promise);
         promises.filter_map(|line| line.step.as_ref()).any(|step| step.lasts.is_some())
     }
 
-    pub(super) fn has(&self, role: LineRole) -> bool {
+    pub(crate) fn has(&self, role: LineRole) -> bool {
         self.steps(role).next().is_some()
     }
 
     /// Returns true if a promise concerns the nodes rather than a workload. A node that stays down
     /// or cut off would break such a promise trivially.
-    pub(super) fn needs_all_nodes(&self) -> bool {
+    pub(crate) fn needs_all_nodes(&self) -> bool {
         self.steps(LineRole::Promise).any(|step| !step.is_about_workload())
     }
 
     /// Returns true if a promise checks a reply, which the keys of a workload could change.
-    pub(super) fn checks_replies(&self) -> bool {
+    pub(crate) fn checks_replies(&self) -> bool {
         self.has(LineRole::Probe)
             || self.steps(LineRole::Promise).any(|step| matches!(step, Step::ExpectReply(_)))
     }
 
     /// Returns the invariants that the script's `expect invariant` steps name.
-    pub(super) fn invariants(&self) -> impl Iterator<Item = Invariant> {
+    pub(crate) fn invariants(&self) -> impl Iterator<Item = Invariant> {
         let named = |step: &Step| match step {
             Step::ExpectInvariants(which) => which.clone(),
             _ => Vec::new(),
@@ -153,7 +153,7 @@ impl UserScript {
     }
 
     /// Returns the script entries that have one of `roles`, preserving `repeat` blocks.
-    pub(super) fn entries(&self, roles: &[LineRole]) -> Vec<Located<ScriptStep>> {
+    pub(crate) fn entries(&self, roles: &[LineRole]) -> Vec<Located<ScriptStep>> {
         select(&self.entries, &mut self.lines.iter(), roles)
     }
 }

@@ -13,7 +13,7 @@ use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
 use crate::cause::ViolationCause;
 use crate::kind::Kinds;
 use crate::known::Weakness;
-use crate::signature::Signature;
+use crate::signature::{Signature, property};
 use crate::tally::Tally;
 use crate::triage::{self, FailureClass, HarmClass};
 use crate::trial;
@@ -28,13 +28,13 @@ const TRIES_IF_KNOWN: u32 = 2;
 const TRIES_IF_UNEXPLAINED: u32 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Analysis {
+pub(super) enum Analysis {
     NameOnly,
     /// Also finds the affected versions, and the rule that ends a new finding.
     Complete,
 }
 
-pub(crate) fn findings(
+pub(super) fn findings(
     campaign: &Campaign,
     tally: &Tally,
     cache: &mut ShrinkCache,
@@ -228,8 +228,5 @@ fn add_signature(finding: &mut Finding, signature: &Signature) {
 
 fn harm_class(finding: &Finding) -> HarmClass {
     let plan = trial::load(&finding.shrunk.file).ok();
-    HarmClass::of(
-        finding.shrunk.harm,
-        plan.and_then(|it| triage::property(&it, &finding.signature)),
-    )
+    HarmClass::of(finding.shrunk.harm, plan.and_then(|it| property(&it, &finding.signature)))
 }

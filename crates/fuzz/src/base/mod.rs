@@ -1,0 +1,118 @@
+//! The base scenario: the cluster, workloads and script that test cases are built on.
+//!
+//! The constructors are in `generate::base`, because classifying a script runs a test case.
+
+pub(crate) mod script;
+pub(crate) mod topology;
+
+use std::sync::Arc;
+
+use crate::base::script::{LineRole, UserScript};
+use crate::base::topology::Topology;
+use crate::signature::Signature;
+use sim_scenario::file::ScenarioFile;
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+pub(crate) const FIRST_PORT: u32 = 7000;
+
+/// The longest supported node timeout. With a longer timeout, a single test case takes hours to
+/// converge.
+pub(crate) const TIMEOUT_MAX: Span = Span::secs(600);
+
+/// The default version when neither the profile nor the scenario specifies one.
+pub(crate) const OLDEST: &str = "6.2.3";
+
+/// The starting point of a test case: a healthy cluster, its configuration and its workloads.
+#[derive(Debug, Clone)]
+pub struct BaseScenario {
+    pub(crate) file: ScenarioFile,
+    /// The cluster before the setup steps.
+    pub(crate) formed: Arc<Topology>,
+    /// The cluster after the setup steps.
+    pub(crate) topology: Arc<Topology>,
+    pub(crate) timeout: Span,
+    /// Whether some nodes run a different version than others.
+    pub(crate) is_mixed: bool,
+    /// `None` if the script is invalid. Stored campaigns may have such a script, because the first
+    /// generator ignored it.
+    pub(crate) script: Option<Arc<UserScript>>,
+}
+
+/// Compares the files, from which all other fields are derived.
+impl PartialEq for BaseScenario {
+    fn eq(&self, other: &BaseScenario) -> bool {
+        self.file == other.file
+    }
+}
+
+impl Eq for BaseScenario {}
+
+/// Why a scenario cannot be used as the base for fuzzing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidBaseScenario {
+    #[error(
+        "test cases start from a running cluster; set `formed = true` or `nodes` in `[cluster]`, \
+         or create the cluster before the script's first fault"
+    )]
+    NotFormed,
+    #[error("the cluster must have at least two nodes")]
+    Alone,
+    #[error("the cluster must have at most 1,000 nodes")]
+    Crowded,
+    #[error("`cluster-node-timeout` must be at most 10 minutes")]
+    Patient,
+    #[error("the scenario is invalid, or refers to another file")]
+    Invalid,
+}
+
+impl BaseScenario {
+    #[must_use]
+    pub fn file(&self) -> &ScenarioFile {
+        &self.file
+    }
+
+    /// Returns the cluster in which the faults occur.
+    #[must_use]
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Returns the longest node timeout of any node.
+    #[must_use]
+    pub fn timeout(&self) -> Span {
+        self.timeout
+    }
+
+    /// Returns true if test cases include setup steps or promises from the scenario's script.
+    #[must_use]
+    pub fn has_script(&self) -> bool {
+        self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
+    }
+
+    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
+    #[must_use]
+    pub fn needs_all_nodes(&self) -> bool {
+        self.script.iter().any(|script| script.needs_all_nodes())
+    }
+
+    /// Returns true if test cases check any `expect` step of the scenario.
+    #[must_use]
+    pub fn has_promises(&self) -> bool {
+        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
+    }
+
+    /// Returns true if an `expect` step of the scenario rules out `signature`.
+    #[must_use]
+    pub fn promises(&self, signature: &Signature) -> bool {
+        let mut invariants = self.script.iter().flat_map(|script| script.invariants());
+        signature.promise().is_some() || invariants.any(|it| signature.violates(it))
+    }
+
+    /// Returns the version that the nodes run. `given` overrides the version in the scenario.
+    pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
+        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+        let own = own.and_then(|own| Version::resolve(&own.value).ok());
+        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
+    }
+}
