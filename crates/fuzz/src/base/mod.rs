@@ -87,7 +87,11 @@ impl BaseScenario {
     /// Returns true if test cases include setup steps or promises from the scenario's script.
     #[must_use]
     pub fn has_script(&self) -> bool {
-        self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
+        self.has_line(LineRole::Setup) || self.has_line(LineRole::Promise)
+    }
+
+    pub(crate) fn has_line(&self, role: LineRole) -> bool {
+        self.script.as_ref().is_some_and(|script| script.has(role))
     }
 
     /// Returns true if a permanent fault would trivially break one of the scenario's promises.
@@ -99,20 +103,23 @@ impl BaseScenario {
     /// Returns true if test cases check any `expect` step of the scenario.
     #[must_use]
     pub fn has_promises(&self) -> bool {
-        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
+        self.has_line(LineRole::Promise) || self.has_line(LineRole::Invariants)
     }
 
     /// Returns true if an `expect` step of the scenario rules out `signature`.
     #[must_use]
     pub fn promises(&self, signature: &Signature) -> bool {
         let mut invariants = self.script.iter().flat_map(|script| script.invariants());
-        signature.promise().is_some() || invariants.any(|it| signature.violates(it))
+        signature.promise().is_some() || invariants.any(|invariant| signature.violates(invariant))
     }
 
     /// Returns the version that the nodes run. `given` overrides the version in the scenario.
     pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
-        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
-        let own = own.and_then(|own| Version::resolve(&own.value).ok());
-        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
+        given.or_else(|| self.declared_version()).unwrap_or(OLDEST)
+    }
+
+    fn declared_version(&self) -> Option<&str> {
+        let declared = self.file.cluster.as_ref()?.value.version.as_ref()?;
+        Some(Version::resolve(&declared.value).ok()?.name)
     }
 }

@@ -54,64 +54,38 @@ impl UserScript {
         // The spans in `file` refer to a text that is not available here, so serialise it again to
         // match its lines to the planned steps.
         let text = trial::text(file);
-        let (plan, parsed) = (trial::read(&text).ok()?, trial::parse(&text)?);
-        let steps: BTreeMap<usize, &PlannedStep> =
+        let plan = trial::read(&text).ok()?;
+        let reparsed = trial::parse(&text)?;
+        let steps_by_offset: BTreeMap<usize, &PlannedStep> =
             plan.steps.iter().map(|step| (step.span.start, step)).collect();
+
         let entries = file.script.value.steps.clone();
-        let line = |(span, reparsed): (ByteSpan, ByteSpan)| {
-            let step = steps.range(reparsed).next().map(|(_, &step)| step.clone());
-            ScriptLine { span, role: LineRole::Unused, step, follows_fault: false }
-        };
-        let spans = spans(&entries).into_iter().zip(spans(&parsed.script.value.steps));
-        let mut script = UserScript { lines: spans.map(line).collect(), entries };
+        let reparsed_spans = spans(&reparsed.script.value.steps);
+        let mut lines = Vec::new();
+        for (span, reparsed_span) in spans(&entries).into_iter().zip(reparsed_spans) {
+            let step = steps_by_offset.range(reparsed_span).next().map(|(_, &step)| step.clone());
+            lines.push(ScriptLine { span, role: LineRole::Unused, step, follows_fault: false });
+        }
+
+        let mut script = UserScript { entries, lines };
         script.assign_roles();
         Some((script, plan))
     }
 
     fn assign_roles(&mut self) {
-        let (mut has_fault, mut has_setup, mut has_background) = (false, false, false);
-        // The first of the lines that produced the output that `expect output` reads.
-        let mut output_from = 0;
-        for at in 0..self.lines.len() {
-            let (earlier, rest) = self.lines.split_at_mut(at);
-            let line = &mut rest[0];
+        let mut context = RoleContext::default();
+        for index in 0..self.lines.len() {
+            let (earlier, remaining) = self.lines.split_at_mut(index);
+            let line = &mut remaining[0];
             let Some(planned) = &line.step else {
+                // This line is input to redis-cli, so it shares the role of its command.
                 line.role = earlier.last().map_or(LineRole::Unused, |command| command.role);
                 continue;
             };
-            line.follows_fault = has_fault;
-            has_fault |= is_fault(planned);
-            line.role = match &planned.step {
-                _ if is_fault(planned) => LineRole::Unused,
-                Step::ExpectInvariants(_) => LineRole::Invariants,
-                Step::Expect(condition) if condition.reads_output() => {
-                    role_of_output_check(&mut earlier[output_from..])
-                }
-                step if is_promise(step) => LineRole::Promise,
-                // Promises may depend on these steps, wherever they are.
-                Step::Let(..) | Step::Listen(_) | Step::Command(Command::Password(_)) => {
-                    LineRole::Setup
-                }
-                Step::WaitForTool(_) if std::mem::take(&mut has_background) => LineRole::Setup,
-                _ if has_fault => LineRole::Unused,
-                Step::Command(command) if is_read_only(command) => LineRole::Unused,
-                Step::Command(_) | Step::Send(_) | Step::Process(ProcessAction::Start, _) => {
-                    LineRole::Setup
-                }
-                // These waits let the effects of the setup steps propagate.
-                Step::Wait(_) | Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..)
-                    if has_setup =>
-                {
-                    LineRole::Setup
-                }
-                _ => LineRole::Unused,
-            };
-            has_setup |= line.role == LineRole::Setup;
-            if let Step::Command(command) = &planned.step {
-                output_from = at;
-                has_background |= line.role == LineRole::Setup
-                    && matches!(command, Command::RedisCli(cli) if cli.manner == CliRunMode::Background);
-            }
+
+            line.follows_fault = context.has_fault;
+            line.role = context.role_of(planned, earlier);
+            context.advance(index, planned, line.role);
         }
     }
 
@@ -158,6 +132,73 @@ impl UserScript {
     }
 }
 
+/// The facts about the earlier lines that decide the role of the next one.
+#[derive(Default)]
+struct RoleContext {
+    has_fault: bool,
+    has_setup: bool,
+    /// Whether a setup step has started redis-cli in the background, and no step has awaited it.
+    has_background_tool: bool,
+    /// The index of the latest command, whose output `expect output` reads.
+    last_command: usize,
+}
+
+impl RoleContext {
+    /// Returns the role of the next step. An `expect output` can turn `earlier` lines into probes.
+    fn role_of(&self, planned: &PlannedStep, earlier: &mut [ScriptLine]) -> LineRole {
+        if is_fault(planned) {
+            return LineRole::Unused;
+        }
+
+        match &planned.step {
+            Step::ExpectInvariants(_) => LineRole::Invariants,
+            Step::Expect(condition) if condition.reads_output() => {
+                role_of_output_check(&mut earlier[self.last_command..])
+            }
+            step if is_promise(step) => LineRole::Promise,
+            step if self.is_setup(step) => LineRole::Setup,
+            _ => LineRole::Unused,
+        }
+    }
+
+    fn is_setup(&self, step: &Step) -> bool {
+        match step {
+            // Promises may depend on these steps, wherever they are.
+            Step::Let(..) | Step::Listen(_) | Step::Command(Command::Password(_)) => true,
+            Step::WaitForTool(_) => self.has_background_tool,
+            // For all other steps, the setup ends at the first fault.
+            _ if self.has_fault => false,
+            Step::Command(command) => !is_read_only(command),
+            Step::Send(_) | Step::Process(ProcessAction::Start, _) => true,
+            // These waits let the effects of the setup steps propagate.
+            Step::Wait(_) | Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..) => {
+                self.has_setup
+            }
+            _ => false,
+        }
+    }
+
+    /// Records the line at `index`, which has been given `role`.
+    fn advance(&mut self, index: usize, planned: &PlannedStep, role: LineRole) {
+        self.has_fault |= is_fault(planned);
+        if matches!(planned.step, Step::Command(_)) {
+            self.last_command = index;
+        }
+        if role != LineRole::Setup {
+            return;
+        }
+
+        self.has_setup = true;
+        match &planned.step {
+            Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background => {
+                self.has_background_tool = true;
+            }
+            Step::WaitForTool(_) => self.has_background_tool = false,
+            _ => {}
+        }
+    }
+}
+
 /// Returns the role of an `expect output` step. `sources` starts with the command that produced the
 /// output. The check stays with a setup command, because repeating the command after the faults
 /// would rewrite the data that other promises read.
@@ -175,13 +216,20 @@ fn role_of_output_check(sources: &mut [ScriptLine]) -> LineRole {
 }
 
 fn is_read_only(command: &Command) -> bool {
-    let Command::RedisCli(cli) = command else { return !matches!(command, Command::Server(_)) };
-    match (cli.cluster_command(), cli.command()) {
-        (Some(name), _) => matches!(name, "check" | "info"),
-        _ if cli.manner == CliRunMode::Background => false,
-        (None, []) => false,
-        (None, words) => ClientQuery::new(QueryTarget::Running, words.to_vec()).is_read_only(),
+    let cli = match command {
+        Command::RedisCli(cli) => cli,
+        Command::Server(_) => return false,
+        _ => return true,
+    };
+    if let Some(name) = cli.cluster_command() {
+        return matches!(name, "check" | "info");
     }
+
+    let words = cli.command();
+    if cli.manner == CliRunMode::Background || words.is_empty() {
+        return false;
+    }
+    ClientQuery::new(QueryTarget::Running, words.to_vec()).is_read_only()
 }
 
 /// Returns the span of each line, with `repeat` blocks flattened.
@@ -193,22 +241,36 @@ fn spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
     entries.iter().flat_map(of_entry).collect()
 }
 
+/// Returns the entries that have one of `roles`. `lines` yields the flattened lines of `entries`.
 fn select(
     entries: &[Located<ScriptStep>],
     lines: &mut std::slice::Iter<'_, ScriptLine>,
     roles: &[LineRole],
 ) -> Vec<Located<ScriptStep>> {
-    let selected = |entry: &Located<ScriptStep>| match &entry.value {
-        ScriptStep::Line(text) => {
-            let line = lines.next().filter(|line| roles.contains(&line.role))?;
-            // A promise runs after the quiet period, so its `at` prefix no longer applies.
-            let moved = line.step.as_ref().filter(|_| line.role != LineRole::Setup);
-            Some(ScriptStep::Line(moved.map_or(text, |step| &step.text).clone()))
+    let mut selected = Vec::new();
+    for entry in entries {
+        match &entry.value {
+            ScriptStep::Line(written) => {
+                let Some(line) = lines.next() else { continue };
+                if !roles.contains(&line.role) {
+                    continue;
+                }
+
+                // A promise runs after the quiet period, so use its text without the `at` prefix.
+                let text = match &line.step {
+                    Some(step) if line.role != LineRole::Setup => &step.text,
+                    _ => written,
+                };
+                selected.push(Located::new(ScriptStep::Line(text.clone())));
+            }
+            ScriptStep::Repeat(table) => {
+                let steps = select(&table.steps, lines, roles);
+                if !steps.is_empty() {
+                    let block = RepeatTable { repeat: table.repeat.clone(), steps };
+                    selected.push(Located::new(ScriptStep::Repeat(block)));
+                }
+            }
         }
-        ScriptStep::Repeat(table) => {
-            let (repeat, steps) = (table.repeat.clone(), select(&table.steps, lines, roles));
-            (!steps.is_empty()).then_some(ScriptStep::Repeat(RepeatTable { repeat, steps }))
-        }
-    };
-    entries.iter().filter_map(selected).map(Located::new).collect()
+    }
+    selected
 }

@@ -50,43 +50,49 @@ impl Topology {
 
     /// Returns the cluster that the nodes report during a run.
     pub(crate) fn observed(view: &impl ClusterView, roster: &Roster) -> Topology {
-        let has_joined = |&node: &NodeNo| view.is_up(node) && view.known_nodes(node) > Some(1);
-        let own_entry = |node| Some((node, view.myself(node)?));
-        let members: Vec<_> = roster.members().filter(has_joined).filter_map(own_entry).collect();
-        let shard = |&(node, PeerEntry { id, .. }): &(NodeNo, PeerEntry)| {
-            let mut slots = SlotSet::default();
-            for (first, last, _) in view.slot_ranges(node).into_iter().filter(|run| run.2 == id) {
-                slots.insert_run(first, last);
+        let mut members: Vec<(NodeNo, PeerEntry)> = Vec::new();
+        for node in roster.members() {
+            let has_joined =
+                view.is_up(node) && view.known_nodes(node).is_some_and(|known| known > 1);
+            if has_joined && let Some(myself) = view.myself(node) {
+                members.push((node, myself));
             }
-            let replicas = members.iter().filter(|(_, entry)| entry.master == Some(id));
-            let nodes = std::iter::once(node).chain(replicas.map(|(node, _)| *node)).collect();
-            TopologyShard { nodes, slots }
-        };
-        let masters = members.iter().filter(|(_, entry)| entry.master.is_none());
-        Topology::new(masters.map(shard).collect(), roster)
+        }
+
+        let mut shards = Vec::new();
+        for (master, master_entry) in members.iter().filter(|(_, entry)| entry.master.is_none()) {
+            let mut slots = SlotSet::default();
+            for (first, last, owner) in view.slot_ranges(*master) {
+                if owner == master_entry.id {
+                    slots.insert_run(first, last);
+                }
+            }
+
+            let mut nodes = vec![*master];
+            for (replica, entry) in &members {
+                if entry.master == Some(master_entry.id) {
+                    nodes.push(*replica);
+                }
+            }
+            shards.push(TopologyShard { nodes, slots });
+        }
+        Topology::new(shards, roster)
     }
 
     fn new(shards: Vec<TopologyShard>, roster: &Roster) -> Topology {
-        let is_member = |node: &NodeNo| shards.iter().any(|shard| shard.nodes.contains(node));
-        let groups = |kind| {
-            let members = |name| roster.group(kind, name).iter().copied().filter(is_member);
-            let mut groups: Vec<Vec<NodeNo>> =
-                roster.group_names(kind).map(|name| members(name).collect()).collect();
-            groups.retain(|group| !group.is_empty());
-            // A listed host is known both by its address and by its hostname.
-            groups.sort();
-            groups.dedup();
-            groups
-        };
-        let (hosts, zones) = (groups(GroupKind::Host), groups(GroupKind::Zone));
-        let roster = roster.all().map(|node| (roster.name(node), roster.address(node))).collect();
-        Topology { shards, hosts, zones, roster }
+        Topology {
+            hosts: member_groups(&shards, roster, GroupKind::Host),
+            zones: member_groups(&shards, roster, GroupKind::Zone),
+            roster: roster.all().map(|node| (roster.name(node), roster.address(node))).collect(),
+            shards,
+        }
     }
 
     /// Returns all members in ascending order.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
-        let mut nodes: Vec<_> = self.shards.iter().flat_map(|it| &it.nodes).copied().collect();
+        let mut nodes: Vec<_> =
+            self.shards.iter().flat_map(|shard| &shard.nodes).copied().collect();
         nodes.sort();
         nodes
     }
@@ -94,10 +100,30 @@ impl Topology {
 
 /// Returns the shards that have a running node. The first `running` nodes are running.
 fn shards(masters: &[FormedMaster], running: u32) -> Vec<TopologyShard> {
-    let shard = |master: &FormedMaster| {
+    let mut shards = Vec::new();
+    for master in masters {
         let nodes = std::iter::once(master.node).chain(master.replicas.iter().copied());
         let nodes: Vec<NodeNo> = nodes.filter(|node| node.0 < running).collect();
-        (!nodes.is_empty()).then(|| TopologyShard { nodes, slots: master.slots.clone() })
-    };
-    masters.iter().filter_map(shard).collect()
+        if !nodes.is_empty() {
+            shards.push(TopologyShard { nodes, slots: master.slots.clone() });
+        }
+    }
+    shards
+}
+
+/// Groups the nodes of `shards` by host or by zone.
+fn member_groups(shards: &[TopologyShard], roster: &Roster, kind: GroupKind) -> Vec<Vec<NodeNo>> {
+    let mut groups = Vec::new();
+    for name in roster.group_names(kind) {
+        let mut members = roster.group(kind, name).to_vec();
+        members.retain(|node| shards.iter().any(|shard| shard.nodes.contains(node)));
+        if !members.is_empty() {
+            groups.push(members);
+        }
+    }
+
+    // A listed host is known both by its address and by its hostname.
+    groups.sort();
+    groups.dedup();
+    groups
 }

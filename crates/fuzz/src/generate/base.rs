@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
 use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
-use crate::generate::{TIMEOUT, between, default_workload, pick};
+use crate::generate::{TIMEOUT, between, choose, default_workload, one_in};
 use crate::profile::Profile;
 use crate::promise;
 use crate::signature::Signature;
@@ -32,56 +32,78 @@ impl BaseScenario {
     /// # Errors
     /// Fails if the scenario has no running cluster, or if its size or node timeout is out of range.
     pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
-        let (loadable, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
-        if plan.roster.members().count() > NODES_MAX {
+        let (loadable_file, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
+        let configs: Vec<_> =
+            plan.roster.members().map(|node| &plan.nodes[node.index()].config).collect();
+        if configs.len() > NODES_MAX {
             return Err(InvalidBaseScenario::Crowded);
         }
-        let configs = || plan.roster.members().map(|node| &plan.nodes[node.index()].config);
-        let timeout = configs().map(|config| config.node_timeout.span()).max();
-        let timeout = timeout.ok_or(InvalidBaseScenario::NotFormed)?;
+        let Some(timeout) = configs.iter().map(|config| config.node_timeout.span()).max() else {
+            return Err(InvalidBaseScenario::NotFormed);
+        };
         if timeout > TIMEOUT_MAX {
             return Err(InvalidBaseScenario::Patient);
         }
-        let is_mixed = configs().zip(configs().skip(1)).any(|(a, b)| a.version != b.version);
+
+        // The script runs on the loadable copy, which may name another version than the original.
         let formed = Arc::new(Topology::formed(&plan));
-        let topology = Arc::clone(&formed);
-        let mut base =
-            BaseScenario { file: loadable, formed, topology, timeout, is_mixed, script: None };
+        let mut base = BaseScenario {
+            file: loadable_file,
+            topology: Arc::clone(&formed),
+            formed,
+            timeout,
+            is_mixed: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
+            script: None,
+        };
         base.read_script();
+        base.file = file;
+
         match base.topology.nodes().len() {
             0 if base.script.is_none() => Err(InvalidBaseScenario::Invalid),
             0 => Err(InvalidBaseScenario::NotFormed),
             1 => Err(InvalidBaseScenario::Alone),
-            _ => Ok(BaseScenario { file, ..base }),
+            _ => Ok(base),
         }
     }
 
+    /// Classifies the lines of the script, and applies its setup steps to the topology. Does
+    /// nothing if the script is invalid.
     fn read_script(&mut self) {
         if self.file.script.value.steps.is_empty() {
             self.script = Some(Arc::default());
             return;
         }
-        // Test cases start all workloads, so the script does not have to.
-        let with_workloads = || {
-            let mut file = self.file.clone();
-            file.workload.iter_mut().for_each(|it| it.value.started = Some(Located::new(true)));
-            UserScript::of(&file)
-        };
-        let Some((mut script, as_written)) = UserScript::of(&self.file).or_else(with_workloads)
-        else {
-            return;
-        };
+        let Some((mut script, as_written)) = self.parse_script() else { return };
+
         if let Some(topology) = self.topology_after(script.entries(&[LineRole::Setup])) {
             self.topology = Arc::new(topology);
         }
+
+        // Marking runs a test case, which is built from the preliminary roles in `self.script`.
         self.script = Some(Arc::new(script.clone()));
         self.mark_fault_outcomes(&mut script, &as_written);
         self.script = Some(Arc::new(script));
     }
 
+    fn parse_script(&self) -> Option<(UserScript, Plan)> {
+        if let Some(parsed) = UserScript::of(&self.file) {
+            return Some(parsed);
+        }
+
+        // Test cases start all workloads, so the script does not have to.
+        let mut file = self.file.clone();
+        for workload in &mut file.workload {
+            workload.value.started = Some(Located::new(true));
+        }
+        UserScript::of(&file)
+    }
+
     /// Runs the setup steps and returns the resulting cluster, or `None` if there are no steps.
     fn topology_after(&self, mut setup: Vec<Located<ScriptStep>>) -> Option<Topology> {
-        setup.first()?;
+        if setup.is_empty() {
+            return None;
+        }
+
         // Leave time for gossip to spread the last change.
         setup.push(Located::new(ScriptStep::Line("wait 5s".to_owned())));
         let mut file = ScenarioFile { workload: Vec::new(), lesson: None, ..self.file.clone() };
@@ -95,17 +117,23 @@ impl BaseScenario {
     /// Finds the expectations that hold only because of the script's own faults, such as
     /// `expect slot 0 owner 7003` after `kill 7000`. They cannot be promises.
     fn mark_fault_outcomes(&self, script: &mut UserScript, as_written: &Plan) {
-        let lines = script.lines.iter_mut();
-        let candidates: Vec<_> =
-            lines.filter(|line| line.role == LineRole::Promise && line.follows_fault).collect();
+        let candidates: Vec<_> = script
+            .lines
+            .iter_mut()
+            .filter(|line| line.role == LineRole::Promise && line.follows_fault)
+            .collect();
         if candidates.is_empty() {
             return;
         }
+
         let Ok(without_faults) = self.without_faults(&Profile::default()) else { return };
-        let [broken, broken_anyway] = [&without_faults, as_written].map(promise::broken_in_model);
+        let broken_without_faults = promise::broken_in_model(&without_faults);
+        let broken_as_written = promise::broken_in_model(as_written);
+
         for line in candidates {
-            let signature = line.step.as_ref().map(|step| Signature::of_promise(&step.text));
-            if signature.is_some_and(|it| broken.contains(&it) && !broken_anyway.contains(&it)) {
+            let Some(step) = &line.step else { continue };
+            let promise = Signature::of_promise(&step.text);
+            if broken_without_faults.contains(&promise) && !broken_as_written.contains(&promise) {
                 line.role = LineRole::FaultOutcome;
             }
         }
@@ -132,16 +160,18 @@ impl BaseScenario {
         }
     }
 
+    /// Generates a random cluster within the ranges of `profile`.
     pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {
         let masters = between(rng, profile.masters);
         let replicas = between(rng, profile.replicas);
-        let timeout = profile.node_timeouts[pick(rng, profile.node_timeouts.len())];
-        let latency = profile.latencies[pick(rng, profile.latencies.len())];
-        let is_cold = rng.below(3) == 0;
+        let timeout = choose(rng, &profile.node_timeouts);
+        let (min_latency, max_latency) = choose(rng, &profile.latencies);
+        let is_cold = one_in(rng, 3);
+
         let file = ScenarioFile {
             config: Directives(vec![Directive::new(TIMEOUT, timeout.as_millis().to_string())]),
             network: Some(NetworkTable {
-                latency: Some(Located::new(format!("{}..{}", latency.0, latency.1))),
+                latency: Some(Located::new(format!("{min_latency}..{max_latency}"))),
                 ..NetworkTable::default()
             }),
             cluster: Some(Located::new(ClusterTable {
@@ -154,6 +184,7 @@ impl BaseScenario {
             workload: default_workload(profile.clients),
             ..ScenarioFile::default()
         };
+
         let formed = Arc::new(Topology::even(masters, replicas));
         let topology = Arc::clone(&formed);
         BaseScenario { file, formed, topology, timeout, is_mixed: false, script: None }
@@ -163,9 +194,17 @@ impl BaseScenario {
 /// Returns a copy of `file` whose settings are valid, and the plan of those settings. The settings
 /// may require a version that only the profile names, so other versions are tried as well.
 fn loadable(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
-    let others = Version::ALL.into_iter().map(|(name, _)| with_version(file.clone(), name));
-    let load = |file: ScenarioFile| trial::load_nodes(&file).map(|plan| (file, plan));
-    std::iter::once(file.clone()).chain(others).find_map(load)
+    if let Some(plan) = trial::load_nodes(file) {
+        return Some((file.clone(), plan));
+    }
+
+    for (version, _) in Version::ALL {
+        let candidate = with_version(file.clone(), version);
+        if let Some(plan) = trial::load_nodes(&candidate) {
+            return Some((candidate, plan));
+        }
+    }
+    None
 }
 
 pub(crate) fn with_version(mut file: ScenarioFile, version: &str) -> ScenarioFile {

@@ -37,7 +37,9 @@ impl TestCase {
             return trial::load(&self.with_settings(self.settings.clone()).into_file());
         }
         let mut script = ScriptBuilder::new(sim_scenario::load_settings(self.settings.clone())?);
-        self.steps.iter().for_each(|step| script.push(step.clone()));
+        for step in &self.steps {
+            script.push(step.clone());
+        }
         script.finish()
     }
 
@@ -50,8 +52,12 @@ impl TestCase {
     pub(crate) fn into_file(self) -> ScenarioFile {
         let TestCase { mut settings, steps, script } = self;
         let Some(Plan { roster, .. }) = trial::load_nodes(&settings) else { return settings };
-        let line = |step: &TimedStep| step.line(&roster).unwrap_or_else(UnwritableStep::into_line);
-        let mut steps = steps.iter().map(line).collect::<ScriptTable>().steps;
+
+        let lines =
+            steps.iter().map(|step| step.line(&roster).unwrap_or_else(UnwritableStep::into_line));
+        let mut steps = lines.collect::<ScriptTable>().steps;
+
+        // The user's setup goes first, and the promises go before the final check of the invariants.
         if let Some(script) = script {
             let last = steps.len() - 1;
             steps.splice(last..last, script.entries(&[LineRole::Probe, LineRole::Promise]));
@@ -84,18 +90,25 @@ impl BaseScenario {
             return self.for_first_generator();
         }
         let mut base = self.clone();
-        // Durability can only be tested with writes.
-        if base.file.workload.is_empty() && !self.script.iter().any(|it| it.checks_replies()) {
+
+        // Durability can only be tested with writes, but their keys could change a checked reply.
+        let checks_replies = self.script.as_deref().is_some_and(UserScript::checks_replies);
+        if base.file.workload.is_empty() && !checks_replies {
             base.file.workload = default_workload(profile.clients);
-            base.file.workload.iter_mut().for_each(|workload| workload.value.started = None);
+            for workload in &mut base.file.workload {
+                workload.value.started = None;
+            }
         }
+
         // A lesson refers to the steps that the test case replaces.
         base.file.lesson = None;
         base
     }
 
+    /// Like [`BaseScenario::test_case`], for a base that is already adapted to `profile`. The nodes
+    /// start on `version`, if it is given.
     pub(super) fn into_case(
-        self,
+        mut self,
         profile: &Profile,
         version: Option<&str>,
         seed: Seed,
@@ -103,56 +116,82 @@ impl BaseScenario {
         end: Span,
     ) -> TestCase {
         let quiet_period = quiet_period(profile, self.timeout, &faults);
-        let script = self.script.clone().filter(|_| self.has_script());
-        let has_setup = script.iter().any(|script| script.has(LineRole::Setup));
-        let takes_time = has_setup || script.iter().any(|script| script.has_lasting_promise());
-        let mut file = version.into_iter().fold(self.file, with_version);
-        // Reserve a second quiet period to cover the time that the run spends outside the script,
-        // which is always shorter. Setup steps and promises fit into the scenario's own limit.
-        let setup_time = if takes_time { time_limit(&file) } else { Span::ZERO };
-        let needed = setup_time + end + quiet_period.times(2);
-        if needed > time_limit(&file) {
-            file.limit = Some(Located::new(needed.to_string()));
+        self.raise_time_limit(end, quiet_period);
+
+        // Faults run in the background, so wait for the last one to end and then for the cluster to
+        // converge.
+        let mut steps = self.start_workloads();
+        steps.extend(faults);
+        steps.push(Step::wait(end).into());
+        for workload in &self.file.workload {
+            steps.push(Step::StopWorkload(workload.value.name.value.clone()).into());
         }
-        file.title = Some(Located::new(format!("Plan {}", seed.0)));
-        file.seed = Some(Located::new(seed.0));
-        add_defects(&mut file, profile);
-        add_rules(&mut file, profile);
-        let mut steps: Vec<TimedStep> = Vec::new();
-        for Located { value: workload, .. } in &mut file.workload {
+        steps.push(Step::wait(quiet_period).into());
+        steps.push(Step::ExpectInvariants(Invariant::ALL.to_vec()).into());
+
+        let script = if self.has_script() { self.script } else { None };
+        let mut settings = match version {
+            Some(version) => with_version(self.file, version),
+            None => self.file,
+        };
+        settings.title = Some(Located::new(format!("Plan {}", seed.0)));
+        settings.seed = Some(Located::new(seed.0));
+        settings.script =
+            Located::new(ScriptTable { strict: Some(Located::new(false)), steps: Vec::new() });
+        add_defects(&mut settings, profile);
+        add_rules(&mut settings, profile);
+
+        TestCase { settings, steps, script }
+    }
+
+    /// Makes the scenario's time limit cover a schedule that is over at `end`.
+    fn raise_time_limit(&mut self, end: Span, quiet_period: Span) {
+        // Setup steps and promises fit into the scenario's own limit.
+        let limit = time_limit(&self.file);
+        let script_takes_time = self.has_line(LineRole::Setup)
+            || self.script.as_deref().is_some_and(UserScript::has_lasting_promise);
+        let script_time = if script_takes_time { limit } else { Span::ZERO };
+
+        // Reserve a second quiet period to cover the time that the run spends outside the script,
+        // which is always shorter.
+        let needed = script_time + end + quiet_period.times(2);
+        if needed > limit {
+            self.file.limit = Some(Located::new(needed.to_string()));
+        }
+    }
+
+    /// Marks the workloads as started, and returns steps for those that must wait for the setup.
+    fn start_workloads(&mut self) -> Vec<TimedStep> {
+        let has_setup = self.has_line(LineRole::Setup);
+        let mut steps = Vec::new();
+        for Located { value: workload, .. } in &mut self.file.workload {
+            let is_started = workload.started.as_ref().is_some_and(|started| started.value);
             // The setup steps may be the ones that create the cluster.
-            if has_setup && !workload.started.as_ref().is_some_and(|started| started.value) {
+            if has_setup && !is_started {
                 steps.push(Step::StartWorkload(workload.name.value.clone()).into());
             } else {
                 workload.started = Some(Located::new(true));
             }
         }
-        steps.extend(faults);
-        // Faults run in the background, so wait for the last one to end and then for the cluster to
-        // converge.
-        steps.push(Step::wait(end).into());
-        let names = file.workload.iter().map(|workload| workload.value.name.value.clone());
-        steps.extend(names.map(|name| Step::StopWorkload(name).into()));
-        steps.push(Step::wait(quiet_period).into());
-        steps.push(Step::ExpectInvariants(Invariant::ALL.to_vec()).into());
-        file.script =
-            Located::new(ScriptTable { strict: Some(Located::new(false)), steps: Vec::new() });
-        TestCase { settings: file, steps, script }
+        steps
     }
 }
 
 /// Returns the time to wait after the last fault, which lets the checker decide every liveness
 /// property. A run without promises ends as soon as they are decided.
 fn quiet_period(profile: &Profile, timeout: Span, faults: &[TimedStep]) -> Span {
+    let minimum = profile.rest.max(timeout.times(8));
     if profile.is_first_generator() {
-        return profile.rest.max(timeout.times(8));
+        return minimum;
     }
-    let forgets = |timed: &TimedStep| {
-        let Step::Command(Command::RedisCli(cli)) = &timed.step else { return false };
-        cli.words.iter().any(|word| word == "forget" || word == "del-node")
-    };
-    let ban = if faults.iter().any(forgets) { FORGET_BAN } else { Span::ZERO };
-    profile.rest.max(timeout.times(8)).max(settling_bound(timeout) + ban)
+
+    let ban = if faults.iter().any(forgets_node) { FORGET_BAN } else { Span::ZERO };
+    minimum.max(settling_bound(timeout) + ban)
+}
+
+fn forgets_node(timed: &TimedStep) -> bool {
+    let Step::Command(Command::RedisCli(cli)) = &timed.step else { return false };
+    cli.words.iter().any(|word| word == "forget" || word == "del-node")
 }
 
 fn time_limit(file: &ScenarioFile) -> Span {

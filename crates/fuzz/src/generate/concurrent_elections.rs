@@ -1,8 +1,8 @@
 //! Generates concurrent elections in two shards.
 
 use crate::generate::nodes::CaseNodes;
-use crate::generate::pick;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use crate::generate::{Stream, chance, choose};
+use sim_store::rng::{Seed, SmallStream};
 
 /// Picks the replica for a concurrent election. It uses a separate random stream so that enabling
 /// this feature does not change the rest of the test case.
@@ -13,7 +13,7 @@ pub(super) struct RivalPicker {
 
 impl RivalPicker {
     pub(super) fn new(seed: Seed, percent: u32) -> RivalPicker {
-        RivalPicker { rng: seed.small_stream(Purpose::Plan, 2, 0), percent }
+        RivalPicker { rng: Stream::Rivals.of(seed), percent }
     }
 
     /// Picks one of the original replicas outside `shard`, with the configured probability.
@@ -22,8 +22,12 @@ impl RivalPicker {
         replicas.retain(|&node| {
             (nodes.masters..nodes.count()).contains(&node) && nodes.shard_of(node) != shard
         });
-        let is_drawn = self.rng.below(100) < self.percent && !replicas.is_empty();
-        is_drawn.then(|| replicas[pick(&mut self.rng, replicas.len())])
+
+        let has_rival = chance(&mut self.rng, self.percent);
+        if !has_rival || replicas.is_empty() {
+            return None;
+        }
+        Some(choose(&mut self.rng, &replicas))
     }
 }
 

@@ -3,8 +3,8 @@
 //! Each change has its own random stream, so it leaves the rest of a seed's schedule unchanged.
 
 use crate::cut::{paths, two_way_cut};
-use crate::generate::pick;
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
+use crate::generate::{chance, one_in, pick};
 use crate::profile::ORDINARY_TIMEOUTS;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
@@ -43,7 +43,9 @@ impl ScheduleBuilder<'_> {
             let [side] = groups.as_slice() else { continue };
             let mut others = members.clone();
             others.retain(|node| !side.contains(node));
-            if rng.below(100) < percent && others.len() > 1 {
+
+            // The node that is left out of the cut becomes the bridge.
+            if chance(&mut rng, percent) && others.len() > 1 {
                 others.remove(pick(&mut rng, others.len()));
                 *fault = two_way_cut(side, &others);
             }
@@ -52,59 +54,79 @@ impl ScheduleBuilder<'_> {
 
     /// Extends `percent` of the cuts to at most `longest` node timeouts.
     pub(super) fn lengthen_cuts(&mut self, percent: u32, longest: u32, mut rng: SmallStream) {
-        for at in 0..self.steps.len() {
-            let timed = &self.steps[at];
-            let (Some(start), Some(lasts)) = (timed.after, cut_duration(timed)) else {
-                continue;
-            };
-            if rng.below(100) >= percent {
+        for index in 0..self.steps.len() {
+            let Some(start) = self.steps[index].after else { continue };
+            let Some(old_duration) = cut_duration(&self.steps[index]) else { continue };
+            if !chance(&mut rng, percent) {
                 continue;
             }
-            let [low, high] = [ORDINARY_TIMEOUTS, longest].map(|it| self.timeout.times(it.into()));
-            let long = whole_millis(rng.span(low, high)).max(lasts);
+
+            let low = self.timeout.times(ORDINARY_TIMEOUTS.into());
+            let high = self.timeout.times(longest.into());
+            let new_duration = whole_millis(rng.span(low, high)).max(old_duration);
+
             // Most races happen just after a cut starts or heals. Either keep the other faults near
             // the start, or delay them so that they stay near the end.
-            if rng.below(2) == 0 {
-                let delay = Span(long.0 - lasts.0);
-                self.steps.iter_mut().for_each(|it| it.after = it.after.map(|at| at + delay));
-                self.steps[at].after = Some(start);
-                self.end = self.end + delay;
+            if one_in(&mut rng, 2) {
+                self.delay_steps_except(index, Span(new_duration.0 - old_duration.0));
             }
-            self.steps[at].lasts = Some(long);
-            self.end = self.end.max(start + long);
+            self.steps[index].lasts = Some(new_duration);
+            self.end = self.end.max(start + new_duration);
         }
+    }
+
+    fn delay_steps_except(&mut self, excepted: usize, delay: Span) {
+        for (index, step) in self.steps.iter_mut().enumerate() {
+            if index != excepted {
+                step.after = step.after.map(|start| start + delay);
+            }
+        }
+        self.end = self.end + delay;
     }
 
     /// With a probability of `percent`, adds a cut that never heals. The cut spares a core, within
     /// which the cluster must still recover.
     pub(super) fn add_permanent_cut(&mut self, percent: u32, may_bump: bool, mut rng: SmallStream) {
-        if rng.below(100) >= percent {
+        if !chance(&mut rng, percent) {
             return;
         }
         let Some(outside) = self.pick_outside_core(&mut rng) else { return };
+        let fault = self.pick_cut_from_core(&outside, &mut rng);
+
+        let mut start = whole_millis(rng.span(Span::ZERO, self.end)) + Span::millis(1);
+        let lost_master = outside.iter().find(|&&node| self.nodes.is_original_master(node));
+        if let Some(&master) = lost_master
+            && may_bump
+            && one_in(&mut rng, 3)
+        {
+            start = self.bump_epoch_unseen(master, start);
+        }
+        self.steps.push(TimedStep { after: Some(start), ..fault.into() });
+
+        // Keep the clients running until the nodes have had time to react.
+        self.end = self.end.max(start + self.timeout.times(2));
+    }
+
+    /// Picks a complete, one-way or bridged cut between `outside` and the other live nodes.
+    fn pick_cut_from_core(&self, outside: &[u32], rng: &mut SmallStream) -> Fault {
         let mut core = self.nodes.members();
         core.retain(|node| !outside.contains(node) && !self.is_dead(*node));
-        let lost_master = outside.iter().copied().find(|&node| node < self.nodes.masters);
-        let (outside, mut core) = (self.nodes.numbers(&outside), self.nodes.numbers(&core));
-        let fault = match rng.below(4) {
+        let mut core = self.nodes.numbers(&core);
+        let outside = self.nodes.numbers(outside);
+
+        match rng.below(4) {
             0 => Fault::Partition(vec![outside]),
             1 => Fault::Cut(paths(&outside, &core)),
             2 => Fault::Cut(paths(&core, &outside)),
             _ => {
-                let bridges = (1 + pick(&mut rng, core.len())).min(core.len() - 1);
+                // Leave some nodes of the core, but not all, connected to both sides.
+                let bridges = (1 + pick(rng, core.len())).min(core.len() - 1);
                 for _ in 0..bridges {
-                    core.remove(pick(&mut rng, core.len()));
+                    core.remove(pick(rng, core.len()));
                 }
                 two_way_cut(&outside, &core)
             }
-        };
-        let mut start = whole_millis(rng.span(Span::ZERO, self.end)) + Span::millis(1);
-        if let Some(master) = lost_master.filter(|_| may_bump && rng.below(3) == 0) {
-            start = self.bump_epoch_unseen(master, start);
         }
-        self.steps.push(TimedStep { after: Some(start), ..fault.into() });
-        // Keep the clients running until the nodes have had time to react.
-        self.end = self.end.max(start + self.timeout.times(2));
     }
 
     /// Makes a master bump its epoch while its replicas cannot hear it, so that they later stand for
@@ -128,41 +150,56 @@ impl ScheduleBuilder<'_> {
         // A failure domain usually holds nodes of most shards, so it can only be judged by the
         // initial roles.
         let mut domains = self.nodes.domains();
-        domains.retain(|domain| self.leaves_core(domain, |node| node < self.nodes.masters));
-        if !domains.is_empty() && rng.below(2) == 0 {
+        domains
+            .retain(|domain| self.leaves_core(domain, |node| self.nodes.is_original_master(node)));
+        if !domains.is_empty() && one_in(rng, 2) {
             return Some(domains.swap_remove(pick(rng, domains.len())));
         }
+
+        let wanted = 1 + pick(rng, 3);
+        let attempts = 2 * self.nodes.count();
         let mut outside = Vec::new();
-        let wanted = 1 + rng.below(3) as usize;
-        for _ in 0..2 * self.nodes.count() {
+        for _ in 0..attempts {
+            // Draw even if there are enough nodes, so that each seed keeps its later choices.
             let node = rng.below(self.nodes.count());
             let is_usable = !self.is_dead(node) && self.nodes.members().contains(&node);
-            if outside.len() < wanted && is_usable && !outside.contains(&node) {
-                outside.push(node);
-                // Other faults cause failovers, so any node may be a master by then.
-                if !self.leaves_core(&outside, |_| true) {
-                    outside.pop();
-                }
+            if outside.len() == wanted || !is_usable || outside.contains(&node) {
+                continue;
+            }
+
+            // Other faults cause failovers, so any node may be a master by then.
+            outside.push(node);
+            if !self.leaves_core(&outside, |_| true) {
+                outside.pop();
             }
         }
+
+        if outside.is_empty() {
+            return None;
+        }
         outside.sort_unstable();
-        (!outside.is_empty()).then_some(outside)
+        Some(outside)
     }
 
     /// Returns true if the live nodes other than `outside` include a copy of each shard and a
     /// majority of the masters.
     fn leaves_core(&self, outside: &[u32], may_be_master: impl Fn(u32) -> bool) -> bool {
         let is_lost = |node: u32| outside.contains(&node) || self.is_dead(node);
-        let (mut masters, mut voters) = (0, 0);
-        for shard in (0..self.nodes.masters).filter(|&shard| self.nodes.slots(shard).is_some()) {
-            // An added node may never finish joining.
+        let mut masters: u32 = 0;
+        let mut voters = 0;
+        for shard in self.nodes.shards_with_slots() {
+            // Count only the initial members, because an added node may never finish joining.
             let mut nodes = self.nodes.shard(shard);
             nodes.retain(|&node| node < self.nodes.count());
             if nodes.iter().all(|&node| is_lost(node)) {
                 return false;
             }
+
             masters += 1;
-            voters += u32::from(!nodes.iter().any(|&node| is_lost(node) && may_be_master(node)));
+            let may_lose_master = nodes.iter().any(|&node| is_lost(node) && may_be_master(node));
+            if !may_lose_master {
+                voters += 1;
+            }
         }
         voters >= majority(masters)
     }

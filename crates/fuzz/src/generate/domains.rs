@@ -1,13 +1,14 @@
 //! Extends the faults of a finished schedule to whole hosts and zones.
 
 use crate::generate::cuts::sole_fault;
-use crate::generate::pick;
 use crate::generate::schedule::ScheduleBuilder;
+use crate::generate::{chance, choose};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::ProcessAction::{Kill, PowerOff};
 use sim_scenario::step::{Step, TimedStep};
 use sim_store::rng::SmallStream;
+use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
     /// Extends `percent` of the temporary kills, power failures and partitions to a host or zone of
@@ -15,31 +16,47 @@ impl ScheduleBuilder<'_> {
     pub(super) fn fail_domains(&mut self, percent: u32, mut rng: SmallStream) {
         let domains: Vec<Vec<NodeNo>> =
             self.nodes.domains().iter().map(|domain| self.nodes.numbers(domain)).collect();
-        for at in 0..self.steps.len() {
-            let mut timed = self.steps[at].clone();
-            let is_process = matches!(timed.step, Step::Process(..));
-            let Some(nodes) = affected_nodes(&mut timed) else { continue };
-            let own: Vec<_> = domains.iter().filter(|it| it.contains(&nodes[0])).collect();
-            if own.is_empty() || rng.below(100) >= percent {
+
+        for index in 0..self.steps.len() {
+            let mut extended = self.steps[index].clone();
+            let stops_processes = matches!(extended.step, Step::Process(..));
+            let Some(nodes) = affected_nodes(&mut extended) else { continue };
+
+            let enclosing: Vec<_> =
+                domains.iter().filter(|domain| domain.contains(&nodes[0])).collect();
+            if enclosing.is_empty() || !chance(&mut rng, percent) {
                 continue;
             }
-            nodes.clone_from(own[pick(&mut rng, own.len())]);
+            let domain = choose(&mut rng, &enclosing);
+
             // A step that finds one of its nodes already down would be skipped.
-            if !is_process || !self.may_be_down(nodes, at) {
-                self.steps[at] = timed;
+            if stops_processes && self.may_be_down(domain, index) {
+                continue;
             }
+            nodes.clone_from(domain);
+            self.steps[index] = extended;
         }
     }
 
-    /// Returns true if another step may have stopped one of `nodes` when the step at index `at`
-    /// starts.
-    fn may_be_down(&self, nodes: &[NodeNo], at: usize) -> bool {
-        let start = self.steps[at].after;
-        let stops = |other: &TimedStep| match &other.step {
+    /// Returns true if another step may have stopped one of `nodes` when the step at `index` starts.
+    fn may_be_down(&self, nodes: &[NodeNo], index: usize) -> bool {
+        let start = self.steps[index].after;
+        self.steps
+            .iter()
+            .enumerate()
+            .filter(|&(other_index, other)| other_index != index && other.after <= start)
+            .any(|(_, earlier)| self.may_keep_down(earlier, nodes, start))
+    }
+
+    /// Returns true if one of `nodes` may still be down at `time` because of the `earlier` step.
+    fn may_keep_down(&self, earlier: &TimedStep, nodes: &[NodeNo], time: Option<Span>) -> bool {
+        match &earlier.step {
             Step::Process(_, stopped) => {
-                let end = other.after.zip(other.lasts).map(|(start, lasts)| start + lasts);
-                // A crashed process restarts only after it has written its crash report.
-                let is_over = end.is_some_and(|end| Some(end + self.timeout) < start);
+                // Allow extra time, because a process restarts only after writing its crash report.
+                let is_over = match (earlier.after, earlier.lasts, time) {
+                    (Some(start), Some(lasts), Some(time)) => start + lasts + self.timeout < time,
+                    _ => false,
+                };
                 !is_over && stopped.iter().any(|node| nodes.contains(node))
             }
             Step::Disturb(faults) => {
@@ -48,9 +65,7 @@ impl ScheduleBuilder<'_> {
             // `del-node` shuts a node down.
             Step::Command(_) => self.nodes.has_removed(),
             _ => false,
-        };
-        let mut others = self.steps.iter().enumerate().filter(|&(index, _)| index != at);
-        others.any(|(_, other)| other.after <= start && stops(other))
+        }
     }
 }
 

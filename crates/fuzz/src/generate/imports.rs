@@ -11,11 +11,23 @@ use sim_scenario::{FileSource, draft, listing};
 /// Returns `None` if a file is missing or invalid.
 #[must_use]
 pub fn embed_files(mut file: ScenarioFile, files: &dyn FileSource) -> Option<ScenarioFile> {
-    let nodes = file.cluster.as_mut().and_then(|cluster| cluster.value.nodes.as_mut());
-    if let Some(nodes) = nodes.filter(|nodes| !listing::is_text(&nodes.value)) {
-        let cluster = draft::cluster(&nodes.value, &files.read(&nodes.value).ok()?).ok()?;
-        nodes.value = cluster.to_string();
+    if let Some(cluster) = &mut file.cluster
+        && let Some(nodes) = &mut cluster.value.nodes
+        && !listing::is_text(&nodes.value)
+    {
+        let contents = files.read(&nodes.value).ok()?;
+        nodes.value = draft::cluster(&nodes.value, &contents).ok()?.to_string();
     }
+
+    if file.redis_conf.is_none() {
+        return Some(file);
+    }
+    embed_redis_conf(file, files)
+}
+
+/// Replaces the name of a redis.conf with the directives that the simulator models.
+fn embed_redis_conf(mut file: ScenarioFile, files: &dyn FileSource) -> Option<ScenarioFile> {
+    // Leave out `[config]`, so that the shared directives all come from the redis.conf.
     let conf_only = ScenarioFile {
         redis_conf: file.redis_conf.clone(),
         config: Directives::default(),
@@ -24,17 +36,24 @@ pub fn embed_files(mut file: ScenarioFile, files: &dyn FileSource) -> Option<Sce
         node: file.node.clone(),
         ..ScenarioFile::default()
     };
-    if file.redis_conf.is_none() || trial::load_nodes(&conf_only).is_some() {
+    let loads_without_files = trial::load_nodes(&conf_only).is_some();
+    if loads_without_files {
         return Some(file);
     }
     let plan = sim_scenario::load_from("", trial::text(&conf_only).as_bytes(), &[], files).ok()?;
+
     // The directives of the `[[node]]` tables come last.
-    let own: usize = file.node.iter().map(|node| node.value.config.0.len()).sum();
-    let shared = &plan.directives[..plan.directives.len() - own];
-    // A single line would be taken for a file name.
-    let lines = std::iter::once("# The modelled directives of the original file.\n".to_owned());
-    let text: String = lines.chain(shared.iter().map(conf_line)).collect();
-    file.redis_conf = (!shared.is_empty()).then(|| Located::new(text));
+    let per_node: usize = file.node.iter().map(|node| node.value.config.0.len()).sum();
+    let shared = &plan.directives[..plan.directives.len() - per_node];
+    if shared.is_empty() {
+        file.redis_conf = None;
+        return Some(file);
+    }
+
+    // Start with a comment, because a single line would be taken for a file name.
+    let mut text = "# The modelled directives of the original file.\n".to_owned();
+    text.extend(shared.iter().map(conf_line));
+    file.redis_conf = Some(Located::new(text));
     Some(file)
 }
 

@@ -1,6 +1,6 @@
 //! Generates steps that add and remove cluster nodes.
 
-use crate::generate::pick;
+use crate::generate::choose;
 use crate::generate::schedule::ScheduleBuilder;
 use sim_scenario::argv;
 use sim_scenario::step::{ProcessAction, RedisCli};
@@ -26,11 +26,12 @@ impl ScheduleBuilder<'_> {
     /// Adds a master and, once it has joined, moves some of the current shard's slots to it.
     pub(super) fn add_master(&mut self) {
         let Some(node) = self.add_node(Vec::new()) else { return };
-        let slots = [1, 5, 20][pick(self.rng, 3)];
-        let known = JOINED + self.duration();
+
+        let slots = choose(self.rng, &[1, 5, 20]);
+        let reshard_delay = JOINED + self.pick_duration();
         self.nodes.give_slots(node, slots);
-        self.emit_later(known, self.reshard_from_to(self.shard, node, slots));
-        self.start_maintenance(known + JOINED);
+        self.emit_later(reshard_delay, self.reshard_from_to(self.shard, node, slots));
+        self.start_maintenance(reshard_delay + JOINED);
     }
 
     fn add_node(&mut self, options: Vec<String>) -> Option<u32> {
@@ -38,9 +39,9 @@ impl ScheduleBuilder<'_> {
             return None;
         }
         let node = self.nodes.add(self.shard)?;
-        let known = self.other_master();
+        let entry_node = self.pick_other_master();
         self.emit(self.process(ProcessAction::Start, node));
-        let add = argv!["add-node", self.nodes.address(node), self.nodes.address(known)];
+        let add = argv!["add-node", self.nodes.address(node), self.nodes.address(entry_node)];
         self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
         self.start_maintenance(STARTED + JOINED);
         Some(node)
@@ -52,21 +53,23 @@ impl ScheduleBuilder<'_> {
         if self.in_maintenance() {
             return;
         }
-        let node = self.replica();
-        let is_left = |&other: &u32| other != node && !self.is_dead(other);
-        if node == self.shard || !self.nodes.shard(self.shard).iter().any(is_left) {
+        let master = self.shard;
+        let node = self.pick_replica();
+        if node == master || self.live_member_except(self.shard, node).is_none() {
             return;
         }
+
         let slots = self.nodes.given_slots(node);
-        let mut later = Span::ZERO;
+        let mut delay = Span::ZERO;
         if slots > 0 {
-            self.emit(self.reshard_from_to(node, self.shard, slots));
-            later = JOINED + self.duration();
+            self.emit(self.reshard_from_to(node, master, slots));
+            delay = JOINED + self.pick_duration();
         }
-        let known = self.other_master();
-        let remove = argv!["del-node", self.nodes.address(known), self.nodes.id_of(node)];
-        self.emit_later(later, RedisCli::cluster_manager(remove));
-        self.start_maintenance(later + FORGOTTEN);
+
+        let entry_node = self.pick_other_master();
+        let remove = argv!["del-node", self.nodes.address(entry_node), self.nodes.id_of(node)];
+        self.emit_later(delay, RedisCli::cluster_manager(remove));
+        self.start_maintenance(delay + FORGOTTEN);
         self.nodes.remove(node);
     }
 }

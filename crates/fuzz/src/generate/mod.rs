@@ -7,13 +7,16 @@
 
 mod base;
 mod case;
+mod commands;
 mod concurrent_elections;
 mod cuts;
 mod domains;
 mod exhaustive;
 mod imports;
+mod machines;
 mod members;
 mod moves;
+mod network;
 mod nodes;
 mod restarts;
 mod review;
@@ -23,10 +26,10 @@ pub(crate) mod settings;
 pub(crate) use crate::base::{FIRST_PORT, OLDEST};
 pub(crate) use crate::generate::base::with_version;
 pub(crate) use crate::generate::case::TestCase;
+pub(crate) use crate::generate::commands::requests_before_a_move;
 pub(crate) use crate::generate::exhaustive::smallest_cluster;
 pub use crate::generate::imports::embed_files;
 pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
-pub(crate) use crate::generate::schedule::requests_before_a_move;
 
 use crate::base::BaseScenario;
 use crate::generate::concurrent_elections::RivalPicker;
@@ -50,52 +53,92 @@ const KEYS: u32 = 100;
 
 const CLIENTS: &str = "writers";
 
+/// The independent random streams of a test case. Renumbering one changes the test cases of stored
+/// campaigns.
+#[derive(Clone, Copy)]
+enum Stream {
+    Schedule = 0,
+    Settings = 1,
+    Rivals = 2,
+    Domains = 3,
+    BridgedCuts = 4,
+    LongCuts = 5,
+    PermanentCut = 6,
+}
+
+impl Stream {
+    fn of(self, seed: Seed) -> SmallStream {
+        seed.small_stream(Purpose::Plan, self as u64, 0)
+    }
+}
+
 /// Generates the test case for `seed`. Also generates the cluster if no base scenario is given.
 pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -> TestCase {
-    let mut rng = seed.small_stream(Purpose::Plan, 0, 0);
+    let mut rng = Stream::Schedule.of(seed);
     let is_generated = base.is_none();
     let mut base = match base {
         Some(base) => base.for_profile(profile),
         None => BaseScenario::generate(profile, &mut rng),
     };
-    let moves = MoveCommand::of(base.version(profile.version)).filter(|_| !base.is_mixed);
-    let kinds = pick_kinds(profile, &mut rng, |kind| match kind {
-        FaultKind::MoveSlots => moves.is_some(),
-        _ => !base.needs_all_nodes() || !REMOVE_NODES.contains(&kind),
-    });
-    let count = between(&mut rng, profile.steps);
-    let upgrades = upgrades(&base, profile, is_generated);
-    let (dead_max, permanent_cuts) = match base.needs_all_nodes() {
-        true => (0, 0),
-        false => (profile.dead_for_good, profile.permanent_cuts),
-    };
-    let nodes = CaseNodes::of(&base.topology);
-    let mut writer = ScheduleBuilder::new(nodes, base.timeout, dead_max, upgrades, &mut rng);
-    writer.moves = moves;
-    writer.has_crash_points =
-        profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
-    writer.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
-    writer.may_lose_core = is_generated || profile.is_first_generator();
-    for _ in 0..count {
-        writer.add(&kinds);
+
+    let mut schedule = random_schedule(seed, profile, &base, is_generated, &mut rng);
+    schedule.fail_domains(profile.domain_faults, Stream::Domains.of(seed));
+    schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
+    schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
+    if !base.needs_all_nodes() {
+        let may_bump = profile.weight(FaultKind::BumpEpoch) > 0;
+        schedule.add_permanent_cut(profile.permanent_cuts, may_bump, Stream::PermanentCut.of(seed));
     }
-    // Streams 1 and 2 pick the settings and the concurrent elections.
-    let stream = |number| seed.small_stream(Purpose::Plan, number, 0);
-    writer.fail_domains(profile.domain_faults, stream(3));
-    writer.bridge_cuts(profile.bridged_cuts, stream(4));
-    writer.lengthen_cuts(profile.long_cuts, profile.longest_cut, stream(5));
-    writer.add_permanent_cut(permanent_cuts, profile.weight(FaultKind::BumpEpoch) > 0, stream(6));
-    let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = writer;
+    let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = schedule;
     steps.sort_by_key(|step| step.after);
-    if let Some(version) = upgrade.and_then(|upgrade| Version::named(upgrade.to)) {
-        steps.insert(0, Step::Upgrade(nodes.numbers(&nodes.all()), version).into());
+
+    // An upgrade is installed first, and takes effect as each node restarts.
+    let mut initial_version = profile.version;
+    if let Some(upgrade) = upgrade {
+        initial_version = Some(upgrade.from);
+        if let Some(new_version) = Version::named(upgrade.to) {
+            steps.insert(0, Step::Upgrade(nodes.numbers(&nodes.all()), new_version).into());
+        }
     }
-    let version = upgrade.map(|upgrade| upgrade.from).or(profile.version);
+
     if is_generated {
-        base.file.config.0.extend(settings::generate(seed, &profile.settings, version));
+        base.file.config.0.extend(settings::generate(seed, &profile.settings, initial_version));
     }
     base.file.node.extend(nodes.tables());
-    base.into_case(profile, version, seed, steps, end)
+    base.into_case(profile, initial_version, seed, steps, end)
+}
+
+/// Picks the fault kinds that suit `base`, and schedules a random number of such faults.
+fn random_schedule<'a>(
+    seed: Seed,
+    profile: &Profile,
+    base: &BaseScenario,
+    is_generated: bool,
+    rng: &'a mut SmallStream,
+) -> ScheduleBuilder<'a> {
+    let may_lose_nodes = !base.needs_all_nodes();
+    let move_command =
+        if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
+    let kinds = pick_kinds(profile, rng, |kind| match kind {
+        FaultKind::MoveSlots => move_command.is_some(),
+        _ => may_lose_nodes || !REMOVE_NODES.contains(&kind),
+    });
+    let fault_count = between(rng, profile.steps);
+
+    let nodes = CaseNodes::of(&base.topology);
+    let dead_max = if may_lose_nodes { profile.dead_for_good } else { 0 };
+    let upgrades = upgrades(base, profile, is_generated);
+    let mut schedule = ScheduleBuilder::new(nodes, base.timeout, dead_max, upgrades, rng);
+    schedule.moves = move_command;
+    schedule.has_crash_points =
+        profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
+    schedule.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
+    schedule.may_lose_core = is_generated || profile.is_first_generator();
+
+    for _ in 0..fault_count {
+        schedule.add(&kinds);
+    }
+    schedule
 }
 
 /// Returns the possible upgrades. A generated cluster may start from an older version. A user's
@@ -104,7 +147,9 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
 fn upgrades(base: &BaseScenario, profile: &Profile, is_generated: bool) -> Vec<Upgrade> {
     let version = base.version(profile.version);
     let mut upgrades = Upgrade::of(version);
-    upgrades.retain(|upgrade| is_generated || upgrade.from == version && !base.is_mixed);
+    if !is_generated {
+        upgrades.retain(|upgrade| upgrade.from == version && !base.is_mixed);
+    }
     upgrades
 }
 
@@ -112,8 +157,22 @@ fn between(rng: &mut SmallStream, (low, high): (u32, u32)) -> u32 {
     low + rng.below(high - low + 1)
 }
 
+/// Returns a random index below `count`.
 pub(crate) fn pick(rng: &mut SmallStream, count: usize) -> usize {
     rng.below(count as u32) as usize
+}
+
+fn choose<T: Copy>(rng: &mut SmallStream, choices: &[T]) -> T {
+    choices[pick(rng, choices.len())]
+}
+
+fn one_in(rng: &mut SmallStream, outcomes: u32) -> bool {
+    rng.below(outcomes) == 0
+}
+
+/// Returns true with a probability of `percent`.
+fn chance(rng: &mut SmallStream, percent: u32) -> bool {
+    rng.below(100) < percent
 }
 
 /// The kinds of fault that take a node out of the cluster for good.
@@ -133,19 +192,26 @@ fn pick_kinds(
     rng: &mut SmallStream,
     is_suitable: impl Fn(FaultKind) -> bool,
 ) -> Vec<FaultKind> {
-    let mut all: Vec<(FaultKind, u32)> = FaultKind::all()
-        .map(|kind| (kind, profile.weight(kind)))
-        .filter(|(_, weight)| *weight > 0)
-        .collect();
-    if all.iter().any(|&(kind, _)| is_suitable(kind)) {
-        all.retain(|&(kind, _)| is_suitable(kind));
+    // Unsuitable kinds stay only if there are no others.
+    let mut enabled: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
+    if enabled.iter().any(|&kind| is_suitable(kind)) {
+        enabled.retain(|&kind| is_suitable(kind));
     }
-    let mut picked: Vec<(FaultKind, u32)> =
-        all.iter().copied().filter(|_| rng.below(3) == 0).collect();
+
+    let mut picked = Vec::new();
+    for &kind in &enabled {
+        if one_in(rng, 3) {
+            picked.push(kind);
+        }
+    }
     if picked.is_empty() {
-        picked.push(all[pick(rng, all.len())]);
+        picked.push(choose(rng, &enabled));
     }
-    picked.iter().flat_map(|&(kind, weight)| std::iter::repeat_n(kind, weight as usize)).collect()
+
+    picked
+        .into_iter()
+        .flat_map(|kind| std::iter::repeat_n(kind, profile.weight(kind) as usize))
+        .collect()
 }
 
 fn default_workload(clients: u32) -> Vec<Located<WorkloadTable>> {

@@ -1,7 +1,7 @@
 //! Generates atomic slot migrations.
 
-use crate::generate::pick;
 use crate::generate::schedule::ScheduleBuilder;
+use crate::generate::{choose, one_in};
 use sim_engine::world::Fault;
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_node::Milestone;
@@ -26,8 +26,14 @@ pub(super) enum MoveCommand {
     Export,
 }
 
-/// The migration states in which a crash can be injected, as `[target, source]`.
-type States = [&'static [&'static str]; 2];
+/// The migration states in which a crash can be injected.
+struct CrashStates {
+    target: [&'static str; 4],
+    source: [&'static str; 4],
+}
+
+/// The number of slots in a migration that does not take the source's whole range.
+const PARTIAL_RANGE: u16 = 100;
 
 impl MoveCommand {
     /// Returns the command that `version` supports, if any.
@@ -35,16 +41,21 @@ impl MoveCommand {
         MOVE_COMMAND.get(Version::named(version)?.release())
     }
 
-    const fn states(self) -> States {
+    const fn crash_states(self) -> CrashStates {
         match self {
-            MoveCommand::Import => [
-                &["accumulate-buffer", "ready-to-stream", "wait-stream-eof", "takeover"],
-                &["send-bulk-and-stream", "handoff", "stream-eof", "completed"],
-            ],
-            MoveCommand::Export => [
-                &["receiving-snapshot", "waiting-for-paused", "failover-requested", "success"],
-                &["snapshotting", "replicating", "failover-paused", "success"],
-            ],
+            MoveCommand::Import => CrashStates {
+                target: ["accumulate-buffer", "ready-to-stream", "wait-stream-eof", "takeover"],
+                source: ["send-bulk-and-stream", "handoff", "stream-eof", "completed"],
+            },
+            MoveCommand::Export => CrashStates {
+                target: [
+                    "receiving-snapshot",
+                    "waiting-for-paused",
+                    "failover-requested",
+                    "success",
+                ],
+                source: ["snapshotting", "replicating", "failover-paused", "success"],
+            },
         }
     }
 }
@@ -53,32 +64,53 @@ impl ScheduleBuilder<'_> {
     /// Migrates some or all of a master's slots. May also slow down the transfer and crash either
     /// side midway.
     pub(super) fn move_slots(&mut self, lasts: Span) {
-        let Some(command) = self.moves.filter(|_| self.upgrade.is_none()) else { return };
+        let Some(command) = self.moves else { return };
+        // The older version of an upgrade might lack the command.
+        if self.upgrade.is_some() {
+            return;
+        }
         self.moves_slots = true;
-        let (from, to) = (self.shard, self.other_master());
-        let Some((first, last)) = self.nodes.slots(from) else { return };
-        let last = if self.rng.below(2) == 0 { last } else { first + 99 };
-        if self.rng.below(2) == 0 {
-            self.emit(self.command(from, argv!["config", "set", "rdb-key-save-delay", 20_000]));
+
+        let source = self.shard;
+        let target = self.pick_other_master();
+        let Some((first, last_owned)) = self.nodes.slots(source) else { return };
+        let last = if one_in(self.rng, 2) { last_owned } else { first + PARTIAL_RANGE - 1 };
+
+        if one_in(self.rng, 2) {
+            self.emit(self.command(source, argv!["config", "set", "rdb-key-save-delay", 20_000]));
         }
-        if self.rng.below(3) == 0 && self.has_crash_points {
-            let side = pick(self.rng, 2);
-            let states = command.states()[side];
-            let state = states[pick(self.rng, states.len())];
-            let state = Milestone::all().into_iter().find(|known| known.name() == state);
-            let point = Point::At(state.expect("`states` lists only milestones"));
-            let node = self.nodes.number([to, from][side]);
-            self.emit_for(lasts, Fault::Arm(node, Armed { point, blow: DeathKind::Kill }));
-            self.emit_later(self.timeout.times(4), Fault::Disarm(node));
-        }
-        let id = self.nodes.id_of(to);
-        let (node, command) = match command {
-            MoveCommand::Import => (to, argv!["cluster", "migration", "import", first, last]),
-            MoveCommand::Export => {
-                (from, argv!["cluster", "migrateslots", "slotsrange", first, last, "node", id])
+        if one_in(self.rng, 3) && self.has_crash_points {
+            let states = command.crash_states();
+            if one_in(self.rng, 2) {
+                self.crash_in_one_of(&states.target, target, lasts);
+            } else {
+                self.crash_in_one_of(&states.source, source, lasts);
             }
-        };
-        self.emit(self.command(node, command));
-        self.extend_by(self.timeout.times(4) + lasts);
+        }
+
+        match command {
+            MoveCommand::Import => {
+                let import = argv!["cluster", "migration", "import", first, last];
+                self.emit(self.command(target, import));
+            }
+            MoveCommand::Export => {
+                let id = self.nodes.id_of(target);
+                let export =
+                    argv!["cluster", "migrateslots", "slotsrange", first, last, "node", id];
+                self.emit(self.command(source, export));
+            }
+        }
+        self.extend_by(self.armed_time() + lasts);
+    }
+
+    /// Kills `node` for `lasts` when its migration reaches a random one of `states`.
+    fn crash_in_one_of(&mut self, states: &[&str], node: u32, lasts: Span) {
+        let state = choose(self.rng, states);
+        let milestone = Milestone::all().into_iter().find(|known| known.name() == state);
+        let point = Point::At(milestone.expect("`crash_states` lists only milestones"));
+
+        let number = self.nodes.number(node);
+        self.emit_for(lasts, Fault::Arm(number, Armed { point, blow: DeathKind::Kill }));
+        self.emit_later(self.armed_time(), Fault::Disarm(number));
     }
 }

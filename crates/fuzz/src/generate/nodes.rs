@@ -20,10 +20,15 @@ pub(super) struct CaseNodes {
     topology: Arc<Topology>,
     /// The number of shards. A shard has the same index as its original master.
     pub(super) masters: u32,
-    /// The roster number and shard of each initial member.
-    initial: Vec<(NodeNo, u32)>,
+    initial: Vec<InitialNode>,
     added: Vec<AddedNode>,
     removed: Vec<u32>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct InitialNode {
+    number: NodeNo,
+    shard: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,17 +42,22 @@ struct AddedNode {
 impl CaseNodes {
     pub(super) fn of(topology: &Arc<Topology>) -> CaseNodes {
         let shards = &topology.shards;
-        let rounds = shards.iter().map(|shard| shard.nodes.len()).max().unwrap_or(0);
-        let round = |round| {
-            shards
-                .iter()
-                .zip(0..)
-                .filter_map(move |(it, shard)| Some((*it.nodes.get(round)?, shard)))
-        };
+        let largest_shard = shards.iter().map(|shard| shard.nodes.len()).max().unwrap_or(0);
+
+        // List the first node of every shard, then the second of every shard, and so on.
+        let mut initial = Vec::new();
+        for position in 0..largest_shard {
+            for (index, shard) in shards.iter().enumerate() {
+                if let Some(&number) = shard.nodes.get(position) {
+                    initial.push(InitialNode { number, shard: index as u32 });
+                }
+            }
+        }
+
         CaseNodes {
             topology: Arc::clone(topology),
             masters: shards.len() as u32,
-            initial: (0..rounds).flat_map(round).collect(),
+            initial,
             added: Vec::new(),
             removed: Vec::new(),
         }
@@ -78,7 +88,7 @@ impl CaseNodes {
     pub(super) fn number(&self, node: u32) -> NodeNo {
         match node.checked_sub(self.count()) {
             Some(index) => NodeNo(self.topology.roster.len() as u32 + index),
-            None => self.initial[node as usize].0,
+            None => self.initial[node as usize].number,
         }
     }
 
@@ -91,11 +101,18 @@ impl CaseNodes {
 
     /// Returns the hosts and zones that contain several nodes, but not all of them.
     pub(super) fn domains(&self) -> Vec<Vec<u32>> {
-        let Topology { hosts, zones, .. } = &*self.topology;
-        let index = |number: &NodeNo| (0..self.count()).find(|&node| self.number(node) == *number);
-        let is_proper = |group: &&Vec<NodeNo>| (2..self.initial.len()).contains(&group.len());
-        let groups = hosts.iter().chain(zones).filter(is_proper);
-        groups.map(|group| group.iter().filter_map(index).collect()).collect()
+        let mut domains = Vec::new();
+        for group in self.topology.hosts.iter().chain(&self.topology.zones) {
+            if (2..self.initial.len()).contains(&group.len()) {
+                domains.push(group.iter().filter_map(|&number| self.index_of(number)).collect());
+            }
+        }
+        domains
+    }
+
+    /// Returns the initial member that has this roster number.
+    fn index_of(&self, number: NodeNo) -> Option<u32> {
+        (0..self.count()).find(|&node| self.number(node) == number)
     }
 
     /// Returns true if a shard has at least as many nodes as it had initially.
@@ -119,7 +136,19 @@ impl CaseNodes {
     }
 
     pub(super) fn shard_of(&self, node: u32) -> u32 {
-        self.added(node).map_or_else(|| self.initial[node as usize].1, |added| added.shard)
+        match self.added(node) {
+            Some(added) => added.shard,
+            None => self.initial[node as usize].shard,
+        }
+    }
+
+    pub(super) fn is_original_master(&self, node: u32) -> bool {
+        node < self.masters
+    }
+
+    /// Returns the shards that own slots initially.
+    pub(super) fn shards_with_slots(&self) -> impl Iterator<Item = u32> {
+        (0..self.masters).filter(|&shard| self.slots(shard).is_some())
     }
 
     /// Returns all nodes that have not been removed.
@@ -136,14 +165,16 @@ impl CaseNodes {
 
     /// Adds a node to `shard`. Returns `None` if no port is available.
     pub(super) fn add(&mut self, shard: u32) -> Option<u32> {
+        let highest_port = self.all().into_iter().map(|node| self.address(node).port()).max()?;
+        let port = (u32::from(highest_port) + 1..=LAST_PORT).find(|&port| !self.is_taken(port))?;
+
         let node = self.count() + self.added.len() as u32;
-        let highest = self.all().into_iter().map(|node| self.address(node).port()).max()?;
-        let after = u32::from(highest) + 1;
-        let taken = || self.topology.roster.iter().map(|(_, address)| u32::from(address.port()));
-        let is_free = |port: &u32| taken().all(|taken| !ports_collide(taken, *port));
-        let port = (after..=LAST_PORT).find(is_free)?;
         self.added.push(AddedNode { port, shard, slots: 0 });
         Some(node)
+    }
+
+    fn is_taken(&self, port: u32) -> bool {
+        self.topology.roster.iter().any(|(_, address)| ports_collide(address.port().into(), port))
     }
 
     /// Records the number of slots assigned to a newly added master.

@@ -1,7 +1,7 @@
 //! Generates rolling restarts and upgrades.
 
-use crate::generate::pick;
 use crate::generate::schedule::ScheduleBuilder;
+use crate::generate::{choose, one_in, pick};
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
 use sim_store::rules::{Since, Version};
@@ -22,9 +22,9 @@ impl Upgrade {
     /// from older versions instead.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
         // A patch release takes the place of its series.
-        let own = Version::named(version).unwrap_or_default();
-        let names =
-            Version::ALL.map(|(name, _)| if name == own.series_name() { own.name() } else { name });
+        let release = Version::named(version).unwrap_or_default();
+        let names = Version::ALL
+            .map(|(name, _)| if name == release.series_name() { release.name() } else { name });
         let Some(version) = names.into_iter().find(|&name| name == version) else {
             return Vec::new();
         };
@@ -39,16 +39,18 @@ impl Upgrade {
     }
 
     fn is_possible(&self) -> bool {
-        let position = |name: &str| {
-            let series = Version::named(name)?.series_name();
-            Version::ALL.iter().position(|(known, _)| *known == series)
-        };
-        let product = |name| Version::named(name).map(Version::product);
-        let is_common = Version::named(self.from)
-            .is_some_and(|from| !FILES_DIVERGE_FROM_VALKEY.is_in(from.release()));
-        position(self.from) < position(self.to)
-            && (product(self.from) == product(self.to) || is_common)
+        let Some(from) = Version::named(self.from) else { return false };
+        let Some(to) = Version::named(self.to) else { return false };
+
+        let is_newer = series_position(from) < series_position(to);
+        let can_load_files =
+            from.product() == to.product() || !FILES_DIVERGE_FROM_VALKEY.is_in(from.release());
+        is_newer && can_load_files
     }
+}
+
+fn series_position(version: Version) -> Option<usize> {
+    Version::ALL.iter().position(|(name, _)| *name == version.series_name())
 }
 
 impl ScheduleBuilder<'_> {
@@ -58,38 +60,36 @@ impl ScheduleBuilder<'_> {
         if self.in_maintenance() {
             return;
         }
+
         let mut nodes = self.nodes.members();
         nodes.retain(|&node| !self.is_dead(node));
-        let replicas_first = self.rng.below(2) == 0;
+        let replicas_first = one_in(self.rng, 2);
         if replicas_first {
-            nodes.sort_by_key(|&node| node < self.nodes.masters);
+            nodes.sort_by_key(|&node| self.nodes.is_original_master(node));
         } else {
-            for left in (1..nodes.len()).rev() {
-                nodes.swap(left, pick(self.rng, left + 1));
+            // Fisher-Yates shuffle.
+            for index in (1..nodes.len()).rev() {
+                nodes.swap(index, pick(self.rng, index + 1));
             }
         }
-        let hands_over = replicas_first && self.rng.below(2) == 0;
-        let pause = Span::millis(50 << self.rng.below(5));
-        let mut later = Span::ZERO;
+
+        let fails_over = replicas_first && one_in(self.rng, 2);
+        let pause = Span::millis(choose(self.rng, &[50, 100, 200, 400, 800]));
+        let mut delay = Span::ZERO;
         for node in nodes {
-            if hands_over && node < self.nodes.masters {
-                self.hand_over(node, later);
-                later = later + pause;
+            if fails_over && self.nodes.is_original_master(node) {
+                self.fail_over(node, delay);
+                delay = delay + pause;
             }
-            self.emit_later(later, self.process(ProcessAction::Restart, node));
-            later = later + pause;
+            self.emit_later(delay, self.process(ProcessAction::Restart, node));
+            delay = delay + pause;
         }
-        self.start_maintenance(later);
+        self.start_maintenance(delay);
     }
 
-    fn hand_over(&mut self, master: u32, later: Span) {
-        let replica = self
-            .nodes
-            .shard(master)
-            .into_iter()
-            .find(|&other| other != master && !self.is_dead(other));
-        if let Some(heir) = replica {
-            self.emit_later(later, self.command(heir, argv!["cluster", "failover"]));
+    fn fail_over(&mut self, master: u32, delay: Span) {
+        if let Some(replica) = self.live_member_except(self.nodes.shard_of(master), master) {
+            self.emit_later(delay, self.command(replica, argv!["cluster", "failover"]));
         }
     }
 
@@ -101,7 +101,7 @@ impl ScheduleBuilder<'_> {
             && self.upgrade.is_none()
             && !self.upgrades.is_empty()
         {
-            self.upgrade = Some(self.upgrades[pick(self.rng, self.upgrades.len())]);
+            self.upgrade = Some(choose(self.rng, &self.upgrades));
         }
         self.rolling_restart();
     }

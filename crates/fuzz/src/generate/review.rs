@@ -25,20 +25,23 @@ impl BaseScenario {
     /// # Errors
     /// Fails if one of these steps fails, because every test case would then fail too.
     pub fn check(&self, profile: &Profile, source: &Source) -> Result<(), Box<Rejected>> {
-        let script = self.script.as_ref().filter(|_| !profile.is_first_generator());
-        let Some(script) = script.filter(|_| self.has_script()) else { return Ok(()) };
+        let Some(script) = self.script_for(profile) else { return Ok(()) };
+        if !self.has_script() {
+            return Ok(());
+        }
+
         let plan = without_invariant_steps(&self.without_faults(profile)?);
         let options = Options { without_logs: true, ..Options::default() };
         let Some(failure) = runner::run(&plan, &options, &mut Silence).summary.failure else {
             return Ok(());
         };
-        let failed = plan.steps.iter().find(|step| step.span == failure.span);
-        let is_failed = |line: &&ScriptLine| {
-            line.step.as_ref().zip(failed).is_some_and(|(step, failed)| step.text == failed.text)
-        };
-        let Some(line) = script.lines.iter().find(is_failed) else {
+
+        // The failure points into the generated test case. Report it in the user's file instead.
+        let failed_step = plan.steps.iter().find(|step| step.span == failure.span);
+        let Some(line) = failed_step.and_then(|step| find_line(script, &step.text)) else {
             return sim_scenario::reject(plan.source, vec![failure]);
         };
+
         let (message, hint) = match line.role {
             LineRole::Promise => (
                 "this expectation fails even without faults",
@@ -51,54 +54,73 @@ impl BaseScenario {
         sim_scenario::reject(source.clone(), vec![error])
     }
 
+    /// Returns the script, unless it is invalid or the profile's generator ignores it.
+    fn script_for(&self, profile: &Profile) -> Option<&UserScript> {
+        if profile.is_first_generator() { None } else { self.script.as_deref() }
+    }
+
     /// Returns notes on the steps that test cases do not run as written. `source` is the text from
     /// which the scenario was parsed.
     #[must_use]
     pub fn notes(&self, profile: &Profile, source: &Source) -> Vec<String> {
-        let Some(script) = self.script.as_ref().filter(|_| !profile.is_first_generator()) else {
+        let Some(script) = self.script_for(profile) else {
+            if self.file.script.value.steps.is_empty() {
+                return Vec::new();
+            }
             let note = "the script is ignored, because the profile has `generator = 1`";
-            let has_steps = !self.file.script.value.steps.is_empty();
-            return has_steps.then(|| note.to_owned()).into_iter().collect();
+            return vec![note.to_owned()];
         };
-        let list = |what: &str, select: &dyn Fn(&ScriptLine) -> bool| {
-            quote(script, source, select).map(|steps| format!("{what}: {steps}"))
-        };
-        let with_role = |what, role| list(what, &|line| line.role == role);
-        let is_early_check = |line: &ScriptLine| {
-            line.role == LineRole::Setup && line.step.iter().any(|it| is_promise(&it.step))
-        };
-        let no_permanent_faults =
-            "no fault is permanent, because an `expect` step checks the nodes themselves";
-        let no_workload = "no default workload is added, because its keys could change a reply \
-                           that an `expect` step checks";
+
+        let mut notes = Vec::new();
+        for (role, treatment) in [
+            (LineRole::Promise, "checked after the faults of each test case"),
+            (LineRole::Setup, "checked before the faults, with the command that it follows"),
+            (LineRole::FaultOutcome, "not checked, because it needs the script's faults"),
+            (LineRole::Unused, "replaced by the generated schedule"),
+        ] {
+            let steps = quote_steps(script, source, role);
+            if !steps.is_empty() {
+                notes.push(format!("{treatment}: {}", steps.join(", ")));
+            }
+        }
+
+        if script.needs_all_nodes() {
+            let note =
+                "no fault is permanent, because an `expect` step checks the nodes themselves";
+            notes.push(note.to_owned());
+        }
+
         let lacks_workload = self.file.workload.is_empty() && profile.clients > 0;
-        let notes = [
-            with_role("checked after the faults of each test case", LineRole::Promise),
-            list("checked before the faults, with the command that it follows", &is_early_check),
-            with_role("not checked, because it needs the script's faults", LineRole::FaultOutcome),
-            with_role("replaced by the generated schedule", LineRole::Unused),
-            script.needs_all_nodes().then(|| no_permanent_faults.to_owned()),
-            (lacks_workload && script.checks_replies()).then(|| no_workload.to_owned()),
-        ];
-        notes.into_iter().flatten().collect()
+        if lacks_workload && script.checks_replies() {
+            let note = "no default workload is added, because its keys could change a reply \
+                        that an `expect` step checks";
+            notes.push(note.to_owned());
+        }
+        notes
     }
 }
 
-/// Lists the selected steps with their line numbers, or returns `None` if there are none.
-fn quote(
-    script: &UserScript,
-    source: &Source,
-    select: &dyn Fn(&ScriptLine) -> bool,
-) -> Option<String> {
-    let quoted = |line: &ScriptLine| {
+/// Quotes the first few steps that have `role`, with their line numbers.
+fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<String> {
+    let mut quotes = Vec::new();
+    for line in script.lines.iter().filter(|line| line.role == role) {
+        let Some(planned) = &line.step else { continue };
+        // Of the setup steps, only the checks are worth a note.
+        if role == LineRole::Setup && !is_promise(&planned.step) {
+            continue;
+        }
         let number = source.location(line.span.start).line;
-        Some(format!("`{}` (line {number})", line.step.as_ref()?.text))
-    };
-    let mut steps: Vec<_> =
-        script.lines.iter().filter(|it| select(it)).filter_map(quoted).collect();
-    if steps.len() > QUOTED_MAX {
-        let others = steps.split_off(QUOTED_MAX).len();
-        steps.push(format!("and {others} more"));
+        quotes.push(format!("`{}` (line {number})", planned.text));
     }
-    (!steps.is_empty()).then(|| steps.join(", "))
+
+    if quotes.len() > QUOTED_MAX {
+        let omitted = quotes.len() - QUOTED_MAX;
+        quotes.truncate(QUOTED_MAX);
+        quotes.push(format!("and {omitted} more"));
+    }
+    quotes
+}
+
+fn find_line<'a>(script: &'a UserScript, text: &str) -> Option<&'a ScriptLine> {
+    script.lines.iter().find(|line| line.step.as_ref().is_some_and(|step| step.text == text))
 }

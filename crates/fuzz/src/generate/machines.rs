@@ -1,0 +1,154 @@
+//! Generates process, disk and clock faults.
+
+use crate::generate::schedule::{ACTION_GAP, Death, ScheduleBuilder};
+use crate::generate::{choose, one_in};
+use sim_engine::world::Fault;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_node::wire::packet::MessageType::{AuthAck, AuthRequest, Fail};
+use sim_scenario::step::ProcessAction::{Kill, PowerOff, Restart, Start};
+use sim_store::rules::majority;
+use sim_store::time::Span;
+
+impl ScheduleBuilder<'_> {
+    pub(super) fn slow_disk(&mut self, node: u32, lasts: Span) {
+        let fsync_time = Span::millis(choose(self.rng, &[20, 40, 80, 160, 320, 640]));
+        self.emit_for(lasts, Fault::SlowDisk(self.nodes.number(node), fsync_time));
+    }
+
+    /// Kills `node`, and applies `damage` before it restarts.
+    pub(super) fn damage_while_down(&mut self, node: u32, lasts: Span, damage: Fault) {
+        self.emit_for(lasts + ACTION_GAP.times(2), self.process(Kill, node));
+        self.emit_later(ACTION_GAP, damage);
+    }
+
+    /// Moves a clock forwards or backwards by 1 to 512 seconds.
+    pub(super) fn jump_clock(&mut self, node: u32, lasts: Span) {
+        let sign = choose(self.rng, &[1, -1]);
+        let distance = Span::secs(1 << self.rng.below(10));
+        self.emit_for(lasts, Fault::ClockJump(self.nodes.number(node), sign * distance.0 as i64));
+    }
+
+    pub(super) fn kill_permanently(&mut self, node: u32) {
+        if !self.may_die(node) {
+            return;
+        }
+        self.dead.push(Death { node, at: self.now });
+        self.emit(self.process(Kill, node));
+
+        // A rolling restart must not bring the node back.
+        let restart = self.process(Restart, node);
+        self.steps.retain(|timed| timed.after < Some(self.now) || timed.step != restart);
+    }
+
+    /// Returns true if the cluster can survive losing `node` permanently. Checking liveness
+    /// invariants is pointless if the cluster cannot recover.
+    fn may_die(&self, node: u32) -> bool {
+        if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
+            return false;
+        }
+
+        // Where it is allowed, the first death may be fatal, which tests failure detection.
+        let shard = self.nodes.shard_of(node);
+        if self.may_lose_core && self.dead.is_empty() && self.nodes.is_complete(shard) {
+            return true;
+        }
+
+        if self.live_member_except(shard, node).is_none() {
+            return false;
+        }
+        if !self.nodes.is_original_master(node) {
+            return true;
+        }
+
+        // A failover needs votes from a majority of masters, and `node` cannot vote.
+        let masters = self.nodes.shards_with_slots().count();
+        let voters = masters.saturating_sub(self.unreplaced_masters() + 1);
+        voters >= majority(masters)
+    }
+
+    /// Returns the number of masters that died too recently for a failover to have completed.
+    fn unreplaced_masters(&self) -> usize {
+        let failover_time = self.timeout.times(3) + Span::secs(2);
+        let masters = self.dead.iter().filter(|death| self.nodes.is_original_master(death.node));
+        masters.filter(|death| self.now < death.at + failover_time).count()
+    }
+
+    pub(super) fn is_dead(&self, node: u32) -> bool {
+        self.dead.iter().any(|death| death.node == node)
+    }
+
+    /// Returns the first member of `shard` other than `node` that has not been killed permanently.
+    pub(super) fn live_member_except(&self, shard: u32, node: u32) -> Option<u32> {
+        self.nodes.shard(shard).into_iter().find(|&other| other != node && !self.is_dead(other))
+    }
+
+    /// Returns the time for which a crash point stays armed.
+    pub(super) fn armed_time(&self) -> Span {
+        self.timeout.times(4)
+    }
+
+    /// Arms a crash point. Most crash points are only reached during a failover, so this also kills
+    /// the shard's master. The crash point is disarmed later in case it is never reached.
+    pub(super) fn crash_point(&mut self, node: u32, lasts: Span) {
+        let (node, point) = match self.rng.below(7) {
+            0 => (self.pick_other_master(), Point::AfterVote),
+            1 => (self.pick_other_master(), Point::BeforeSend(Some(AuthAck))),
+            2 => (self.pick_other_master(), Point::BeforeSend(Some(Fail))),
+            3 => (self.pick_replica(), Point::BeforeSend(Some(AuthRequest))),
+            4 => (node, Point::BeforeSave),
+            5 => (node, Point::AfterSave),
+            _ => (node, Point::BeforeFsync),
+        };
+        let number = self.nodes.number(node);
+        let blow = choose(self.rng, &[DeathKind::Kill, DeathKind::PowerOff]);
+        self.emit_for(lasts, Fault::Arm(number, Armed { point, blow }));
+
+        // A shard has the same index as its original master.
+        let master = self.shard;
+        let armed_for = self.armed_time();
+        if node != master {
+            self.emit_for(armed_for, self.process(Kill, master));
+        }
+        self.emit_later(armed_for, Fault::Disarm(number));
+        self.extend_by(armed_for + lasts);
+    }
+
+    /// Corrupts nodes.conf, which prevents the node from starting. The file is then deleted and the
+    /// node rejoins with CLUSTER MEET.
+    pub(super) fn tear_config(&mut self, node: u32, lasts: Span) {
+        let number = self.nodes.number(node);
+        self.emit_for(lasts + ACTION_GAP.times(2), self.process(PowerOff, node));
+        self.emit_later(ACTION_GAP, Fault::TearConfig(number));
+
+        let peer = self.pick_other(node);
+        let repair_delay = lasts + self.pick_duration();
+        self.emit_later(repair_delay, Fault::LoseConfig(number));
+        self.emit_later(repair_delay + ACTION_GAP, self.process(Start, node));
+        self.emit_later(repair_delay + Span::secs(1), self.meet(node, peer));
+    }
+
+    /// Restarts another node at the address of `node`. Meanwhile, `node` either moves to the other
+    /// node's old address or stays down.
+    pub(super) fn reuse_address(&mut self, node: u32, lasts: Span) {
+        let other = self.pick_other(node);
+        let stays_down = self.may_die(node) && one_in(self.rng, 2);
+
+        let downtime = lasts + ACTION_GAP.times(2);
+        if stays_down {
+            self.kill_permanently(node);
+        } else {
+            self.emit_for(downtime, self.process(Kill, node));
+        }
+        self.emit_for(downtime, self.process(Kill, other));
+
+        self.move_to_address_of(other, node);
+        if !stays_down {
+            self.move_to_address_of(node, other);
+        }
+    }
+
+    fn move_to_address_of(&mut self, node: u32, previous_owner: u32) {
+        let address = self.nodes.address(previous_owner);
+        self.emit_later(ACTION_GAP, Fault::Move(self.nodes.number(node), address));
+    }
+}
