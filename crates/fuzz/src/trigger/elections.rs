@@ -17,11 +17,22 @@ const MANUAL_FAILOVER: Span = Span::secs(5);
 /// The number of needless failovers from which masters count as changing places repeatedly.
 const REPEATED: u32 = 3;
 
+#[derive(Debug, Clone, Copy)]
+struct VoteRequest {
+    epoch: Epoch,
+    at: Time,
+}
+
+/// The replica that has replaced a master.
+struct Successor {
+    node: NodeNo,
+    by_takeover: bool,
+}
+
 /// The election state of one process.
 #[derive(Debug, Clone, Default)]
 struct Candidacy {
-    /// The epoch and time of the latest vote request.
-    request: Option<(Epoch, Time)>,
+    last_request: Option<VoteRequest>,
     /// True from a vote request until the node wins or schedules another election.
     is_requesting: bool,
     /// The number of consecutive elections in which some voter was unreachable.
@@ -48,9 +59,9 @@ pub(super) struct ElectionHistory {
     bumps: BTreeSet<(NodeNo, Epoch)>,
     /// The epochs in which each node has requested votes, even before a restart.
     requests: BTreeSet<(NodeNo, Epoch)>,
-    /// For each replaced master, its latest successor and whether that was a TAKEOVER. An entry
-    /// outlasts the demotion, which a rival may not have seen.
-    successors: BTreeMap<NodeIx, (NodeNo, bool)>,
+    /// For each replaced master, its latest successor. An entry outlasts the demotion, which a
+    /// rival may not have seen.
+    successors: BTreeMap<NodeIx, Successor>,
     needless_failovers: u32,
 }
 
@@ -65,216 +76,297 @@ impl ElectionHistory {
         }
     }
 
-    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, what: &RecordPayload<'_>) {
-        match *what {
+    /// Examines the start, end or resumption of a process.
+    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, event: &RecordPayload<'_>) {
+        match *event {
             RecordPayload::Started { node, .. } => {
                 self.nodes[node.index()] = Candidacy::default();
-                let is_unannounced = cluster.node(node).successor.is_none()
-                    && cluster
-                        .all()
-                        .any(|old| cluster.node(old).successor == Some(node) && cluster.is_up(old));
-                cluster.fire(Trigger::UnannouncedWinnerRestarts, node, is_unannounced);
+
+                let predecessor_still_acts = cluster
+                    .all()
+                    .any(|old| cluster.node(old).successor == Some(node) && cluster.is_up(old));
+                if predecessor_still_acts && !cluster.is_replaced(node) {
+                    cluster.fire(Trigger::UnannouncedWinnerRestarts, node);
+                }
             }
             RecordPayload::Ended { node, .. } if cluster.claims_slots(node) => {
-                let is_unannounced = cluster
-                    .all()
-                    .any(|peer| cluster.is_up(peer) && misses_epoch(cluster, peer, node));
-                cluster.fire(Trigger::EpochUnannounced, node, is_unannounced);
+                let is_unannounced =
+                    cluster.responsive().any(|peer| misses_epoch(cluster, peer, node));
+                if is_unannounced {
+                    cluster.fire(Trigger::EpochUnannounced, node);
+                }
             }
-            RecordPayload::Fault(&Fault::Resume(node)) => {
-                let is_replaced = cluster.node(node).successor.is_some();
-                cluster.fire(Trigger::ReplacedWhilePaused, node, is_replaced);
+            RecordPayload::Fault(&Fault::Resume(node)) if cluster.is_replaced(node) => {
+                cluster.fire(Trigger::ReplacedWhilePaused, node);
             }
             _ => {}
         }
     }
 
+    /// Examines a protocol decision of `node`.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
-        let own = &mut self.nodes[node.index()];
-        let name = cluster.view.node(node).name();
+        let state = &mut self.nodes[node.index()];
+        let myself = cluster.view.node(node).name();
         match *notice {
-            Notice::Candidate { .. } => {
-                (own.is_requesting, own.too_old) = (false, None);
-                for sibling in cluster.siblings(node) {
-                    if cluster.delivers(node, sibling) {
-                        self.nodes[sibling.index()].heard.insert(node);
-                    }
-                }
-            }
+            // The node as a candidate.
+            Notice::Candidate { .. } => self.on_election_scheduled(cluster, node),
             Notice::Election { epoch, rank, delay, .. } => {
-                self.requests.insert((node, epoch));
-                self.request_votes(cluster, node, epoch, delay.0 == 0);
-                self.nodes[node.index()].rank = rank;
+                state.rank = rank;
+                self.on_vote_request(cluster, node, epoch, delay.0 == 0);
             }
-            Notice::ElectionExpired { .. } => {
-                cluster.fire(Trigger::RequestMistimed, node, !own.unreached.is_empty());
+            Notice::ElectionExpired { .. } if !state.unreached.is_empty() => {
+                cluster.fire(Trigger::RequestMistimed, node);
             }
-            Notice::Vote { epoch, to } => {
-                if let Some(replica) = cluster.view.named(to) {
-                    self.nodes[replica.index()].unreached.remove(&node);
-                }
-                let is_candidate = self.requests.contains(&(node, epoch));
-                cluster.fire_everywhere(Trigger::CandidateVotes, is_candidate);
-                let is_replaced = cluster.node(node).successor.is_some();
-                cluster.fire_everywhere(Trigger::ReplacedMasterVotes, is_replaced);
-            }
-            Notice::VoteReceived { .. } => {
-                cluster.fire(
-                    Trigger::UnrequestedVote,
-                    node,
-                    cluster.is_replica(node) && !own.is_requesting,
-                );
-            }
-            Notice::VoteRefused { to, why, .. } => {
-                if let Some(replica) = cluster.view.named(to) {
-                    self.nodes[replica.index()].unreached.remove(&node);
-                    self.deny(cluster, node, replica, why);
-                }
+            Notice::VoteReceived { .. } if cluster.is_replica(node) && !state.is_requesting => {
+                cluster.fire(Trigger::UnrequestedVote, node);
             }
             Notice::Promoted { over, epoch, by } => {
                 let is_takeover = by == PromotionBasis::Nobody;
                 self.check_epoch(cluster, node, epoch, is_takeover);
-                self.promote(cluster, node, over, is_takeover);
-                self.successors.retain(|&replaced, _| Some(replaced) != name);
+                self.on_promotion(cluster, node, over, is_takeover);
+                self.successors.retain(|&replaced, _| Some(replaced) != myself);
             }
-            Notice::DataTooOld { .. } => {
-                own.too_old = Some(match cluster.node(node).unsynced {
-                    Some(Unsynced::Demoted) => Trigger::DemotedDataTooOld,
-                    Some(_) => Trigger::UnsyncedDataTooOld,
-                    None => Trigger::DisconnectedDataTooOld,
-                });
-            }
-            Notice::MasterLink { up: true } => own.too_old = None,
-            Notice::Fail { about, by } => {
-                if own.denied_for.remove(&about)
-                    && matches!(by, FailEvidence::Message(_))
-                    && let Some(master) = cluster.view.named(about)
-                {
-                    cluster.fire(Trigger::RequestMistimed, master, true);
-                }
-                if cluster.master_of(node) == Some(about) {
-                    cluster.fire(Trigger::SecondElection, node, own.must_wait(cluster, node));
-                    let is_demoted = cluster.node(node).unsynced == Some(Unsynced::Demoted);
-                    cluster.fire(Trigger::SuccessorFailsEarly, node, is_demoted);
-                }
-            }
-            Notice::State { ok: true, .. } => {
-                let history = cluster.node(node);
-                let is_stale = history.is_restarted && history.successor.is_some();
-                cluster.fire(
-                    Trigger::ReplacedMasterRestarts,
-                    node,
-                    is_stale && cluster.claims_slots(node),
-                );
-            }
-            Notice::Yields(_) => own.has_yielded = true,
-            Notice::Role { of, role: NodeRole::Replica(_) } if name == Some(of) => {
-                own.heard.clear();
-                cluster.fire(
-                    Trigger::PausedMasterDemoted,
-                    node,
-                    std::mem::take(&mut own.has_yielded),
-                );
-            }
+            Notice::DataTooOld { .. } => state.too_old = Some(old_data_trigger(cluster, node)),
+            Notice::MasterLink { up: true } => state.too_old = None,
             Notice::Obeyed(command @ (AdminCommand::FailOver | AdminCommand::ForceFailOver)) => {
-                cluster.fire(Trigger::SecondElection, node, own.must_wait(cluster, node));
-                own.command = Some((command, cluster.now));
-                let overlaps = cluster.all().any(|other| {
-                    other != node
-                        && cluster.shard(other) == cluster.shard(node)
-                        && self.nodes[other.index()].manual(cluster.now).is_some()
-                });
-                cluster.fire(Trigger::OverlappingFailovers, node, overlaps);
+                self.on_failover_command(cluster, node, command);
             }
-            Notice::ConfigEpoch { of, epoch } if name == Some(of) => {
-                let is_won = own.request.is_some_and(|(requested, _)| requested == epoch);
-                if !is_won && epoch > cluster.view.node(node).config_epoch() {
-                    self.bump(cluster, node, epoch);
+
+            // The node as a voter or an observer.
+            Notice::Vote { epoch, to } => self.on_vote(cluster, node, to, epoch),
+            Notice::VoteRefused { to, why, .. } => self.on_denial(cluster, node, to, why),
+            Notice::Fail { about, by } => self.on_fail(cluster, node, about, by),
+
+            // The node as a master that may be replaced.
+            Notice::State { ok: true, .. } if has_restarted_with_lost_slots(cluster, node) => {
+                cluster.fire(Trigger::ReplacedMasterRestarts, node);
+            }
+            Notice::Yields(_) => state.has_yielded = true,
+            Notice::Role { of, role: NodeRole::Replica(_) } if myself == Some(of) => {
+                if state.has_yielded {
+                    cluster.fire(Trigger::PausedMasterDemoted, node);
                 }
+                state.has_yielded = false;
+                state.heard.clear();
+            }
+            Notice::ConfigEpoch { of, epoch } if myself == Some(of) => {
+                self.on_config_epoch(cluster, node, epoch);
             }
             _ => {}
         }
     }
 
-    pub(super) fn finish(&self, cluster: &mut ClusterState) {
-        for node in cluster.all() {
-            if let Some(trigger) = self.nodes[node.index()].too_old {
-                cluster.fire(trigger, node, true);
-                // One lost request only delays a failover. If the voters were out of reach for
-                // several elections, it is the age of the data that keeps the shard down.
-                if self.nodes[node.index()].cut_off_elections > 1 {
-                    cluster.retract(Trigger::RequestMistimed, node);
-                }
+    fn on_election_scheduled(&mut self, cluster: &ClusterState, node: NodeNo) {
+        let state = &mut self.nodes[node.index()];
+        state.is_requesting = false;
+        state.too_old = None;
+
+        // The candidate now sends its final offset to its siblings.
+        for sibling in cluster.siblings(node) {
+            if cluster.delivers(node, sibling) {
+                self.nodes[sibling.index()].heard.insert(node);
             }
-            let epoch = |node| cluster.view.node(node).config_epoch();
-            let ties = |dead: NodeNo| {
-                !cluster.is_up(dead) && cluster.claims_slots(dead) && epoch(dead) == epoch(node)
-            };
-            let ties = cluster.is_up(node) && cluster.claims_slots(node) && cluster.all().any(ties);
-            cluster.fire(Trigger::EpochTiesWithDead, node, ties);
         }
     }
 
-    fn request_votes(
+    fn on_failover_command(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        command: AdminCommand,
+    ) {
+        let state = &mut self.nodes[node.index()];
+        state.command = Some((command, cluster.now));
+        if state.must_wait(cluster, node) {
+            cluster.fire(Trigger::SecondElection, node);
+        }
+
+        let overlaps = cluster
+            .all()
+            .filter(|&other| other != node && cluster.shard(other) == cluster.shard(node))
+            .any(|other| self.nodes[other.index()].manual_failover(cluster.now).is_some());
+        if overlaps {
+            cluster.fire(Trigger::OverlappingFailovers, node);
+        }
+    }
+
+    fn on_vote(
+        &mut self,
+        cluster: &mut ClusterState,
+        voter: NodeNo,
+        candidate: NodeIx,
+        epoch: Epoch,
+    ) {
+        if let Some(replica) = cluster.view.named(candidate) {
+            self.nodes[replica.index()].unreached.remove(&voter);
+        }
+
+        if self.requests.contains(&(voter, epoch)) {
+            cluster.fire_everywhere(Trigger::CandidateVotes);
+        }
+        if cluster.is_replaced(voter) {
+            cluster.fire_everywhere(Trigger::ReplacedMasterVotes);
+        }
+    }
+
+    /// Examines the moment at which `node` marks `failed` as FAIL.
+    fn on_fail(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        failed: NodeIx,
+        evidence: FailEvidence,
+    ) {
+        let state = &mut self.nodes[node.index()];
+
+        // Check whether a vote request has overtaken the FAIL message.
+        let has_denied_vote = state.denied_for.remove(&failed);
+        if has_denied_vote
+            && matches!(evidence, FailEvidence::Message(_))
+            && let Some(master) = cluster.view.named(failed)
+        {
+            cluster.fire(Trigger::RequestMistimed, master);
+        }
+
+        // A replica of the failed master now needs an election, but may not be ready for one.
+        if cluster.master_of(node) == Some(failed) {
+            if state.must_wait(cluster, node) {
+                cluster.fire(Trigger::SecondElection, node);
+            }
+            if cluster.node(node).unsynced == Some(Unsynced::Demoted) {
+                cluster.fire(Trigger::SuccessorFailsEarly, node);
+            }
+        }
+    }
+
+    /// Fires the triggers that describe the final state.
+    pub(super) fn finish(&self, cluster: &mut ClusterState) {
+        for node in cluster.all() {
+            let state = &self.nodes[node.index()];
+            if let Some(trigger) = state.too_old {
+                cluster.fire(trigger, node);
+                // One lost request only delays a failover. If the voters were out of reach for
+                // several elections, it is the age of the data that keeps the shard down.
+                if state.cut_off_elections > 1 {
+                    cluster.retract(Trigger::RequestMistimed, node);
+                }
+            }
+
+            if shares_epoch_with_dead_master(cluster, node) {
+                cluster.fire(Trigger::EpochTiesWithDead, node);
+            }
+        }
+    }
+
+    /// Examines the start of an election by `node`.
+    fn on_vote_request(
         &mut self,
         cluster: &mut ClusterState,
         node: NodeNo,
         epoch: Epoch,
-        at_once: bool,
+        skipped_delay: bool,
     ) {
         let siblings = cluster.siblings(node);
-        let is_rival = |other: &NodeNo| {
-            self.nodes[other.index()].request.is_some_and(|(requested, _)| requested == epoch)
-        };
-        cluster.fire(Trigger::SplitVote, node, siblings.iter().any(is_rival));
-        let own = &mut self.nodes[node.index()];
-        (own.request, own.is_requesting) = (Some((epoch, cluster.now)), true);
-        own.missed_sibling = siblings.iter().any(|sibling| !own.heard.contains(sibling));
-        let Some(name) = cluster.master_of(node) else { return };
-        let is_unaware = |&sibling: &NodeNo| !cluster.view.node(sibling).marks_failed(name);
-        let skips = at_once
-            && own.manual(cluster.now).is_none()
-            && (own.missed_sibling || siblings.iter().any(is_unaware));
-        cluster.fire(Trigger::DelaySkipped, node, skips);
-        let master = cluster.view.named(name);
-        let is_unreachable =
-            |&voter: &NodeNo| Some(voter) != master && !cluster.are_connected(node, voter);
-        let is_cut_off = cluster.owners().iter().any(is_unreachable);
-        own.unreached = cluster.owners().into_iter().collect();
-        own.unreached.retain(|&voter| Some(voter) != master && !cluster.delivers(node, voter));
-        own.cut_off_elections = if is_cut_off { own.cut_off_elections + 1 } else { 0 };
-        cluster.fire(Trigger::RequestMistimed, node, is_cut_off);
-        let misses = master.is_some_and(|master| misses_epoch(cluster, node, master));
-        cluster.fire(Trigger::EpochUnannounced, node, misses);
+        if siblings.iter().any(|sibling| self.nodes[sibling.index()].has_requested(epoch)) {
+            cluster.fire(Trigger::SplitVote, node);
+        }
+
+        self.requests.insert((node, epoch));
+        let state = &mut self.nodes[node.index()];
+        state.last_request = Some(VoteRequest { epoch, at: cluster.now });
+        state.is_requesting = true;
+        state.missed_sibling = siblings.iter().any(|sibling| !state.heard.contains(sibling));
+
+        // Skipping the delay matters if a sibling has had no chance to compete.
+        let Some(master_id) = cluster.master_of(node) else { return };
+        if skipped_delay && state.manual_failover(cluster.now).is_none() {
+            let has_unaware_sibling =
+                siblings.iter().any(|&sibling| !cluster.view.node(sibling).marks_failed(master_id));
+            if state.missed_sibling || has_unaware_sibling {
+                cluster.fire(Trigger::DelaySkipped, node);
+            }
+        }
+
+        let master = cluster.view.named(master_id);
+        if master.is_some_and(|master| misses_epoch(cluster, node, master)) {
+            cluster.fire(Trigger::EpochUnannounced, node);
+        }
+        self.check_voters(cluster, node, master);
     }
 
-    fn deny(&mut self, cluster: &mut ClusterState, voter: NodeNo, replica: NodeNo, why: Denial) {
-        let view = cluster.view.node(replica);
-        let seen = view.name().map(|name| cluster.view.node(voter).role_of(name));
-        cluster.fire(Trigger::DeniedForStaleRole, replica, seen != Some(view.role()));
-        let trigger = match why {
+    /// Records which voters a request from `node` may not reach. Its own `master` does not count.
+    fn check_voters(&mut self, cluster: &mut ClusterState, node: NodeNo, master: Option<NodeNo>) {
+        let mut voters = cluster.owners();
+        voters.retain(|&voter| Some(voter) != master);
+
+        let state = &mut self.nodes[node.index()];
+        state.unreached =
+            voters.iter().copied().filter(|&voter| !cluster.delivers(node, voter)).collect();
+
+        if voters.iter().all(|&voter| cluster.are_connected(node, voter)) {
+            state.cut_off_elections = 0;
+        } else {
+            state.cut_off_elections += 1;
+            cluster.fire(Trigger::RequestMistimed, node);
+        }
+    }
+
+    /// Examines a vote that `voter` has denied to `candidate`.
+    fn on_denial(
+        &mut self,
+        cluster: &mut ClusterState,
+        voter: NodeNo,
+        candidate: NodeIx,
+        reason: Denial,
+    ) {
+        let Some(replica) = cluster.view.named(candidate) else { return };
+        self.nodes[replica.index()].unreached.remove(&voter);
+
+        let replica_view = cluster.view.node(replica);
+        let role_seen_by_voter =
+            replica_view.name().map(|name| cluster.view.node(voter).role_of(name));
+        if role_seen_by_voter != Some(replica_view.role()) {
+            cluster.fire(Trigger::DeniedForStaleRole, replica);
+        }
+
+        let trigger = match reason {
             Denial::OldRequest(_) | Denial::AlreadyVoted => Trigger::EpochTaken,
             Denial::TooSoon(_) => Trigger::DeniedTooSoon,
             Denial::OldSlot(..) => Trigger::DeniedForStaleEpoch,
             Denial::IsMaster | Denial::MasterUnknown => Trigger::DeniedForStaleRole,
             Denial::JustStarted => Trigger::RequestMistimed,
             Denial::MasterUp => {
-                return self.nodes[voter.index()].denied_for.extend(cluster.master_of(replica));
+                // This becomes a trigger only if a FAIL message arrives later.
+                if let Some(master) = cluster.master_of(replica) {
+                    self.nodes[voter.index()].denied_for.insert(master);
+                }
+                return;
             }
         };
-        cluster.fire(trigger, replica, true);
-        let is_blocked = matches!(trigger, Trigger::EpochTaken | Trigger::DeniedTooSoon)
-            && self.nodes[replica.index()].manual(cluster.now).is_some();
-        cluster.fire(Trigger::ManualFailoverDenied, replica, is_blocked);
+        cluster.fire(trigger, replica);
+
+        let has_competition = matches!(trigger, Trigger::EpochTaken | Trigger::DeniedTooSoon);
+        if has_competition && self.nodes[replica.index()].manual_failover(cluster.now).is_some() {
+            cluster.fire(Trigger::ManualFailoverDenied, replica);
+        }
     }
 
-    fn bump(&mut self, cluster: &mut ClusterState, node: NodeNo, epoch: Epoch) {
+    /// Examines a change to the config epoch of `node` itself.
+    fn on_config_epoch(&mut self, cluster: &mut ClusterState, node: NodeNo, epoch: Epoch) {
+        let is_from_election = self.nodes[node.index()].has_requested(epoch);
+        if is_from_election || epoch <= cluster.view.node(node).config_epoch() {
+            return;
+        }
         self.bumps.insert((node, epoch));
-        let is_requesting = |replica: &NodeNo| self.nodes[replica.index()].is_requesting;
-        let is_being_replaced = !cluster.is_replica(node)
-            && (cluster.node(node).successor.is_some()
-                || cluster.siblings(node).iter().any(is_requesting));
-        cluster.fire(Trigger::BumpDuringFailover, node, is_being_replaced);
+
+        if cluster.is_replica(node) {
+            return;
+        }
+        let has_candidate =
+            cluster.siblings(node).iter().any(|replica| self.nodes[replica.index()].is_requesting);
+        if cluster.is_replaced(node) || has_candidate {
+            cluster.fire(Trigger::BumpDuringFailover, node);
+        }
     }
 
     /// Compares the epoch of a promotion with the epochs that the promoted node has missed.
@@ -285,102 +377,206 @@ impl ElectionHistory {
         epoch: Epoch,
         is_takeover: bool,
     ) {
-        for other in cluster.all().filter(|&other| other != node) {
-            let rival = cluster.view.node(other).config_epoch();
-            let is_low = rival >= epoch
-                && !cluster.is_replica(other)
-                && if is_takeover {
-                    misses_epoch(cluster, node, other)
-                } else {
-                    self.bumps.contains(&(other, rival))
-                };
-            cluster.fire(Trigger::PromotedWithLowEpoch, node, is_low);
+        for rival in cluster.all() {
+            let rival_epoch = cluster.view.node(rival).config_epoch();
+            if rival == node || rival_epoch < epoch || cluster.is_replica(rival) {
+                continue;
+            }
+
+            // The weakness needs one of the two epochs to have been taken without a vote.
+            let was_missed = if is_takeover {
+                misses_epoch(cluster, node, rival)
+            } else {
+                self.bumps.contains(&(rival, rival_epoch))
+            };
+            if was_missed {
+                cluster.fire(Trigger::PromotedWithLowEpoch, node);
+            }
         }
     }
 
-    fn promote(
+    /// Examines the promotion of `node` in place of the master `replaced`.
+    fn on_promotion(
         &mut self,
         cluster: &mut ClusterState,
         node: NodeNo,
-        over: NodeIx,
+        replaced: NodeIx,
         is_takeover: bool,
     ) {
-        let old = cluster.view.named(over);
-        let has_yielded = old.is_some_and(|old| self.nodes[old.index()].has_yielded);
-        let own = &mut self.nodes[node.index()];
-        let mut command =
-            if is_takeover { Some(AdminCommand::TakeOver) } else { own.manual(cluster.now) };
-        // A plain CLUSTER FAILOVER that never reached the master leaves an ordinary election.
-        if !has_yielded && cluster.view.node(node).marks_failed(over) {
-            command.take_if(|command| *command == AdminCommand::FailOver);
+        cluster.drop_promotion_triggers(node);
+
+        if is_takeover {
+            cluster.fire(Trigger::ForcedFailover, node);
+            if cluster.node(node).is_restarted {
+                cluster.fire(Trigger::TakeoverAfterRestart, node);
+            }
+        } else {
+            self.on_election_won(cluster, node, replaced);
         }
 
-        let is_planned = command == Some(AdminCommand::FailOver);
-        let history = cluster.node(node).clone();
-        cluster.drop_promotion_triggers(node);
-        let has_link = cluster.view.node(node).master_link();
-        for (trigger, condition) in [
-            (Trigger::AutomaticFailover, command.is_none()),
-            (Trigger::SiblingUnheard, command.is_none() && own.missed_sibling),
-            (Trigger::LowerRankWins, command.is_none() && own.rank > 0),
-            (Trigger::SecondElection, !is_takeover && !own.is_requesting),
-            (Trigger::ForcedFailover, command.is_some() && !is_planned),
-            (Trigger::TakeoverAfterRestart, is_takeover && history.is_restarted),
-            (Trigger::FailoverWithoutLink, is_planned && !has_link),
-            (Trigger::PromotedSinceStart, history.unsynced == Some(Unsynced::Started)),
-            (Trigger::PromotedSinceDemotion, history.unsynced == Some(Unsynced::Demoted)),
-            (Trigger::PromotedSinceReplicate, history.unsynced == Some(Unsynced::Repointed)),
-            (Trigger::PromotedSinceMigration, history.unsynced == Some(Unsynced::Migrated)),
-        ] {
-            cluster.fire(trigger, node, condition);
+        if let Some(trigger) = unsynced_promotion_trigger(cluster, node) {
+            cluster.fire(trigger, node);
         }
-        (own.is_requesting, own.too_old) = (false, None);
-        let is_rival = |(other, was_takeover)| other != node && (was_takeover || is_takeover);
-        let has_rival = self.successors.insert(over, (node, is_takeover)).is_some_and(is_rival)
-            || is_takeover && old.is_some_and(|old| cluster.is_replica(old));
-        cluster.fire(Trigger::RivalTakeover, node, has_rival);
-        let Some(old) = old else { return };
-        cluster.fire(Trigger::EpochUnannounced, node, misses_epoch(cluster, node, old));
-        let is_fed = |&sibling: &NodeNo| {
-            cluster.master_of(sibling) == Some(over) && cluster.are_connected(old, sibling)
-        };
-        // A master that `old` replaced earlier can still rejoin as a replica of `old`.
-        let will_be_fed = |other: NodeNo| {
-            cluster.node(other).successor == Some(old)
-                && cluster.are_connected(old, other)
-                && cluster.are_cut(node, other)
-        };
-        let is_live = command.is_none()
-            && (cluster.siblings(node).iter().any(is_fed) || cluster.all().any(will_be_fed));
-        cluster.fire(Trigger::LiveMasterReplaced, node, is_live);
+        if let Some(old_master) = cluster.view.named(replaced)
+            && misses_epoch(cluster, node, old_master)
+        {
+            cluster.fire(Trigger::EpochUnannounced, node);
+        }
+        self.record_successor(cluster, replaced, Successor { node, by_takeover: is_takeover });
+
+        let state = &mut self.nodes[node.index()];
+        state.is_requesting = false;
+        state.too_old = None;
+    }
+
+    /// Examines a promotion by votes, which a manual failover may have requested.
+    fn on_election_won(&mut self, cluster: &mut ClusterState, node: NodeNo, replaced: NodeIx) {
+        let state = &self.nodes[node.index()];
+        if !state.is_requesting {
+            cluster.fire(Trigger::SecondElection, node);
+        }
+
+        match state.manual_failover(cluster.now) {
+            None => self.on_automatic_failover(cluster, node, replaced),
+            Some(AdminCommand::FailOver) => {
+                let view = cluster.view.node(node);
+                let old_master = cluster.view.named(replaced);
+                let has_yielded = old_master.is_some_and(|old| self.nodes[old.index()].has_yielded);
+                if !has_yielded && view.marks_failed(replaced) {
+                    // The command never reached the master, which leaves an ordinary election.
+                    self.on_automatic_failover(cluster, node, replaced);
+                } else if !view.master_link() {
+                    cluster.fire(Trigger::FailoverWithoutLink, node);
+                }
+            }
+            Some(_) => cluster.fire(Trigger::ForcedFailover, node),
+        }
+    }
+
+    fn on_automatic_failover(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        replaced: NodeIx,
+    ) {
+        cluster.fire(Trigger::AutomaticFailover, node);
+
+        let state = &self.nodes[node.index()];
+        if state.missed_sibling {
+            cluster.fire(Trigger::SiblingUnheard, node);
+        }
+        if state.rank > 0 {
+            cluster.fire(Trigger::LowerRankWins, node);
+        }
+        if keeps_a_replica(cluster, replaced, node) {
+            cluster.fire(Trigger::LiveMasterReplaced, node);
+        }
+
         // Only the masters' reports count, so a cut to another replica justifies no failover.
-        let mut deciders = cluster.owners().into_iter().chain([node]);
-        let is_reachable =
-            deciders.all(|peer| !cluster.is_up(peer) || cluster.are_connected(old, peer));
-        if command.is_none() && is_reachable {
+        let Some(old_master) = cluster.view.named(replaced) else { return };
+        if cluster.reaches_owners_and(old_master, node) {
             self.needless_failovers += 1;
-            cluster
-                .fire_everywhere(Trigger::RepeatedFailovers, self.needless_failovers >= REPEATED);
+            if self.needless_failovers >= REPEATED {
+                cluster.fire_everywhere(Trigger::RepeatedFailovers);
+            }
         }
+    }
+
+    /// Records the successor of a master, and checks for a TAKEOVER that races another promotion.
+    fn record_successor(
+        &mut self,
+        cluster: &mut ClusterState,
+        replaced: NodeIx,
+        successor: Successor,
+    ) {
+        let races_earlier_successor = self.successors.get(&replaced).is_some_and(|earlier| {
+            earlier.node != successor.node && (earlier.by_takeover || successor.by_takeover)
+        });
+        let takes_over_from_replica = successor.by_takeover && cluster.is_replica_id(replaced);
+        if races_earlier_successor || takes_over_from_replica {
+            cluster.fire(Trigger::RivalTakeover, successor.node);
+        }
+
+        self.successors.insert(replaced, successor);
     }
 }
 
 impl Candidacy {
     /// Returns the command of the manual failover that is in progress, if any.
-    fn manual(&self, now: Time) -> Option<AdminCommand> {
-        self.command.filter(|&(_, at)| now.since(at) <= MANUAL_FAILOVER).map(|(command, _)| command)
+    fn manual_failover(&self, now: Time) -> Option<AdminCommand> {
+        let (command, accepted_at) = self.command?;
+        (now.since(accepted_at) <= MANUAL_FAILOVER).then_some(command)
+    }
+
+    /// Returns true if the latest vote request was for `epoch`.
+    fn has_requested(&self, epoch: Epoch) -> bool {
+        self.last_request.is_some_and(|request| request.epoch == epoch)
     }
 
     /// Returns true if the retry time of the previous election has not passed yet (§8.2).
     fn must_wait(&self, cluster: &ClusterState, node: NodeNo) -> bool {
         let retry = cluster.node_timeout(node).times(4).max(Span::secs(4));
-        self.request.is_some_and(|(_, at)| cluster.now.since(at) <= retry)
+        self.last_request.is_some_and(|request| cluster.now.since(request.at) <= retry)
     }
 }
 
 /// Returns true if `peer` knows `master`, but with an older config epoch than the master has.
 fn misses_epoch(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> bool {
-    let (view, own) = (cluster.view.node(peer), cluster.view.node(master));
-    own.name()
-        .is_some_and(|name| view.knows(name) && view.config_epoch_of(name) < own.config_epoch())
+    let peer_view = cluster.view.node(peer);
+    let master_view = cluster.view.node(master);
+    let Some(name) = master_view.name() else { return false };
+    peer_view.knows(name) && peer_view.config_epoch_of(name) < master_view.config_epoch()
+}
+
+/// Returns true if the master that `winner` has replaced can go on replicating to another node.
+fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> bool {
+    let Some(old_master) = cluster.view.named(replaced) else { return false };
+    for sibling in cluster.siblings(winner) {
+        if cluster.master_of(sibling) == Some(replaced)
+            && cluster.are_connected(old_master, sibling)
+        {
+            return true;
+        }
+    }
+
+    // The old master's own predecessor can still rejoin as its replica.
+    cluster.all().any(|predecessor| {
+        cluster.node(predecessor).successor == Some(old_master)
+            && cluster.are_connected(old_master, predecessor)
+            && cluster.are_cut(winner, predecessor)
+    })
+}
+
+fn has_restarted_with_lost_slots(cluster: &ClusterState, node: NodeNo) -> bool {
+    cluster.node(node).is_restarted && cluster.is_replaced(node) && cluster.claims_slots(node)
+}
+
+fn shares_epoch_with_dead_master(cluster: &ClusterState, node: NodeNo) -> bool {
+    if !cluster.is_up(node) || !cluster.claims_slots(node) {
+        return false;
+    }
+
+    let epoch = cluster.view.node(node).config_epoch();
+    cluster
+        .all()
+        .filter(|&other| !cluster.is_up(other) && cluster.claims_slots(other))
+        .any(|dead| cluster.view.node(dead).config_epoch() == epoch)
+}
+
+fn old_data_trigger(cluster: &ClusterState, replica: NodeNo) -> Trigger {
+    match cluster.node(replica).unsynced {
+        Some(Unsynced::Demoted) => Trigger::DemotedDataTooOld,
+        Some(_) => Trigger::UnsyncedDataTooOld,
+        None => Trigger::DisconnectedDataTooOld,
+    }
+}
+
+fn unsynced_promotion_trigger(cluster: &ClusterState, replica: NodeNo) -> Option<Trigger> {
+    match cluster.node(replica).unsynced? {
+        Unsynced::Started => Some(Trigger::PromotedSinceStart),
+        Unsynced::Demoted => Some(Trigger::PromotedSinceDemotion),
+        Unsynced::Repointed => Some(Trigger::PromotedSinceReplicate),
+        Unsynced::Migrated => Some(Trigger::PromotedSinceMigration),
+        Unsynced::Followed => None,
+    }
 }

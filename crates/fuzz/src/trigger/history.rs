@@ -83,10 +83,10 @@ impl ClusterHistory {
         }
     }
 
-    pub(super) fn replay(&mut self, at: Time, what: &RecordPayload<'_>) {
+    pub(super) fn replay(&mut self, at: Time, event: &RecordPayload<'_>) {
         let cluster = &mut self.cluster;
         cluster.now = at;
-        match *what {
+        match *event {
             RecordPayload::Notice { node, ref notice } => {
                 self.members.notice(cluster, node, notice);
                 if cluster.node(node).is_loaded {
@@ -95,11 +95,11 @@ impl ClusterHistory {
                 }
             }
             _ => {
-                self.elections.process_event(cluster, what);
-                self.members.process_event(cluster, what);
+                self.elections.process_event(cluster, event);
+                self.members.process_event(cluster, event);
             }
         }
-        cluster.absorb(what);
+        cluster.absorb(event);
     }
 
     /// Adds the triggers that describe the final state, and returns those that concern `nodes`.
@@ -117,18 +117,14 @@ impl ClusterHistory {
 }
 
 impl ClusterState {
-    /// Records a trigger in the shard of `node` if `condition` is true.
-    pub(super) fn fire(&mut self, trigger: WeaknessTrigger, node: NodeNo, condition: bool) {
-        if condition {
-            self.fired.insert((trigger, Some(self.shard(node))));
-        }
+    /// Records a trigger in the shard of `node`.
+    pub(super) fn fire(&mut self, trigger: WeaknessTrigger, node: NodeNo) {
+        self.fired.insert((trigger, Some(self.shard(node))));
     }
 
-    /// Records a trigger that can affect any shard if `condition` is true.
-    pub(super) fn fire_everywhere(&mut self, trigger: WeaknessTrigger, condition: bool) {
-        if condition {
-            self.fired.insert((trigger, None));
-        }
+    /// Records a trigger that can affect any shard.
+    pub(super) fn fire_everywhere(&mut self, trigger: WeaknessTrigger) {
+        self.fired.insert((trigger, None));
     }
 
     /// Discards a trigger in the shard of `node`.
@@ -177,6 +173,16 @@ impl ClusterState {
         matches!(self.view.node(node).role(), NodeRole::Replica(_))
     }
 
+    /// Returns true if the node with this ID is a replica in its own view.
+    pub(super) fn is_replica_id(&self, id: NodeIx) -> bool {
+        self.view.named(id).is_some_and(|node| self.is_replica(node))
+    }
+
+    /// Returns true if `node` still acts as a master although another node has taken over.
+    pub(super) fn is_replaced(&self, node: NodeNo) -> bool {
+        self.node(node).successor.is_some()
+    }
+
     pub(super) fn master_of(&self, node: NodeNo) -> Option<NodeIx> {
         match self.view.node(node).role() {
             NodeRole::Replica(master) => master,
@@ -192,9 +198,17 @@ impl ClusterState {
 
     /// Returns the masters with slots that have not been replaced, including those that are down.
     pub(super) fn owners(&self) -> Vec<NodeNo> {
-        let is_owner =
-            |&node: &NodeNo| self.claims_slots(node) && self.node(node).successor.is_none();
-        self.all().filter(is_owner).collect()
+        self.all().filter(|&node| self.claims_slots(node) && !self.is_replaced(node)).collect()
+    }
+
+    pub(super) fn responsive(&self) -> impl Iterator<Item = NodeNo> {
+        self.all().filter(|&node| self.is_up(node))
+    }
+
+    /// Returns true if `node` is connected to all owners and to `observer`, as far as they are up.
+    pub(super) fn reaches_owners_and(&self, node: NodeNo, observer: NodeNo) -> bool {
+        let peers = self.owners().into_iter().chain([observer]);
+        peers.filter(|&peer| self.is_up(peer)).all(|peer| self.are_connected(node, peer))
     }
 
     pub(super) fn is_up(&self, node: NodeNo) -> bool {
@@ -211,36 +225,38 @@ impl ClusterState {
         is_cut(one, other) || is_cut(other, one)
     }
 
-    /// Returns true if no fault keeps a message from arriving at once. After a cut, a link needs
-    /// some time to reconnect or to retransmit.
+    /// Returns true if no fault keeps a message from arriving at once.
     pub(super) fn delivers(&self, from: NodeNo, to: NodeNo) -> bool {
-        let is_recovering = |from: NodeNo, to: NodeNo| {
-            let restored = self.restored.get(&(from.into(), to.into()));
-            restored.is_some_and(|&at| self.now.since(at) <= self.node_timeout(from))
-        };
         self.are_connected(from, to)
-            && !is_recovering(from, to)
-            && !is_recovering(to, from)
+            && !self.is_recovering(from, to)
+            && !self.is_recovering(to, from)
             && self.paths.between(from.into(), to.into()) == Path::default()
             && !self.held.contains(&(from, to))
+    }
+
+    /// Returns true shortly after a cut, when a link may still have to reconnect or to retransmit.
+    fn is_recovering(&self, from: NodeNo, to: NodeNo) -> bool {
+        let restored = self.restored.get(&(from.into(), to.into()));
+        restored.is_some_and(|&at| self.now.since(at) <= self.node_timeout(from))
     }
 
     pub(super) fn node_timeout(&self, node: NodeNo) -> Span {
         self.view.node(node).node_timeout().span()
     }
 
-    fn absorb(&mut self, what: &RecordPayload<'_>) {
-        match *what {
+    fn absorb(&mut self, event: &RecordPayload<'_>) {
+        match *event {
             RecordPayload::Started { node, incarnation, .. } => {
                 let history = &mut self.nodes[node.index()];
-                (history.is_loaded, history.is_restarted) = (false, incarnation > 0);
+                history.is_loaded = false;
+                history.is_restarted = incarnation > 0;
                 history.unsynced = Some(Unsynced::Started);
             }
             RecordPayload::Fault(fault) => self.absorb_fault(fault),
             RecordPayload::Notice { node, ref notice } => self.absorb_notice(node, notice),
             _ => {}
         }
-        self.view.absorb(what);
+        self.view.absorb(event);
     }
 
     fn absorb_fault(&mut self, fault: &Fault) {
@@ -254,6 +270,7 @@ impl ClusterState {
         }
     }
 
+    /// Tracks the shard, the sync state and the successor of each node.
     fn absorb_notice(&mut self, node: NodeNo, notice: &Notice) {
         let history = &mut self.nodes[node.index()];
         match *notice {
@@ -273,7 +290,9 @@ impl ClusterState {
                 history.next_unsynced = Some(Unsynced::Repointed);
             }
             Notice::Promoted { over, .. } => {
-                if let Some(old) = self.view.named(over).filter(|&old| !self.is_replica(old)) {
+                if let Some(old) = self.view.named(over)
+                    && !self.is_replica(old)
+                {
                     self.nodes[old.index()].successor = Some(node);
                 }
             }
@@ -288,16 +307,26 @@ impl ClusterState {
 
     /// Records that `node` has become a replica of `master`.
     fn follow(&mut self, node: NodeNo, master: Option<NodeNo>) {
-        let shard = master.map(|master| self.shard(master));
         let was_master = self.view.node(node).role() == NodeRole::Master;
         let history = &mut self.nodes[node.index()];
-        history.shards.extend(shard);
         history.successor = None;
-        let cause = history.next_unsynced.take().or(was_master.then_some(Unsynced::Demoted));
-        history.unsynced = cause.or(history.unsynced).or(Some(Unsynced::Followed));
-        // The predecessor has won its slots back.
-        if let Some(master) = master {
-            self.nodes[master.index()].successor.take_if(|successor| *successor == node);
+
+        // Keep the most specific reason why the node has to sync.
+        if history.next_unsynced.is_some() {
+            history.unsynced = history.next_unsynced.take();
+        } else if was_master {
+            history.unsynced = Some(Unsynced::Demoted);
+        } else if history.unsynced.is_none() {
+            history.unsynced = Some(Unsynced::Followed);
+        }
+
+        let Some(master) = master else { return };
+        let shard = self.shard(master);
+        self.nodes[node.index()].shards.push(shard);
+
+        // If the node follows the master that it had replaced, that master has won its slots back.
+        if self.node(master).successor == Some(node) {
+            self.nodes[master.index()].successor = None;
         }
     }
 }

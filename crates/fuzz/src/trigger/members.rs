@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trigger::WeaknessTrigger as Trigger;
 use crate::trigger::history::ClusterState;
+use crate::trigger::quorum::{
+    flags_as_failing, is_stranded, keeps_stale_fail, master_count, miscounts, serves_by_miscount,
+};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
@@ -55,212 +58,298 @@ impl MemberHistory {
         MemberHistory { nodes, unwanted: BTreeSet::new(), was_disrupted: false, healed: None }
     }
 
-    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, what: &RecordPayload<'_>) {
-        match *what {
+    /// Examines a fault, or the start or end of a process.
+    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, event: &RecordPayload<'_>) {
+        match *event {
             RecordPayload::Started { node, .. } => {
-                let own = &mut self.nodes[node.index()];
-                (own.started, own.has_been_ok) = (Some(cluster.now), false);
-                cluster.fire_everywhere(Trigger::AddressChanges, own.has_moved);
+                let state = &mut self.nodes[node.index()];
+                state.started = Some(cluster.now);
+                state.has_been_ok = false;
+                if state.has_moved {
+                    cluster.fire_everywhere(Trigger::AddressChanges);
+                }
             }
             RecordPayload::Ended { node, .. } if cluster.node(node).is_loaded => {
                 let view = cluster.view.node(node);
                 self.nodes[node.index()].before_restart =
                     Some((view.slots().clone(), view.config_epoch()));
             }
-            RecordPayload::Fault(&Fault::PowerOff(node)) => {
-                self.nodes[node.index()].was_powered_off = true;
-            }
-            RecordPayload::Fault(&Fault::Move(node, _)) => {
-                self.nodes[node.index()].has_moved = true;
-                let moved = self.nodes.iter().filter(|node| node.has_moved).count();
-                cluster.fire_everywhere(Trigger::SeveralAddressesChange, moved > 1);
-            }
-            RecordPayload::Fault(Fault::Heal | Fault::Mend(_)) => {
-                self.healed = Some(cluster.now);
-                let is_outdated = cluster.all().any(|node| serves_by_miscount(cluster, node));
-                cluster.fire_everywhere(Trigger::OutdatedMasterSet, is_outdated);
-            }
-            RecordPayload::Fault(Fault::Clock(..) | Fault::ClockJump(..)) => {
-                cluster.fire_everywhere(Trigger::ClockJumps, true);
-            }
+            RecordPayload::Fault(fault) => self.on_fault(cluster, fault),
             _ => {}
         }
     }
 
+    fn on_fault(&mut self, cluster: &mut ClusterState, fault: &Fault) {
+        match *fault {
+            Fault::PowerOff(node) => self.nodes[node.index()].was_powered_off = true,
+            Fault::Move(node, _) => {
+                self.nodes[node.index()].has_moved = true;
+                if self.nodes.iter().filter(|state| state.has_moved).count() > 1 {
+                    cluster.fire_everywhere(Trigger::SeveralAddressesChange);
+                }
+            }
+            Fault::Heal | Fault::Mend(_) => {
+                self.healed = Some(cluster.now);
+                if cluster.all().any(|node| serves_by_miscount(cluster, node)) {
+                    cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+                }
+            }
+            Fault::Clock(..) | Fault::ClockJump(..) => cluster.fire_everywhere(Trigger::ClockJumps),
+            _ => {}
+        }
+    }
+
+    /// Examines a notice from `node`, which may still be publishing the view that it started with.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
-        let own = &mut self.nodes[node.index()];
+        let state = &mut self.nodes[node.index()];
         let view = cluster.view.node(node);
         let is_loaded = cluster.node(node).is_loaded;
-        if is_loaded && !own.was_master {
-            own.was_master = view.role() == NodeRole::Master && view.known().len() > 0;
+        if is_loaded && !state.was_master {
+            state.was_master = view.role() == NodeRole::Master && view.known().len() > 0;
         }
+
         match *notice {
             Notice::Myself(name) if view.name().is_some_and(|old| old != name) => {
-                own.before_restart = None;
-                own.forgotten.clear();
-                cluster.fire_everywhere(Trigger::IdChanges, true);
+                state.before_restart = None;
+                state.forgotten.clear();
+                cluster.fire_everywhere(Trigger::IdChanges);
             }
-            Notice::AllTold if !is_loaded => self.load(cluster, node),
-            Notice::State { ok, why } => {
-                own.has_been_ok |= ok
-                    && matches!(why, Coverage::Served { masters, .. } if masters as usize >= cluster.owners().len());
-                self.was_disrupted |= matches!(why, Coverage::Minority { .. });
+            Notice::AllTold if !is_loaded => self.on_load(cluster, node),
+            Notice::State { ok: true, why: Coverage::Served { masters, .. } } => {
+                let knows_all_masters = masters as usize >= cluster.owners().len();
+                state.has_been_ok |= knows_all_masters;
             }
-            Notice::Obeyed(AdminCommand::Reset) => own.has_been_ok = false,
-            Notice::Slots { to, .. } if to.is_some() && to == view.name() => {
-                let is_alone = cluster.node(node).is_restarted && view.known().len() == 0;
-                cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots, is_alone);
+            Notice::State { why: Coverage::Minority { .. }, .. } | Notice::Stalled(_) => {
+                self.was_disrupted = true;
             }
-            Notice::Stalled(_) => self.was_disrupted = true,
-            Notice::Known(peer) => {
-                if let Some(at) = own.forgotten.remove(&peer) {
-                    if !is_loaded && own.was_powered_off {
-                        // The peer comes from nodes.conf, so the blacklist plays no part.
-                        return cluster.fire_everywhere(Trigger::ConfigRolledBack, true);
-                    }
-                    let has_restarted = own.started.is_some_and(|started| started >= at);
-                    cluster.fire_everywhere(Trigger::ForgetLostInRestart, has_restarted);
-                    let has_expired = cluster.now.since(at) >= BLACKLIST;
-                    cluster
-                        .fire_everywhere(Trigger::ForgetIncomplete, has_restarted || has_expired);
+            Notice::Obeyed(AdminCommand::Reset) => state.has_been_ok = false,
+            Notice::Slots { to: Some(owner), .. } if view.name() == Some(owner) => {
+                let has_restarted_alone =
+                    cluster.node(node).is_restarted && view.known().len() == 0;
+                if has_restarted_alone {
+                    cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots);
                 }
             }
+            Notice::Known(peer) => self.on_peer_added(cluster, node, peer),
             Notice::MasterLink { up: true } => {
-                own.synced = Some(cluster.now);
-                let master = cluster.master_of(node).map(|name| cluster.view.named(name));
-                let is_elsewhere = |master: NodeNo| {
-                    !cluster.view.node(master).is_running() || self.nodes[master.index()].has_moved
-                };
-                let is_stranger = is_loaded && master.is_some_and(|it| it.is_none_or(is_elsewhere));
-                cluster.fire(Trigger::SyncsFromStranger, node, is_stranger);
+                state.synced = Some(cluster.now);
+                if is_loaded && self.has_master_left_address(cluster, node) {
+                    cluster.fire(Trigger::SyncsFromStranger, node);
+                }
             }
-            _ if !is_loaded => {}
-            Notice::Loaded => {
-                let synced = own.synced;
-                let master = cluster.master_of(node).and_then(|name| cluster.view.named(name));
-                let has_restarted = master.is_some_and(|master| {
-                    let state = &self.nodes[master.index()];
-                    cluster.node(master).is_restarted
-                        && state.started > synced
-                        && !state.was_promoted
-                });
-                cluster.fire(Trigger::RestartLosesData, node, has_restarted);
+            _ if is_loaded => self.notice_after_load(cluster, node, notice),
+            _ => {}
+        }
+    }
+
+    /// Examines the notices that only count once `node` has published its initial view.
+    fn notice_after_load(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+        let view = cluster.view.node(node);
+        match *notice {
+            Notice::Loaded if self.has_master_restarted_since_sync(cluster, node) => {
+                cluster.fire(Trigger::RestartLosesData, node);
             }
             Notice::Ordered(AdminCommand::Forget(peer)) => {
-                let is_owner = view.owns_slots(peer)
-                    || cluster
-                        .view
-                        .named(peer)
-                        .is_some_and(|peer| cluster.owners().contains(&peer));
-                cluster.fire_everywhere(Trigger::OwnerForgotten, is_owner);
                 self.unwanted.insert(peer);
+                let is_actual_owner =
+                    cluster.view.named(peer).is_some_and(|peer| cluster.owners().contains(&peer));
+                if view.owns_slots(peer) || is_actual_owner {
+                    cluster.fire_everywhere(Trigger::OwnerForgotten);
+                }
             }
             Notice::Forgotten(peer) if self.unwanted.contains(&peer) => {
-                own.forgotten.insert(peer, cluster.now);
-                cluster.fire_everywhere(Trigger::OwnerForgotten, view.owns_slots(peer));
-            }
-            Notice::Promoted { .. } => {
-                own.was_promoted = true;
-                let is_unwanted = view.name().is_some_and(|name| self.unwanted.contains(&name));
-                cluster.fire_everywhere(Trigger::OwnerForgotten, is_unwanted);
-                cluster.fire_everywhere(
-                    Trigger::OutdatedMasterSet,
-                    self.has_outdated_quorum(cluster, node),
-                );
-            }
-            Notice::Migrated { from, .. } => {
-                let is_there = view.master_link()
-                    && cluster.view.named(from).is_some_and(|old| cluster.are_connected(node, old));
-                cluster.fire(Trigger::LeavesDeadMaster, node, !is_there);
-            }
-            Notice::Pfail { .. } => {
-                cluster.fire_everywhere(Trigger::SoleMasterSuspects, cluster.owners().len() == 1);
-            }
-            Notice::Fail { about, by } => {
-                let is_empty_master =
-                    cluster.master_of(node) == Some(about) && !view.owns_slots(about);
-                cluster.fire(Trigger::EmptyMasterFails, node, is_empty_master);
-                if let FailEvidence::Majority { needed, .. } = by {
-                    self.mark_failed(cluster, node, about, needed as usize);
+                self.nodes[node.index()].forgotten.insert(peer, cluster.now);
+                if view.owns_slots(peer) {
+                    cluster.fire_everywhere(Trigger::OwnerForgotten);
                 }
-                self.nodes[node.index()].missed_fails.remove(&about);
             }
-            Notice::Role { of, role } => self.change_role(cluster, node, of, role),
-            Notice::ConfigEpoch { of, epoch } => {
-                cluster.fire_everywhere(Trigger::StaleMessage, epoch < view.config_epoch_of(of));
+            Notice::Promoted { .. } => self.on_promotion(cluster, node),
+            Notice::Migrated { from, .. } => {
+                let reaches_old_master = view.master_link()
+                    && cluster.view.named(from).is_some_and(|old| cluster.are_connected(node, old));
+                if !reaches_old_master {
+                    cluster.fire(Trigger::LeavesDeadMaster, node);
+                }
+            }
+            Notice::Pfail { .. } if cluster.owners().len() == 1 => {
+                cluster.fire_everywhere(Trigger::SoleMasterSuspects);
+            }
+            Notice::Fail { about, by } => self.on_fail(cluster, node, about, by),
+            Notice::Role { of, role } => self.on_role_change(cluster, node, of, role),
+            Notice::ConfigEpoch { of, epoch } if epoch < view.config_epoch_of(of) => {
+                cluster.fire_everywhere(Trigger::StaleMessage);
             }
             _ => {}
         }
     }
 
+    /// Checks whether `node` has added a peer back that it had forgotten, and why.
+    fn on_peer_added(&mut self, cluster: &mut ClusterState, node: NodeNo, peer: NodeIx) {
+        let state = &mut self.nodes[node.index()];
+        let Some(forgotten_at) = state.forgotten.remove(&peer) else { return };
+
+        if !cluster.node(node).is_loaded && state.was_powered_off {
+            // The peer comes from nodes.conf, so the blacklist plays no part.
+            cluster.fire_everywhere(Trigger::ConfigRolledBack);
+            return;
+        }
+
+        let has_restarted = state.started.is_some_and(|started| started >= forgotten_at);
+        let has_ban_expired = cluster.now.since(forgotten_at) >= BLACKLIST;
+        if has_restarted {
+            cluster.fire_everywhere(Trigger::ForgetLostInRestart);
+        }
+        if has_restarted || has_ban_expired {
+            cluster.fire_everywhere(Trigger::ForgetIncomplete);
+        }
+    }
+
+    fn on_promotion(&mut self, cluster: &mut ClusterState, node: NodeNo) {
+        self.nodes[node.index()].was_promoted = true;
+
+        if cluster.view.node(node).name().is_some_and(|name| self.unwanted.contains(&name)) {
+            cluster.fire_everywhere(Trigger::OwnerForgotten);
+        }
+        if self.has_outdated_quorum(cluster, node) {
+            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+        }
+    }
+
+    /// Returns true if the master of `replica` has lost its ID, has stopped or has moved.
+    fn has_master_left_address(&self, cluster: &ClusterState, replica: NodeNo) -> bool {
+        let Some(master_id) = cluster.master_of(replica) else { return false };
+        let Some(master) = cluster.view.named(master_id) else { return true };
+        !cluster.view.node(master).is_running() || self.nodes[master.index()].has_moved
+    }
+
+    /// Returns true if the master of `replica` has restarted as a master since their last sync.
+    fn has_master_restarted_since_sync(&self, cluster: &ClusterState, replica: NodeNo) -> bool {
+        let Some(master_id) = cluster.master_of(replica) else { return false };
+        let Some(master) = cluster.view.named(master_id) else { return false };
+
+        let master_state = &self.nodes[master.index()];
+        cluster.node(master).is_restarted
+            && master_state.started > self.nodes[replica.index()].synced
+            && !master_state.was_promoted
+    }
+
+    /// Fires the triggers that describe the final state of the responsive nodes.
     pub(super) fn finish(&self, cluster: &mut ClusterState) {
-        let up: Vec<NodeNo> = cluster.all().filter(|&node| cluster.is_up(node)).collect();
         let owners = cluster.owners();
-        let mut forgotten_owners = Vec::new();
-        for &node in &up {
-            let (own, view) = (&self.nodes[node.index()], cluster.view.node(node));
-            let Some(name) = view.name() else { continue };
-            let peers = || up.iter().map(|&peer| cluster.view.node(peer));
-            let is_flagged = peers().any(|peer| peer.suspects(name) || peer.marks_failed(name));
-            let is_one_sided = peers().any(|peer| {
-                peer.name().is_some_and(|other| other != name && view.knows(other))
-                    && !peer.knows(name)
-            });
-            let is_orphaned = owners.contains(&node)
-                && !up.iter().any(|&peer| {
-                    cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, node)
-                });
-            for peer in own.forgotten.keys().filter_map(|&peer| cluster.view.named(peer)) {
-                if owners.contains(&node) && owners.contains(&peer) && !cluster.is_up(peer) {
-                    forgotten_owners.push(peer);
-                }
+        for node in cluster.all() {
+            if !cluster.is_up(node) {
+                continue;
             }
-            let misses_fail = own.missed_fails.iter().any(|&failed| view.owns_slots(failed));
-            let is_outdated = serves_by_miscount(cluster, node);
-            let is_incomplete = own.forgotten.is_empty()
-                && self.unwanted.iter().any(|&peer| peer != name && view.knows(peer));
-            let has_just_restarted = cluster.node(node).is_restarted
-                && own.started.is_some_and(|at| cluster.now.since(at) <= STARTUP);
-            // The master may have lost its slots, or gained this replica, after it failed.
-            let follows_empty_master = cluster
-                .master_of(node)
-                .is_some_and(|master| view.marks_failed(master) && !view.owns_slots(master));
-            cluster.fire(Trigger::EmptyMasterFails, node, follows_empty_master);
-            cluster.fire(Trigger::PartialPartition, node, is_stranded(cluster, node));
-            cluster.fire(Trigger::FailNotCleared, node, keeps_stale_fail(cluster, node));
-            cluster.fire(
-                Trigger::RestartLosesData,
-                node,
-                has_just_restarted && !cluster.is_replica(node) && !own.was_promoted,
-            );
-            for (trigger, condition) in [
-                (Trigger::FlaggedAfterReboot, own.was_powered_off && is_flagged),
-                (Trigger::OneSidedMembership, is_one_sided),
-                (Trigger::OrphanedMaster, is_orphaned),
-                (Trigger::MissedFail, misses_fail),
-                (Trigger::OutdatedMasterSet, is_outdated),
-                (Trigger::ForgetIncomplete, is_incomplete),
-            ] {
-                cluster.fire_everywhere(trigger, condition);
+            let Some(name) = cluster.view.node(node).name() else { continue };
+
+            self.check_final_failure_flags(cluster, node);
+            self.check_final_membership(cluster, node, name);
+            self.check_final_role(cluster, node);
+            if owners.contains(&node) {
+                self.check_final_owner(cluster, node, name, &owners);
             }
         }
-        for owner in forgotten_owners {
-            cluster.fire(Trigger::DeadOwnerForgotten, owner, true);
+    }
+
+    /// Checks for PFAIL and FAIL flags that are missing or stale at the end of the run.
+    fn check_final_failure_flags(&self, cluster: &mut ClusterState, node: NodeNo) {
+        let state = &self.nodes[node.index()];
+        if state.missed_fails.iter().any(|&failed| cluster.view.node(node).owns_slots(failed)) {
+            cluster.fire_everywhere(Trigger::MissedFail);
+        }
+        if state.was_powered_off
+            && cluster.responsive().any(|peer| flags_as_failing(cluster, peer, node))
+        {
+            cluster.fire_everywhere(Trigger::FlaggedAfterReboot);
+        }
+        if is_stranded(cluster, node) {
+            cluster.fire(Trigger::PartialPartition, node);
+        }
+        if keeps_stale_fail(cluster, node) {
+            cluster.fire(Trigger::FailNotCleared, node);
+        }
+    }
+
+    /// Checks whether `node`, whose ID is `name`, disagrees with its peers about the members.
+    fn check_final_membership(&self, cluster: &mut ClusterState, node: NodeNo, name: NodeIx) {
+        let view = cluster.view.node(node);
+        let is_one_sided = cluster.responsive().any(|peer| {
+            let peer_view = cluster.view.node(peer);
+            let knows_peer = peer_view.name().is_some_and(|id| id != name && view.knows(id));
+            knows_peer && !peer_view.knows(name)
+        });
+        let has_missed_forget = self.nodes[node.index()].forgotten.is_empty()
+            && self.unwanted.iter().any(|&peer| peer != name && view.knows(peer));
+
+        if is_one_sided {
+            cluster.fire_everywhere(Trigger::OneSidedMembership);
+        }
+        if has_missed_forget {
+            cluster.fire_everywhere(Trigger::ForgetIncomplete);
+        }
+        if serves_by_miscount(cluster, node) {
+            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+        }
+    }
+
+    /// Checks for a replica of a failed, empty master, and for a master that has just restarted.
+    fn check_final_role(&self, cluster: &mut ClusterState, node: NodeNo) {
+        // The master may have lost its slots, or gained this replica, after it failed.
+        let view = cluster.view.node(node);
+        if let Some(master) = cluster.master_of(node)
+            && view.marks_failed(master)
+            && !view.owns_slots(master)
+        {
+            cluster.fire(Trigger::EmptyMasterFails, node);
+        }
+
+        let state = &self.nodes[node.index()];
+        let has_just_restarted = cluster.node(node).is_restarted
+            && state.started.is_some_and(|started| cluster.now.since(started) <= STARTUP);
+        if has_just_restarted && !cluster.is_replica(node) && !state.was_promoted {
+            cluster.fire(Trigger::RestartLosesData, node);
+        }
+    }
+
+    /// Checks whether a slot owner has no reachable replica, or has forgotten a dead owner.
+    fn check_final_owner(
+        &self,
+        cluster: &mut ClusterState,
+        owner: NodeNo,
+        name: NodeIx,
+        owners: &[NodeNo],
+    ) {
+        let has_replica = cluster
+            .responsive()
+            .any(|peer| cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, owner));
+        if !has_replica {
+            cluster.fire_everywhere(Trigger::OrphanedMaster);
+        }
+
+        for &forgotten in self.nodes[owner.index()].forgotten.keys() {
+            let Some(peer) = cluster.view.named(forgotten) else { continue };
+            if owners.contains(&peer) && !cluster.is_up(peer) {
+                cluster.fire(Trigger::DeadOwnerForgotten, peer);
+            }
         }
     }
 
     /// Examines the view with which a process has started.
-    fn load(&mut self, cluster: &mut ClusterState, node: NodeNo) {
-        let (own, view) = (&mut self.nodes[node.index()], cluster.view.node(node));
+    fn on_load(&mut self, cluster: &mut ClusterState, node: NodeNo) {
         let is_master = !cluster.is_replica(node);
-        let is_older = own.before_restart.take().is_some_and(|(slots, epoch)| {
-            slots != *view.slots() || is_master && view.config_epoch() < epoch
-        });
-        own.was_promoted = false;
-        let is_restarted = cluster.node(node).is_restarted;
-        cluster.fire_everywhere(Trigger::ConfigRolledBack, is_older);
-        cluster.fire(Trigger::MasterRestarts, node, is_restarted && is_master);
-        if is_restarted && is_master {
+        let state = &mut self.nodes[node.index()];
+        state.was_promoted = false;
+
+        if let Some((old_slots, old_epoch)) = state.before_restart.take() {
+            let view = cluster.view.node(node);
+            let has_lost_epoch = is_master && view.config_epoch() < old_epoch;
+            if old_slots != *view.slots() || has_lost_epoch {
+                cluster.fire_everywhere(Trigger::ConfigRolledBack);
+            }
+        }
+
+        if is_master && cluster.node(node).is_restarted {
+            cluster.fire(Trigger::MasterRestarts, node);
             cluster.drop_promotion_triggers(node);
         }
     }
@@ -275,127 +364,110 @@ impl MemberHistory {
         miscounts(cluster, node) || (has_just_healed && has_small_quorum)
     }
 
-    /// Examines a FAIL that `node` has decided on the basis of failure reports.
-    fn mark_failed(
+    /// Examines the moment at which `node` marks `failed` as FAIL.
+    fn on_fail(
         &mut self,
         cluster: &mut ClusterState,
         node: NodeNo,
-        about: NodeIx,
-        needed: usize,
+        failed: NodeIx,
+        evidence: FailEvidence,
     ) {
-        let (view, owners) = (cluster.view.node(node), cluster.owners());
-        let reporters = view.reporters(about).filter_map(|name| cluster.view.named(name));
-        let is_slotless = reporters
-            .chain((!cluster.is_replica(node)).then_some(node))
-            .any(|reporter| !owners.contains(&reporter) && self.nodes[reporter.index()].was_master);
-        cluster.fire_everywhere(Trigger::SlotlessReport, is_slotless);
+        if cluster.master_of(node) == Some(failed) && !cluster.view.node(node).owns_slots(failed) {
+            cluster.fire(Trigger::EmptyMasterFails, node);
+        }
+
+        if let FailEvidence::Majority { needed, .. } = evidence {
+            self.check_quorum(cluster, node, failed, needed as usize);
+            self.record_missed_broadcast(cluster, node, failed);
+        }
+        self.nodes[node.index()].missed_fails.remove(&failed);
+    }
+
+    /// Examines a FAIL that `node` has decided on the basis of failure reports.
+    fn check_quorum(
+        &self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        failed: NodeIx,
+        quorum: usize,
+    ) {
+        if self.counts_slotless_report(cluster, node, failed) {
+            cluster.fire_everywhere(Trigger::SlotlessReport);
+        }
+
         let is_newcomer = !self.nodes[node.index()].has_been_ok;
-        cluster.fire_everywhere(
-            Trigger::NewcomerMarksFail,
-            is_newcomer && needed * 2 <= master_count(cluster),
-        );
-        cluster
-            .fire_everywhere(Trigger::OutdatedMasterSet, self.has_outdated_quorum(cluster, node));
-        let failed = cluster.view.named(about);
-        let is_healthy = failed.is_some_and(|failed| {
-            owners
-                .iter()
-                .chain([&node])
-                .all(|&peer| !cluster.is_up(peer) || cluster.are_connected(peer, failed))
-        });
-        cluster.fire_everywhere(Trigger::HealthyNodeFails, is_healthy && self.was_disrupted);
-        for peer in cluster.all().filter(|&peer| Some(peer) != failed) {
-            if !cluster.delivers(node, peer) && !cluster.view.node(peer).marks_failed(about) {
-                self.nodes[peer.index()].missed_fails.insert(about);
+        if is_newcomer && quorum < majority(master_count(cluster)) {
+            cluster.fire_everywhere(Trigger::NewcomerMarksFail);
+        }
+        if self.has_outdated_quorum(cluster, node) {
+            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+        }
+
+        if self.was_disrupted
+            && let Some(failed_node) = cluster.view.named(failed)
+            && cluster.reaches_owners_and(failed_node, node)
+        {
+            cluster.fire_everywhere(Trigger::HealthyNodeFails);
+        }
+    }
+
+    /// Returns true if `node` counts a report from a current or former master that has no slots.
+    fn counts_slotless_report(&self, cluster: &ClusterState, node: NodeNo, failed: NodeIx) -> bool {
+        let owners = cluster.owners();
+        let is_slotless = |reporter: NodeNo| {
+            !owners.contains(&reporter) && self.nodes[reporter.index()].was_master
+        };
+
+        // A master also counts its own suspicion.
+        if !cluster.is_replica(node) && is_slotless(node) {
+            return true;
+        }
+        let view = cluster.view.node(node);
+        view.reporters(failed).filter_map(|name| cluster.view.named(name)).any(is_slotless)
+    }
+
+    /// Records the peers that the FAIL broadcast from `sender` does not reach at once.
+    fn record_missed_broadcast(&mut self, cluster: &ClusterState, sender: NodeNo, failed: NodeIx) {
+        let failed_node = cluster.view.named(failed);
+        for peer in cluster.all().filter(|&peer| Some(peer) != failed_node) {
+            if !cluster.delivers(sender, peer) && !cluster.view.node(peer).marks_failed(failed) {
+                self.nodes[peer.index()].missed_fails.insert(failed);
             }
         }
     }
 
-    /// Examines a change to the role of `of` in the view of `node`.
-    fn change_role(&self, cluster: &mut ClusterState, node: NodeNo, of: NodeIx, role: NodeRole) {
-        let view = cluster.view.node(node);
-        let Some(subject) = cluster.view.named(of) else { return };
+    /// Examines a change to the role of `subject_id` in the view of `node`.
+    fn on_role_change(
+        &self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        subject_id: NodeIx,
+        role: NodeRole,
+    ) {
+        let Some(subject) = cluster.view.named(subject_id) else { return };
+
+        // Either the node starts to follow a replica, or its master becomes one.
         let follows_replica = match role {
-            NodeRole::Replica(Some(master)) if subject == node => {
-                cluster.view.named(master).is_some_and(|master| cluster.is_replica(master))
-            }
-            NodeRole::Replica(_) => cluster.master_of(node) == Some(of),
+            NodeRole::Replica(Some(master)) if subject == node => cluster.is_replica_id(master),
+            NodeRole::Replica(_) => cluster.master_of(node) == Some(subject_id),
             NodeRole::Master | NodeRole::Unknown => false,
         };
-        let actual = cluster.view.node(subject).role();
-        let is_stale = subject != node
-            && view.role_of(of) != NodeRole::Unknown
-            && cluster.node(subject).is_loaded
-            && !matches!(role, NodeRole::Replica(None) | NodeRole::Unknown)
-            && role != actual;
-        let was_promoted = self.nodes[subject.index()].was_promoted;
-        cluster.fire(Trigger::FollowsReplica, node, follows_replica);
-        cluster.fire_everywhere(Trigger::StaleMessage, is_stale);
-        let is_revived = is_stale && was_promoted && role == NodeRole::Master;
-        cluster.fire_everywhere(Trigger::SuccessorSeenAsMaster, is_revived);
+        if follows_replica {
+            cluster.fire(Trigger::FollowsReplica, node);
+        }
+
+        // Only a definite change to the known role of a peer can be compared with its actual role.
+        let was_known = cluster.view.node(node).role_of(subject_id) != NodeRole::Unknown;
+        let is_definite = matches!(role, NodeRole::Master | NodeRole::Replica(Some(_)));
+        if subject == node || !was_known || !is_definite || !cluster.node(subject).is_loaded {
+            return;
+        }
+
+        if role != cluster.view.node(subject).role() {
+            cluster.fire_everywhere(Trigger::StaleMessage);
+            if role == NodeRole::Master && self.nodes[subject.index()].was_promoted {
+                cluster.fire_everywhere(Trigger::SuccessorSeenAsMaster);
+            }
+        }
     }
-}
-
-/// Returns the number of masters with slots, including the IDs that no process has any more.
-fn master_count(cluster: &ClusterState) -> usize {
-    let owners = cluster.owners();
-    let voters = owners.iter().flat_map(|&owner| cluster.view.node(owner).voters());
-    let lost: BTreeSet<NodeIx> =
-        voters.filter(|&name| cluster.view.named(name).is_none()).collect();
-    owners.len() + lost.len()
-}
-
-/// Returns true if `node` is a master that flags too many masters to serve, while too few masters
-/// flag it to mark it as FAIL.
-fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
-    let view = cluster.view.node(node);
-    // A node that has lost nodes.conf claims slots, but under an ID that is not in the cluster.
-    let mut owners = cluster.owners();
-    owners.retain(|&owner| {
-        owner == node || cluster.view.node(owner).name().is_some_and(|name| view.knows(name))
-    });
-    let flags = |one: NodeNo, other: NodeNo| {
-        let (view, name) = (cluster.view.node(one), cluster.view.node(other).name());
-        name.is_some_and(|name| view.suspects(name) || view.marks_failed(name))
-    };
-    let reporters = owners.iter().filter(|&&owner| cluster.is_up(owner) && flags(owner, node));
-    owners.contains(&node)
-        && !view.state_ok()
-        && owners.iter().any(|&owner| cluster.are_cut(node, owner))
-        && owners.iter().filter(|&&owner| flags(node, owner)).count() * 2 >= owners.len()
-        && reporters.count() * 2 <= owners.len()
-}
-
-/// Returns true if `node` marks a master as FAIL that it cannot reach, although it is connected to
-/// a peer that reaches that master and does not flag it.
-fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
-    let is_stale = |&owner: &NodeNo| {
-        let Some(name) = cluster.view.node(owner).name() else { return false };
-        let has_cleared = |peer: NodeNo| {
-            cluster.are_connected(node, peer)
-                && cluster.are_connected(peer, owner)
-                && !cluster.view.node(peer).marks_failed(name)
-        };
-        cluster.view.node(node).marks_failed(name)
-            && cluster.are_cut(node, owner)
-            && cluster.all().any(has_cleared)
-    };
-    !cluster.view.node(node).state_ok() && cluster.owners().iter().any(is_stale)
-}
-
-fn serves_by_miscount(cluster: &ClusterState, node: NodeNo) -> bool {
-    cluster.view.node(node).state_ok() && cluster.claims_slots(node) && miscounts(cluster, node)
-}
-
-/// Returns true if `node` is cut off from a master, and counts different masters than that master.
-fn miscounts(cluster: &ClusterState, node: NodeNo) -> bool {
-    let voters = |node| BTreeSet::from_iter(cluster.view.node(node).voters());
-    let differs = |&other: &NodeNo| cluster.are_cut(node, other) && voters(other) != voters(node);
-    let own = voters(node);
-    // An ordinary failover on the other side only replaces a master that this node still counts.
-    let owners = cluster.owners();
-    let counts_replaced = own.iter().filter_map(|&name| cluster.view.named(name)).any(|master| {
-        master != node && !owners.contains(&master) && cluster.are_connected(node, master)
-    });
-    (own.len() != owners.len() || counts_replaced) && owners.iter().any(differs)
 }

@@ -9,6 +9,7 @@ mod elections;
 mod history;
 mod log;
 mod members;
+mod quorum;
 mod slots;
 
 use std::collections::BTreeSet;

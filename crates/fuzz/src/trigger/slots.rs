@@ -8,6 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_store::id::NodeIx;
+use sim_store::rules::majority;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
@@ -16,8 +17,12 @@ const WRITE_PAUSE: Span = Span::secs(10);
 /// A migration counts as running for this long after each of its steps.
 const STEP_INTERVAL: Span = Span::secs(1);
 
-/// The source and the target of a migration.
-type Route = (NodeNo, NodeNo);
+/// The two masters of a migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    source: NodeNo,
+    target: NodeNo,
+}
 
 #[derive(Debug, Clone, Copy)]
 struct SlotTransfer {
@@ -45,16 +50,18 @@ pub(super) struct MigrationHistory {
 }
 
 impl MigrationHistory {
+    /// Detects a master that regains a slot without having been a replica in between.
     fn track_lost_slots(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         match *notice {
             Notice::Slots { first, last, from, to: to @ Some(_) } => {
                 let myself = cluster.view.node(node).name();
                 if from == myself && !cluster.is_replica(node) {
                     self.lost.entry(node).or_default().insert_run(first, last);
-                } else if to == myself {
-                    let is_back =
-                        self.lost.get(&node).is_some_and(|lost| lost.touches(first, last));
-                    cluster.fire_everywhere(Trigger::SlotRegained, is_back);
+                } else if to == myself
+                    && let Some(lost) = self.lost.get(&node)
+                    && lost.touches(first, last)
+                {
+                    cluster.fire_everywhere(Trigger::SlotRegained);
                 }
             }
             Notice::Role { of, role: NodeRole::Replica(_) }
@@ -66,140 +73,242 @@ impl MigrationHistory {
         }
     }
 
+    /// Examines a command that `node` has executed, or a change to its view.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         self.track_lost_slots(cluster, node, notice);
-        let view = cluster.view.node(node);
-        let owner = |slot| view.slots().owner(slot).and_then(|name| cluster.view.named(name));
-        // A replica executes SETSLOT only to mirror its master.
-        let is_replica = cluster.is_replica(node);
+        self.track_demotions(cluster, node, notice);
+
         match *notice {
-            Notice::Obeyed(AdminCommand::ChangeSlots) => {
-                cluster.fire_everywhere(Trigger::ReplicaChangesSlots, is_replica);
-            }
-            Notice::Obeyed(AdminCommand::Import(slot)) if !is_replica => {
-                self.imports.insert((slot, node));
-                if let Some(from) = owner(slot) {
-                    self.step(
-                        cluster,
-                        slot,
-                        SlotTransfer { route: (from, node), is_assigned: false },
-                    );
-                }
-            }
-            Notice::Obeyed(AdminCommand::GiveSlot(slot, name)) if !is_replica => {
-                let Some(to) = cluster.view.named(name) else { return };
-                let open =
-                    self.transfers.get(&slot).map(|it| it.route).filter(|route| route.1 == to);
-                let route = open.or(owner(slot).filter(|&from| from != to).map(|from| (from, to)));
-                let to_replica =
-                    cluster.is_replica(to) || matches!(view.role_of(name), NodeRole::Replica(_));
-                cluster.fire_everywhere(Trigger::SlotGivenToReplica, to_replica);
-                let Some(route) = route else { return };
-                let [old, new] = [route.0, route.1].map(|it| cluster.view.node(it).config_epoch());
-                let is_imported = open.is_some() || self.imports.contains(&(slot, to));
-                let is_outranked = !is_imported && old >= new;
-                fire_on(cluster, Trigger::SlotGivenWithoutImport, route, is_outranked);
-                self.assign(cluster, node, slot, route);
-            }
+            Notice::Obeyed(command) => self.on_command(cluster, node, command),
             Notice::SlotMigration { from, begins: true, .. } => {
                 self.started.insert(from, cluster.now);
             }
-            Notice::Imported { from: name, first, .. } => {
-                let Some(from) = cluster.view.named(name) else { return };
-                let is_slow =
-                    self.started.get(&name).is_some_and(|&at| cluster.now.since(at) >= WRITE_PAUSE);
-                fire_on(cluster, Trigger::SlowAtomicMigration, (from, node), is_slow);
-                self.assign(cluster, node, first, (from, node));
+            Notice::Imported { from, first, .. } => {
+                self.on_atomic_import(cluster, node, from, first)
             }
-            Notice::Promoted { over, .. } => self.promote(cluster, node, over),
-            Notice::ConfigEpoch { of, epoch } if view.name() == Some(of) => {
+            Notice::Promoted { over, .. } => self.on_promotion(cluster, node, over),
+            Notice::ConfigEpoch { of, epoch } if cluster.view.node(node).name() == Some(of) => {
                 self.bumped.insert(node);
-                for &(from, to) in self.routes.keys().filter(|(from, _)| *from == node) {
-                    let is_higher = epoch >= cluster.view.node(to).config_epoch();
-                    fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, (from, to), is_higher);
+                for &route in self.routes.keys().filter(|route| route.source == node) {
+                    if epoch >= cluster.view.node(route.target).config_epoch() {
+                        fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, route);
+                    }
                 }
             }
-            Notice::Role { of, role: NodeRole::Replica(Some(successor)) }
-                if view.role_of(successor) == NodeRole::Master
-                    && view.owns_slots(of)
-                    && cluster.view.named(of).is_some_and(|old| cluster.is_replica(old)) =>
-            {
-                self.demoted.insert((node, of));
+            Notice::Slots { first, last, to: Some(owner), .. } => {
+                self.on_new_owner(cluster, first, last, owner);
             }
+            _ => {}
+        }
+    }
+
+    /// Checks whether `node` hands the slots of a demoted master over to its successor.
+    fn track_demotions(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+        let view = cluster.view.node(node);
+        match *notice {
+            Notice::Role { of: old_master, role: NodeRole::Replica(Some(successor)) } => {
+                let needs_handover = view.role_of(successor) == NodeRole::Master
+                    && view.owns_slots(old_master)
+                    && cluster.is_replica_id(old_master);
+                if needs_handover {
+                    self.demoted.insert((node, old_master));
+                }
+            }
+            // The batch of notices is complete, so any handover has happened by now.
             Notice::AllTold => {
-                let keeps =
-                    self.demoted.iter().any(|&(by, old)| by == node && view.owns_slots(old));
-                self.demoted.retain(|&(by, _)| by != node);
-                cluster.fire_everywhere(Trigger::HandoverSkipped, keeps);
+                let is_skipped = self
+                    .demoted
+                    .iter()
+                    .any(|&(observer, old_master)| observer == node && view.owns_slots(old_master));
+                if is_skipped {
+                    cluster.fire_everywhere(Trigger::HandoverSkipped);
+                }
+                self.demoted.retain(|&(observer, _)| observer != node);
             }
-            Notice::Slots { from: Some(old), to: None, .. } => {
-                let is_demoted = matches!(view.role_of(old), NodeRole::Replica(_));
-                cluster.fire_everywhere(Trigger::DemotionUnassignsSlots, is_demoted);
-            }
-            Notice::Slots { first, last, to: Some(name), .. } => {
-                let Some(new) = cluster.view.named(name) else { return };
-                for (_, &SlotTransfer { route, is_assigned }) in self.transfers.range(first..=last)
-                {
-                    if is_assigned && new != route.1 && cluster.shard(new) == cluster.shard(route.0)
-                    {
-                        let reverts = new == route.0 && self.bumped.contains(&new);
-                        fire_on(cluster, Trigger::ImportedSlotReverts, route, reverts);
-                        fire_on(cluster, Trigger::MigratedSlotHandedOver, route, new != route.0);
-                    }
+            Notice::Slots { from: Some(old_owner), to: None, .. } => {
+                if matches!(view.role_of(old_owner), NodeRole::Replica(_)) {
+                    cluster.fire_everywhere(Trigger::DemotionUnassignsSlots);
                 }
             }
             _ => {}
         }
     }
 
-    /// Records a step of a migration.
-    fn step(&mut self, cluster: &mut ClusterState, slot: Slot, transfer: SlotTransfer) {
-        let route @ (from, to) = transfer.route;
-        for (&other, &at) in &self.routes {
-            let overlaps = other != route && cluster.now.since(at) <= STEP_INTERVAL;
-            fire_on(cluster, Trigger::ConcurrentMigrations, route, overlaps);
-            fire_on(cluster, Trigger::ConcurrentMigrations, other, overlaps);
+    fn on_command(&mut self, cluster: &mut ClusterState, node: NodeNo, command: AdminCommand) {
+        // A replica executes SETSLOT only to mirror its master.
+        let is_replica = cluster.is_replica(node);
+        match command {
+            AdminCommand::ChangeSlots if is_replica => {
+                cluster.fire_everywhere(Trigger::ReplicaChangesSlots);
+            }
+            AdminCommand::Import(slot) if !is_replica => {
+                self.imports.insert((slot, node));
+                if let Some(source) = owner_seen_by(cluster, node, slot) {
+                    let route = Route { source, target: node };
+                    self.record_step(cluster, slot, SlotTransfer { route, is_assigned: false });
+                }
+            }
+            AdminCommand::GiveSlot(slot, target) if !is_replica => {
+                self.on_set_slot_node(cluster, node, slot, target);
+            }
+            _ => {}
         }
-        let is_replaced = |node| cluster.node(node).successor.is_some() || cluster.is_replica(node);
-        let (from_replaced, to_replaced) =
-            (is_replaced(from), cluster.node(to).successor.is_some());
-        fire_on(cluster, Trigger::MigrationFromReplaced, route, from_replaced);
-        fire_on(cluster, Trigger::MigrationToReplaced, route, to_replaced);
+    }
+
+    /// Examines a CLUSTER SETSLOT NODE that the master `node` has executed.
+    fn on_set_slot_node(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        slot: Slot,
+        target_id: NodeIx,
+    ) {
+        let Some(target) = cluster.view.named(target_id) else { return };
+        let seen_role = cluster.view.node(node).role_of(target_id);
+        if cluster.is_replica(target) || matches!(seen_role, NodeRole::Replica(_)) {
+            cluster.fire_everywhere(Trigger::SlotGivenToReplica);
+        }
+
+        // Usually, the command completes the slot's latest migration.
+        if let Some(transfer) = self.transfers.get(&slot)
+            && transfer.route.target == target
+        {
+            self.record_assignment(cluster, node, slot, transfer.route);
+            return;
+        }
+
+        // Otherwise, it takes the slot directly from its owner.
+        let Some(source) = owner_seen_by(cluster, node, slot) else { return };
+        if source == target {
+            return;
+        }
+        let route = Route { source, target };
+        if !self.imports.contains(&(slot, target)) && !target_has_higher_epoch(cluster, route) {
+            fire_on(cluster, Trigger::SlotGivenWithoutImport, route);
+        }
+        self.record_assignment(cluster, node, slot, route);
+    }
+
+    /// Examines the completion of an atomic migration on its target.
+    fn on_atomic_import(
+        &mut self,
+        cluster: &mut ClusterState,
+        target: NodeNo,
+        source_id: NodeIx,
+        first_slot: Slot,
+    ) {
+        let Some(source) = cluster.view.named(source_id) else { return };
+        let route = Route { source, target };
+
+        if let Some(&started) = self.started.get(&source_id)
+            && cluster.now.since(started) >= WRITE_PAUSE
+        {
+            fire_on(cluster, Trigger::SlowAtomicMigration, route);
+        }
+        self.record_assignment(cluster, target, first_slot, route);
+    }
+
+    /// Checks whether a change of owner returns migrated slots to the shard that they came from.
+    fn on_new_owner(&self, cluster: &mut ClusterState, first: Slot, last: Slot, owner_id: NodeIx) {
+        let Some(owner) = cluster.view.named(owner_id) else { return };
+        for (_, transfer) in self.transfers.range(first..=last) {
+            let route = transfer.route;
+            let is_back_in_source_shard = transfer.is_assigned
+                && owner != route.target
+                && cluster.shard(owner) == cluster.shard(route.source);
+            if !is_back_in_source_shard {
+                continue;
+            }
+
+            if owner != route.source {
+                fire_on(cluster, Trigger::MigratedSlotHandedOver, route);
+            } else if self.bumped.contains(&owner) {
+                fire_on(cluster, Trigger::ImportedSlotReverts, route);
+            }
+        }
+    }
+
+    /// Records a step of a migration.
+    fn record_step(&mut self, cluster: &mut ClusterState, slot: Slot, transfer: SlotTransfer) {
+        let route = transfer.route;
+        for (&other, &last_step) in &self.routes {
+            if other != route && cluster.now.since(last_step) <= STEP_INTERVAL {
+                fire_on(cluster, Trigger::ConcurrentMigrations, route);
+                fire_on(cluster, Trigger::ConcurrentMigrations, other);
+            }
+        }
+
+        if cluster.is_replaced(route.source) || cluster.is_replica(route.source) {
+            fire_on(cluster, Trigger::MigrationFromReplaced, route);
+        }
+        if cluster.is_replaced(route.target) {
+            fire_on(cluster, Trigger::MigrationToReplaced, route);
+        }
+
         self.routes.insert(route, cluster.now);
         self.transfers.insert(slot, transfer);
     }
 
     /// Records that `node` has assigned a slot to the target of `route`.
-    fn assign(&mut self, cluster: &mut ClusterState, node: NodeNo, slot: Slot, route: Route) {
-        self.step(cluster, slot, SlotTransfer { route, is_assigned: true });
+    fn record_assignment(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        slot: Slot,
+        route: Route,
+    ) {
+        self.record_step(cluster, slot, SlotTransfer { route, is_assigned: true });
+
         let owners = cluster.owners();
         let reachable = owners.iter().filter(|&&owner| cluster.are_connected(node, owner)).count();
-        fire_on(cluster, Trigger::MigrationInMinority, route, reachable * 2 <= owners.len());
-        let [old, new] = [route.0, route.1].map(|node| cluster.view.node(node).config_epoch());
-        fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, route, old >= new);
+        if reachable < majority(owners.len()) {
+            fire_on(cluster, Trigger::MigrationInMinority, route);
+        }
+        if !target_has_higher_epoch(cluster, route) {
+            fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, route);
+        }
     }
 
-    fn promote(&self, cluster: &mut ClusterState, node: NodeNo, over: NodeIx) {
-        let Some(old) = cluster.view.named(over) else { return };
+    /// Checks whether the promoted `node` knows the outcome of its old master's migrations.
+    fn on_promotion(&self, cluster: &mut ClusterState, node: NodeNo, replaced: NodeIx) {
+        let Some(old_master) = cluster.view.named(replaced) else { return };
         for (&slot, &SlotTransfer { route, is_assigned }) in &self.transfers {
-            let inherits = cluster.view.node(node).slots().owner(slot) == Some(over);
-            let (is_source, is_target) = (route.0 == old, route.1 == old);
-            let is_unfinished =
-                is_source && (inherits || !is_assigned) || is_target && !(inherits && is_assigned);
-            fire_on(cluster, Trigger::FailoverAfterMigration, route, is_unfinished);
-            fire_on(
-                cluster,
-                Trigger::MigrationFromReplaced,
-                route,
-                is_source && is_assigned && inherits,
-            );
-            fire_on(cluster, Trigger::MigrationToReplaced, route, is_target && !inherits);
+            let inherits_slot = cluster.view.node(node).slots().owner(slot) == Some(replaced);
+
+            // After a completed migration, the source's successor must not inherit the slot.
+            if route.source == old_master {
+                if !is_assigned || inherits_slot {
+                    fire_on(cluster, Trigger::FailoverAfterMigration, route);
+                }
+                if is_assigned && inherits_slot {
+                    fire_on(cluster, Trigger::MigrationFromReplaced, route);
+                }
+            }
+
+            // The target's successor must inherit it.
+            if route.target == old_master {
+                if !is_assigned || !inherits_slot {
+                    fire_on(cluster, Trigger::FailoverAfterMigration, route);
+                }
+                if !inherits_slot {
+                    fire_on(cluster, Trigger::MigrationToReplaced, route);
+                }
+            }
         }
     }
 }
 
 /// Records a trigger in the shards of the source and the target.
-fn fire_on(cluster: &mut ClusterState, trigger: Trigger, route: Route, condition: bool) {
-    cluster.fire(trigger, route.0, condition);
-    cluster.fire(trigger, route.1, condition);
+fn fire_on(cluster: &mut ClusterState, trigger: Trigger, route: Route) {
+    cluster.fire(trigger, route.source);
+    cluster.fire(trigger, route.target);
+}
+
+fn owner_seen_by(cluster: &ClusterState, node: NodeNo, slot: Slot) -> Option<NodeNo> {
+    let owner = cluster.view.node(node).slots().owner(slot)?;
+    cluster.view.named(owner)
+}
+
+fn target_has_higher_epoch(cluster: &ClusterState, route: Route) -> bool {
+    cluster.view.node(route.target).config_epoch() > cluster.view.node(route.source).config_epoch()
 }

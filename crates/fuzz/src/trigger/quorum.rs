@@ -1,0 +1,103 @@
+//! Compares a node's failure flags and its set of masters with the actual state of the cluster.
+
+use std::collections::BTreeSet;
+
+use crate::trigger::history::ClusterState;
+use sim_engine::network::NodeNo;
+use sim_store::id::NodeIx;
+use sim_store::rules::majority;
+
+/// Returns the number of masters with slots, including the IDs that no process has any more.
+pub(super) fn master_count(cluster: &ClusterState) -> usize {
+    let owners = cluster.owners();
+    let voters = owners.iter().flat_map(|&owner| cluster.view.node(owner).voters());
+    let lost: BTreeSet<NodeIx> =
+        voters.filter(|&name| cluster.view.named(name).is_none()).collect();
+    owners.len() + lost.len()
+}
+
+/// Returns true if `node` is a master that flags too many masters to serve, while too few masters
+/// flag it to mark it as FAIL.
+pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
+    let view = cluster.view.node(node);
+    if view.state_ok() {
+        return false;
+    }
+
+    // A node that has lost nodes.conf claims slots, but under an ID that is not in the cluster.
+    let mut owners = cluster.owners();
+    owners.retain(|&owner| {
+        owner == node || cluster.view.node(owner).name().is_some_and(|name| view.knows(name))
+    });
+    let is_cut_off = owners.iter().any(|&owner| cluster.are_cut(node, owner));
+    if !owners.contains(&node) || !is_cut_off {
+        return false;
+    }
+
+    let quorum = majority(owners.len());
+    let reachable = owners.iter().filter(|&&owner| !flags_as_failing(cluster, node, owner)).count();
+    let reporters = owners
+        .iter()
+        .filter(|&&owner| cluster.is_up(owner) && flags_as_failing(cluster, owner, node))
+        .count();
+    reachable < quorum && reporters < quorum
+}
+
+/// Returns true if `observer` flags `subject` as PFAIL or FAIL.
+pub(super) fn flags_as_failing(cluster: &ClusterState, observer: NodeNo, subject: NodeNo) -> bool {
+    let Some(name) = cluster.view.node(subject).name() else { return false };
+    let view = cluster.view.node(observer);
+    view.suspects(name) || view.marks_failed(name)
+}
+
+/// Returns true if `node` marks a master as FAIL that it cannot reach, although it is connected to
+/// a peer that reaches that master and does not flag it.
+pub(super) fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
+    let view = cluster.view.node(node);
+    if view.state_ok() {
+        return false;
+    }
+
+    for owner in cluster.owners() {
+        let Some(name) = cluster.view.node(owner).name() else { continue };
+        if !view.marks_failed(name) || !cluster.are_cut(node, owner) {
+            continue;
+        }
+
+        for peer in cluster.all() {
+            let is_bridge = cluster.are_connected(node, peer) && cluster.are_connected(peer, owner);
+            if is_bridge && !cluster.view.node(peer).marks_failed(name) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+pub(super) fn serves_by_miscount(cluster: &ClusterState, node: NodeNo) -> bool {
+    cluster.view.node(node).state_ok() && cluster.claims_slots(node) && miscounts(cluster, node)
+}
+
+/// Returns true if `node` is cut off from a master, and counts different masters than that master.
+pub(super) fn miscounts(cluster: &ClusterState, node: NodeNo) -> bool {
+    let counted = counted_masters(cluster, node);
+    let owners = cluster.owners();
+
+    // An ordinary failover on the other side only replaces a master that this node still counts.
+    let reaches_former_owner = counted
+        .iter()
+        .filter_map(|&name| cluster.view.named(name))
+        .filter(|&master| master != node && !owners.contains(&master))
+        .any(|master| cluster.are_connected(node, master));
+    if counted.len() == owners.len() && !reaches_former_owner {
+        return false;
+    }
+
+    owners
+        .iter()
+        .any(|&owner| cluster.are_cut(node, owner) && counted_masters(cluster, owner) != counted)
+}
+
+fn counted_masters(cluster: &ClusterState, node: NodeNo) -> BTreeSet<NodeIx> {
+    BTreeSet::from_iter(cluster.view.node(node).voters())
+}
