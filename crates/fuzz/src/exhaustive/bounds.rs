@@ -29,6 +29,21 @@ pub struct DurationGrid {
     pub runs: u32,
 }
 
+impl DurationGrid {
+    fn default_for(partitions: u8) -> DurationGrid {
+        match partitions {
+            1 => DurationGrid::new(&[500, 1_000, 1_500, 2_000, 5_000, 30_000], 3),
+            _ => DurationGrid::new(&[1_500, 5_000], 1),
+        }
+    }
+
+    /// Returns a grid of these `thousandths` of the node timeout, plus a permanent partition.
+    fn new(thousandths: &[u32], runs: u32) -> DurationGrid {
+        let finite = thousandths.iter().copied().map(NodeTimeouts).map(PartitionDuration::For);
+        DurationGrid { durations: finite.chain([PartitionDuration::Forever]).collect(), runs }
+    }
+}
+
 impl SearchBounds {
     /// Returns the default bounds for schedules of up to `partitions` partitions.
     ///
@@ -37,16 +52,8 @@ impl SearchBounds {
     /// replica migration.
     #[must_use]
     pub fn up_to(partitions: u8) -> SearchBounds {
-        let grid = |length| {
-            let (thousandths, runs): (&[u32], _) = match length {
-                1 => (&[500, 1_000, 1_500, 2_000, 5_000, 30_000], 3),
-                _ => (&[1_500, 5_000], 1),
-            };
-            let finite = thousandths.iter().map(|&it| PartitionDuration::For(NodeTimeouts(it)));
-            DurationGrid { durations: finite.chain([PartitionDuration::Forever]).collect(), runs }
-        };
         SearchBounds {
-            grids: (1..=partitions).map(grid).collect(),
+            grids: (1..=partitions).map(DurationGrid::default_for).collect(),
             shapes: PartitionShape::ALL.into(),
             gaps: [PartitionGap::Healed(NodeTimeouts(0)), PartitionGap::Overlap].into(),
             unit: PartitionUnit::Node,
@@ -69,7 +76,8 @@ impl NodeTimeouts {
     fn parse(text: &str) -> Option<NodeTimeouts> {
         let number = text.strip_suffix(['T', 't']).unwrap_or(text);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-        let is_number = |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_digit());
+        let is_number =
+            |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
         if !is_number(whole) || !is_number(fraction) || fraction.len() > 3 {
             return None;
         }

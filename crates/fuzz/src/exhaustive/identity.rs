@@ -45,11 +45,10 @@ pub(super) fn distinguishes_nodes(plan: &Plan, numbering: Numbering) -> bool {
 
 /// Returns the class of each shard in `plan.masters`.
 pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass> {
-    // A single key or slot can decide whether a count crosses a threshold.
+    // A single key or slot can decide whether a count crosses a threshold. If the script checks
+    // such a count, each shard gets a class of its own.
     let is_size_decisive = numbering == Numbering::Current
-        && plan.steps.iter().any(|planned| {
-            matches!(&planned.step, Step::ExpectWorkload(_, assertion) if !tests_for_zero(assertion))
-        });
+        && plan.steps.iter().any(|planned| checks_threshold(&planned.step));
 
     let mut classes = Vec::new();
     for shard in &plan.masters {
@@ -61,6 +60,7 @@ pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass
         });
     }
 
+    // Compare the shards' key counts. The original numbering only checks whether there are any keys.
     for workload in &plan.workloads {
         let counts = key_counts(&workload.settings, &plan.masters);
         for (class, &count) in classes.iter_mut().zip(&counts) {
@@ -71,6 +71,10 @@ pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass
         }
     }
     classes
+}
+
+fn checks_threshold(step: &Step) -> bool {
+    matches!(step, Step::ExpectWorkload(_, assertion) if !tests_for_zero(assertion))
 }
 
 /// Returns true if an assertion only depends on whether its figure is zero.

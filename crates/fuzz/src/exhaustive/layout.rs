@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use crate::exhaustive::bounds::PartitionUnit;
+use crate::exhaustive::identity::ShardClass;
 use crate::exhaustive::symmetry::{LabelledGraph, first_equal};
 use crate::exhaustive::{Equivalence, Numbering, identity};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::FormedMaster;
 use sim_node::config::Config;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, ServerChoice};
 use sim_scenario::roster::GroupKind;
 
 /// The nodes of a cluster and the relations between them.
@@ -35,53 +35,24 @@ impl ClusterLayout {
         unit: PartitionUnit,
         numbering: Numbering,
     ) -> Option<ClusterLayout> {
-        // Listing the nodes shard by shard lets the search for symmetries reject candidates early.
-        let nodes: Vec<(NodeNo, &FormedMaster)> = (plan.masters.iter())
-            .flat_map(|shard| {
-                [&shard.node].into_iter().chain(&shard.replicas).map(move |&node| (node, shard))
-            })
-            .collect();
         let units = units(plan, members, unit)?;
-        let unit_of = |&(node, _): &(NodeNo, _)| units.iter().position(|it| it.contains(&node));
-        let unit_of: Vec<Option<usize>> = nodes.iter().map(unit_of).collect();
 
-        let is_anonymous = !identity::distinguishes_nodes(plan, numbering)
-            && unit_of.iter().flatten().count() == members.len();
-        let masters = plan.masters.iter().map(|shard| shard.node);
-        let classes: BTreeMap<_, _> =
-            masters.zip(identity::shard_classes(plan, numbering)).collect();
-        let colour = |&(node, shard): &(NodeNo, &FormedMaster)| {
-            let own = &plan.nodes[node.index()];
-            let is_beside = |site| site == Site::Beside(node) || site == Site::Node(node);
-            let workloads = plan.workloads.iter().map(|workload| is_beside(workload.settings.site));
-            (
-                (!is_anonymous).then_some(node),
-                (node == shard.node, members.contains(&node), &classes[&shard.node]),
-                Config { port: 0, lines: Vec::new(), ..own.config.clone() },
-                (own.clock_offset, &own.nodes_conf, own.server.as_ref().map(|it| &it.value)),
-                workloads.collect::<Vec<_>>(),
-            )
-        };
-        let colours = first_equal(&nodes.iter().map(colour).collect::<Vec<_>>());
-        let mut graph = LabelledGraph::new(nodes.len(), |from, to| match from == to {
-            true => colours[from] as u32,
-            false => u32::from(nodes[from].1.node == nodes[to].1.node),
-        });
-        if graph.is_searchable() {
-            let ip = |vertex: usize| plan.nodes[nodes[vertex].0.index()].address.ip();
-            graph = graph.with(|from, to| ip(from) == ip(to));
-            graph = graph.with(|from, to| unit_of[from] == unit_of[to]);
-            for (_, kind) in GroupKind::ALL {
-                graph = graph.with(|from, to| {
-                    let has_both = |group: &[NodeNo]| {
-                        group.contains(&nodes[from].0) && group.contains(&nodes[to].0)
-                    };
-                    groups(plan, kind).any(has_both)
-                });
+        // Listing the nodes shard by shard lets the search for symmetries reject candidates early.
+        let mut vertices = Vec::new();
+        for shard in &plan.masters {
+            for &node in std::iter::once(&shard.node).chain(&shard.replicas) {
+                let unit = units.iter().position(|unit| unit.contains(&node));
+                vertices.push(Vertex { node, master: shard.node, unit });
             }
         }
-        let master_of = nodes.iter().map(|(_, shard)| shard.node).collect();
-        Some(ClusterLayout { units, unit_of, master_of, graph })
+
+        let colours = colours(plan, &vertices, members, numbering);
+        Some(ClusterLayout {
+            units,
+            unit_of: vertices.iter().map(|vertex| vertex.unit).collect(),
+            master_of: vertices.iter().map(|vertex| vertex.master).collect(),
+            graph: placement_graph(plan, &vertices, &colours),
+        })
     }
 
     /// Returns the widest kind of swap among the symmetries that change a partition.
@@ -95,29 +66,128 @@ impl ClusterLayout {
             }
         }
 
+        if !moves_unit {
+            return Equivalence::Nothing;
+        }
+        if !moves_shard {
+            return Equivalence::Replicas;
+        }
         match numbering {
-            _ if !moves_unit => Equivalence::Nothing,
-            _ if !moves_shard => Equivalence::Replicas,
             Numbering::Current => Equivalence::SimilarShards,
             Numbering::Original => Equivalence::ShardsOfAnySize,
         }
     }
 }
 
+/// A node of the cluster that is formed when the plan starts.
+struct Vertex {
+    node: NodeNo,
+    master: NodeNo,
+    /// `None` if the node is down.
+    unit: Option<usize>,
+}
+
+/// The properties that two nodes must share to be interchangeable.
+#[derive(PartialEq)]
+struct NodeTraits<'a> {
+    /// The node itself, if no two nodes are alike.
+    identity: Option<NodeNo>,
+    is_master: bool,
+    is_running: bool,
+    shard_class: &'a ShardClass,
+    config: Config,
+    clock_offset: i64,
+    nodes_conf: Option<&'a str>,
+    server: Option<&'a ServerChoice>,
+    /// For each workload, whether its clients run at this node.
+    has_clients: Vec<bool>,
+}
+
+/// Returns a number for each vertex, which is equal for nodes with the same traits.
+fn colours(
+    plan: &Plan,
+    vertices: &[Vertex],
+    members: &[NodeNo],
+    numbering: Numbering,
+) -> Vec<usize> {
+    // A member that joins during the setup has no vertex, so no symmetry can be trusted.
+    let running = vertices.iter().filter(|vertex| vertex.unit.is_some()).count();
+    let all_differ = identity::distinguishes_nodes(plan, numbering) || running != members.len();
+
+    let masters = plan.masters.iter().map(|shard| shard.node);
+    let classes: BTreeMap<_, _> = masters.zip(identity::shard_classes(plan, numbering)).collect();
+
+    let mut traits = Vec::new();
+    for &Vertex { node, master, .. } in vertices {
+        let planned = &plan.nodes[node.index()];
+        let client_sites = plan.workloads.iter().map(|workload| workload.settings.site);
+        traits.push(NodeTraits {
+            identity: all_differ.then_some(node),
+            is_master: node == master,
+            is_running: members.contains(&node),
+            shard_class: &classes[&master],
+            config: Config { port: 0, lines: Vec::new(), ..planned.config.clone() },
+            clock_offset: planned.clock_offset,
+            nodes_conf: planned.nodes_conf.as_deref(),
+            server: planned.server.as_ref().map(|server| &server.value),
+            has_clients: client_sites
+                .map(|site| site == Site::Beside(node) || site == Site::Node(node))
+                .collect(),
+        });
+    }
+    first_equal(&traits)
+}
+
+/// Builds the graph whose edges record which nodes share a shard, IP address, unit, host or zone.
+fn placement_graph(plan: &Plan, vertices: &[Vertex], colours: &[usize]) -> LabelledGraph {
+    // The label of a loop is the colour of its vertex.
+    let mut graph = LabelledGraph::new(vertices.len(), |from, to| {
+        if from == to {
+            colours[from] as u32
+        } else {
+            u32::from(vertices[from].master == vertices[to].master)
+        }
+    });
+    if !graph.is_searchable() {
+        return graph;
+    }
+
+    let ip = |vertex: usize| plan.nodes[vertices[vertex].node.index()].address.ip();
+    graph = graph.with(|from, to| ip(from) == ip(to));
+    graph = graph.with(|from, to| vertices[from].unit == vertices[to].unit);
+    for (_, kind) in GroupKind::ALL {
+        graph =
+            graph.with(|from, to| share_group(plan, kind, vertices[from].node, vertices[to].node));
+    }
+    graph
+}
+
+fn share_group(plan: &Plan, kind: GroupKind, node: NodeNo, peer: NodeNo) -> bool {
+    groups(plan, kind).any(|group| group.contains(&node) && group.contains(&peer))
+}
+
 fn groups(plan: &Plan, kind: GroupKind) -> impl Iterator<Item = &[NodeNo]> {
     plan.roster.group_names(kind).map(move |name| plan.roster.group(kind, name))
 }
 
+/// Groups `members` by `unit`. Returns `None` if one of them has no such host or zone.
 fn units(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec<NodeNo>>> {
     let kind = match unit {
         PartitionUnit::Node => return Some(members.iter().map(|&node| vec![node]).collect()),
         PartitionUnit::Host => GroupKind::Host,
         PartitionUnit::Zone => GroupKind::Zone,
     };
-    let group = |node| groups(plan, kind).position(|group| group.contains(node));
-    let first = first_equal(&members.iter().map(group).collect::<Option<Vec<_>>>()?);
+
+    let mut group_indices = Vec::new();
+    for node in members {
+        group_indices.push(groups(plan, kind).position(|group| group.contains(node))?);
+    }
+
+    // Collect each group at the index of its first member, which keeps the members' order.
     let mut units = vec![Vec::new(); members.len()];
-    members.iter().zip(first).for_each(|(&node, first)| units[first].push(node));
+    for (&node, first_member) in members.iter().zip(first_equal(&group_indices)) {
+        units[first_member].push(node);
+    }
     units.retain(|unit| !unit.is_empty());
     Some(units)
 }

@@ -27,43 +27,57 @@ pub(super) struct UnitSplit {
 }
 
 impl UnitSplit {
-    fn new(shape: PartitionShape, one: u32, other: u32) -> UnitSplit {
-        let is_ordered = (one.count_ones(), one) < (other.count_ones(), other);
-        match is_ordered || shape == PartitionShape::OneWay {
-            true => UnitSplit { shape, near: one, far: other },
-            false => UnitSplit { shape, near: other, far: one },
+    fn new(shape: PartitionShape, from: u32, to: u32) -> UnitSplit {
+        let is_ordered = (from.count_ones(), from) < (to.count_ones(), to);
+        if is_ordered || shape == PartitionShape::OneWay {
+            UnitSplit { shape, near: from, far: to }
+        } else {
+            UnitSplit { shape, near: to, far: from }
         }
     }
 
     /// Returns the number of partitions of `units` units, saturating at `u64::MAX`.
     pub(super) fn count(shapes: &BTreeSet<PartitionShape>, units: usize) -> u64 {
-        let halves = |units: usize| 2_u64.saturating_pow(units.saturating_sub(1) as u32) - 1;
-        let count = |shape: &PartitionShape| match shape {
-            PartitionShape::TwoWay => halves(units),
-            PartitionShape::OneWay => halves(units).saturating_mul(2),
-            PartitionShape::Bridged => halves(units.saturating_sub(1)).saturating_mul(units as u64),
-        };
-        shapes.iter().map(count).fold(0, u64::saturating_add)
+        let counts = shapes.iter().map(|shape| match shape {
+            PartitionShape::TwoWay => bipartitions(units),
+            PartitionShape::OneWay => bipartitions(units).saturating_mul(2),
+            // Any unit can be the bridge between the others.
+            PartitionShape::Bridged => {
+                bipartitions(units.saturating_sub(1)).saturating_mul(units as u64)
+            }
+        });
+        counts.fold(0, u64::saturating_add)
     }
 
     /// Returns all partitions, ordered by shape and then by the size of the near side.
     fn all(shapes: &BTreeSet<PartitionShape>, units: usize) -> Vec<UnitSplit> {
-        let everyone = (1_u32 << units) - 1;
-        let mut sides: Vec<u32> = (1..everyone).collect();
+        // Sides and bridges are bit sets of units.
+        let all_units = (1_u32 << units) - 1;
+        let mut sides: Vec<u32> = (1..all_units).collect();
         sides.sort_by_key(|side| side.count_ones());
-        let mut all = Vec::new();
+
+        let mut splits = Vec::new();
         for &shape in shapes {
             let bridges: Vec<u32> = match shape {
                 PartitionShape::Bridged => (0..units).map(|unit| 1 << unit).collect(),
                 _ => vec![0],
             };
             for &near in &sides {
-                let splits = (bridges.iter().filter(|&bridge| bridge & near == 0))
-                    .map(|bridge| UnitSplit::new(shape, near, everyone ^ near ^ bridge));
-                all.extend(splits.filter(|split| split.near == near && split.far != 0));
+                for &bridge in &bridges {
+                    let far = all_units & !(near | bridge);
+                    if bridge & near != 0 || far == 0 {
+                        continue;
+                    }
+
+                    // If `new` swaps the sides, the partition is listed under its other side.
+                    let split = UnitSplit::new(shape, near, far);
+                    if split.near == near {
+                        splits.push(split);
+                    }
+                }
             }
         }
-        all
+        splits
     }
 
     /// Returns a unique number below `(units + 2) << units`.
@@ -77,7 +91,7 @@ impl UnitSplit {
     }
 
     pub(super) fn cuts(self, from: usize, to: usize) -> bool {
-        self.cut_from(from) >> to & 1 == 1
+        has_unit(self.cut_from(from), to)
     }
 
     /// Returns, for each unit, the set of units that it cannot send to while both partitions last.
@@ -85,10 +99,11 @@ impl UnitSplit {
         (0..units).map(|from| self.cut_from(from) | other.cut_from(from)).collect()
     }
 
+    /// Returns the set of units that `from` cannot send to.
     fn cut_from(self, from: usize) -> u32 {
-        if self.near >> from & 1 == 1 {
+        if has_unit(self.near, from) {
             self.far
-        } else if self.far >> from & 1 == 1 && self.shape != PartitionShape::OneWay {
+        } else if has_unit(self.far, from) && self.shape != PartitionShape::OneWay {
             self.near
         } else {
             0
@@ -103,19 +118,35 @@ impl UnitSplit {
     }
 
     pub(super) fn fault(self, units: &[Vec<NodeNo>]) -> Fault {
-        let nodes = |side: u32| {
-            let units = units.iter().enumerate().filter(|(unit, _)| side >> unit & 1 == 1);
-            let mut nodes: Vec<NodeNo> = units.flat_map(|(_, nodes)| nodes).copied().collect();
-            nodes.sort_unstable();
-            nodes
-        };
-        let (near, far) = (nodes(self.near), nodes(self.far));
+        let near = nodes_on(self.near, units);
+        let far = nodes_on(self.far, units);
         match self.shape {
             PartitionShape::TwoWay => Fault::Partition(vec![near]),
             PartitionShape::OneWay => Fault::Cut(paths(&near, &far)),
             PartitionShape::Bridged => two_way_cut(&near, &far),
         }
     }
+}
+
+/// Returns the number of ways to divide `units` units into two non-empty sides.
+fn bipartitions(units: usize) -> u64 {
+    2_u64.saturating_pow(units.saturating_sub(1) as u32) - 1
+}
+
+fn has_unit(side: u32, unit: usize) -> bool {
+    (side >> unit) & 1 == 1
+}
+
+/// Returns the nodes on one side of a partition, in ascending order.
+fn nodes_on(side: u32, units: &[Vec<NodeNo>]) -> Vec<NodeNo> {
+    let mut nodes = Vec::new();
+    for (unit, members) in units.iter().enumerate() {
+        if has_unit(side, unit) {
+            nodes.extend_from_slice(members);
+        }
+    }
+    nodes.sort_unstable();
+    nodes
 }
 
 /// One sequence of partitions from each symmetry class, for each length up to a limit.
@@ -142,44 +173,56 @@ impl SplitSequences {
         shapes: &BTreeSet<PartitionShape>,
         length_max: usize,
     ) -> Option<SplitSequences> {
-        let count = UnitSplit::count(shapes, layout.units.len());
-        // Refuse early if a lower bound on the number of prefixes is too large. No class is larger
-        // than the group, and partitions whose sides differ in size are never symmetric.
-        let prefixes = |choices: u64| choices.saturating_pow(length_max as u32 - 1);
-        let sizes = (layout.units.len() as u64 - 1) / 2;
-        let symmetries = layout.graph.automorphisms().order;
-        let prefixes_min = (prefixes(count) / symmetries).max(prefixes(sizes));
-        if prefixes_min.saturating_mul(count) > CANDIDATES_MAX {
+        // Refuse early if even a lower bound on the work for the longest sequences is too large.
+        let split_count = UnitSplit::count(shapes, layout.units.len());
+        let prefixes_min = classes_min(layout, split_count, length_max as u32 - 1);
+        if prefixes_min.saturating_mul(split_count) > CANDIDATES_MAX {
             return None;
         }
+
         let splits = UnitSplit::all(shapes, layout.units.len());
         let mut sequences = SplitSequences { lists: Vec::new() };
         for length in 0..length_max {
-            let prefixes = sequences.count(length);
-            if prefixes * count > CANDIDATES_MAX {
+            if sequences.count(length) * split_count > CANDIDATES_MAX {
                 return None;
             }
-            let mut list = Vec::new();
-            for prefix in 0..prefixes {
-                let earlier = sequences.get(length, prefix);
-                let symmetries = stabiliser(layout, &earlier);
-                let units = layout.units.len();
-                let mut overlaps = BTreeSet::new();
-                for orbit in orbits(&splits, &symmetries, units) {
-                    let last = orbit[0];
-                    let mut repeats_overlap = false;
-                    if let Some(previous) = earlier.last() {
-                        repeats_overlap = !overlaps.insert(previous.combined_with(last, units));
-                        overlaps.extend(
-                            orbit[1..].iter().map(|&image| previous.combined_with(image, units)),
-                        );
-                    }
-                    list.push(SequenceEntry { prefix: prefix as u32, last, repeats_overlap });
-                }
-            }
-            sequences.lists.push(list);
+            let longer = sequences.extensions(length, layout, &splits);
+            sequences.lists.push(longer);
         }
         Some(sequences)
+    }
+
+    /// Extends each sequence of `length` by one partition from each symmetry class.
+    fn extensions(
+        &self,
+        length: usize,
+        layout: &ClusterLayout,
+        splits: &[UnitSplit],
+    ) -> Vec<SequenceEntry> {
+        let units = layout.units.len();
+        let mut entries = Vec::new();
+        for prefix in 0..self.count(length) {
+            let earlier = self.get(length, prefix);
+            let symmetries = stabiliser(layout, &earlier);
+
+            let mut seen_overlaps = BTreeSet::new();
+            for orbit in orbits(splits, &symmetries, units) {
+                // The first partition of an orbit represents all of them.
+                let last = orbit[0];
+
+                // Different partitions can cut the same paths when added to the previous one.
+                let mut repeats_overlap = false;
+                if let Some(previous) = earlier.last() {
+                    let is_new = seen_overlaps.insert(previous.combined_with(last, units));
+                    repeats_overlap = !is_new;
+                    for &symmetric in &orbit[1..] {
+                        seen_overlaps.insert(previous.combined_with(symmetric, units));
+                    }
+                }
+                entries.push(SequenceEntry { prefix: prefix as u32, last, repeats_overlap });
+            }
+        }
+        entries
     }
 
     pub(super) fn count(&self, length: usize) -> u64 {
@@ -206,20 +249,40 @@ fn stabiliser(layout: &ClusterLayout, sequence: &[UnitSplit]) -> Vec<Vec<usize>>
     if !graph.is_searchable() {
         return Vec::new();
     }
-    let graph = sequence.iter().fold(graph.clone(), |graph, split| {
-        let ends = |from: usize, to: usize| unit_of[from].zip(unit_of[to]);
-        graph.with(|from, to| ends(from, to).is_some_and(|(from, to)| split.cuts(from, to)))
-    });
-    let on_units = |images: Vec<usize>| {
-        let mut of_units = vec![0; units.len()];
-        for (unit, image) in images.iter().enumerate().map(|(at, &to)| (unit_of[at], unit_of[to])) {
-            if let Some((unit, image)) = unit.zip(image) {
-                of_units[unit] = image;
+
+    // Label the edges that each partition cuts, so that automorphisms must preserve them.
+    let mut graph = graph.clone();
+    for split in sequence {
+        graph = graph.with(|from, to| match (unit_of[from], unit_of[to]) {
+            (Some(from_unit), Some(to_unit)) => split.cuts(from_unit, to_unit),
+            _ => false,
+        });
+    }
+
+    // Translate each permutation of the vertices into one of the units.
+    let mut permutations = Vec::new();
+    for vertex_images in graph.automorphisms().generators {
+        let mut unit_images = vec![0; units.len()];
+        for (vertex, image) in vertex_images.into_iter().enumerate() {
+            if let Some(unit) = unit_of[vertex]
+                && let Some(unit_image) = unit_of[image]
+            {
+                unit_images[unit] = unit_image;
             }
         }
-        of_units
-    };
-    graph.automorphisms().generators.into_iter().map(on_units).collect()
+        permutations.push(unit_images);
+    }
+    permutations
+}
+
+/// Returns a lower bound on the number of symmetry classes among the sequences of `length`.
+fn classes_min(layout: &ClusterLayout, split_count: u64, length: u32) -> u64 {
+    // No class is larger than the group of symmetries.
+    let by_group_order = split_count.saturating_pow(length) / layout.graph.automorphisms().order;
+
+    // Partitions whose sides differ in size are never symmetric.
+    let side_sizes = (layout.units.len() as u64 - 1) / 2;
+    by_group_order.max(side_sizes.saturating_pow(length))
 }
 
 /// Returns the orbits under the group that `symmetries` generate. Each starts with its first
@@ -229,19 +292,28 @@ fn orbits(
     symmetries: &[Vec<usize>],
     units: usize,
 ) -> impl Iterator<Item = Vec<UnitSplit>> {
+    // The table covers every value of `UnitSplit::index`.
     let mut is_seen = vec![false; (units + 2) << units];
-    let mut visit =
-        move |split: UnitSplit| !std::mem::replace(&mut is_seen[split.index(units)], true);
     splits.iter().filter_map(move |&first| {
-        if !visit(first) {
+        let first_index = first.index(units);
+        if is_seen[first_index] {
             return None;
         }
+        is_seen[first_index] = true;
+
+        // Search breadth first, with the orbit as the queue.
         let mut orbit = vec![first];
-        let mut done = 0;
-        while let Some(&split) = orbit.get(done) {
-            let images = symmetries.iter().map(|images| split.renamed(images));
-            orbit.extend(images.filter(|&image| visit(image)));
-            done += 1;
+        let mut next = 0;
+        while let Some(&split) = orbit.get(next) {
+            for symmetry in symmetries {
+                let image = split.renamed(symmetry);
+                let index = image.index(units);
+                if !is_seen[index] {
+                    is_seen[index] = true;
+                    orbit.push(image);
+                }
+            }
+            next += 1;
         }
         Some(orbit)
     })

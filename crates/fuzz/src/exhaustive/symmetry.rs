@@ -23,7 +23,7 @@ pub(super) struct Automorphisms {
 
 impl LabelledGraph {
     pub(super) fn new(size: usize, label: impl Fn(usize, usize) -> u32) -> LabelledGraph {
-        let labels = (0..size * size).map(|at| label(at / size, at % size)).collect();
+        let labels = (0..size * size).map(|index| label(index / size, index % size)).collect();
         LabelledGraph { size, labels }
     }
 
@@ -49,32 +49,55 @@ impl LabelledGraph {
         if !self.is_searchable() {
             return group;
         }
+
         let classes = self.classes();
         for vertex in (0..self.size).rev() {
+            // A new generator is only needed for an image that the earlier ones do not reach.
             let mut reached = orbit(vertex, &group.generators);
             for image in vertex + 1..self.size {
-                let (mut images, mut steps): (Vec<usize>, _) = ((0..vertex).collect(), STEPS_MAX);
-                if !reached.contains(&image)
-                    && self.extend(&mut images, image, &classes, &mut steps)
-                {
-                    group.generators.push(images);
+                if reached.contains(&image) {
+                    continue;
+                }
+                if let Some(generator) = self.find_automorphism(vertex, image, &classes) {
+                    group.generators.push(generator);
                     reached = orbit(vertex, &group.generators);
                 }
             }
+
+            // The order of the group is the product of the orbit sizes along the chain.
             group.order = group.order.saturating_mul(reached.len() as u64);
         }
         group
     }
 
+    /// Searches for an automorphism that maps `vertex` to `image` and fixes all earlier vertices.
+    fn find_automorphism(
+        &self,
+        vertex: usize,
+        image: usize,
+        classes: &[usize],
+    ) -> Option<Vec<usize>> {
+        let mut images = (0..vertex).collect();
+        let mut steps_left = STEPS_MAX;
+        let is_complete = self.extend(&mut images, image, classes, &mut steps_left);
+        is_complete.then_some(images)
+    }
+
     /// Classifies the vertices by their edges. An automorphism keeps each vertex in its class.
     fn classes(&self) -> Vec<usize> {
-        let edges = |vertex| {
-            let edge = |to| (self.label(vertex, to), self.label(to, vertex), self.label(to, to));
-            let mut edges: Vec<_> = (0..self.size).map(edge).collect();
+        let mut profiles = Vec::with_capacity(self.size);
+        for vertex in 0..self.size {
+            let mut edges: Vec<_> = (0..self.size)
+                .map(|peer| (self.label(vertex, peer), self.label(peer, vertex), self.colour(peer)))
+                .collect();
             edges.sort_unstable();
-            (self.label(vertex, vertex), edges)
-        };
-        first_equal(&(0..self.size).map(edges).collect::<Vec<_>>())
+            profiles.push((self.colour(vertex), edges));
+        }
+        first_equal(&profiles)
+    }
+
+    fn colour(&self, vertex: usize) -> u32 {
+        self.label(vertex, vertex)
     }
 
     /// Maps the next vertex to `image`, and tries to complete `images` to an automorphism.
@@ -83,33 +106,47 @@ impl LabelledGraph {
         images: &mut Vec<usize>,
         image: usize,
         classes: &[usize],
-        steps: &mut u32,
+        steps_left: &mut u32,
     ) -> bool {
         let vertex = images.len();
-        let keeps_edges = |(other, &its_image): (usize, &usize)| {
-            its_image != image
-                && self.label(vertex, other) == self.label(image, its_image)
-                && self.label(other, vertex) == self.label(its_image, image)
-        };
-        if *steps == 0
+        if *steps_left == 0
             || classes[vertex] != classes[image]
-            || !images.iter().enumerate().all(keeps_edges)
+            || !self.is_consistent(images, image)
         {
             return false;
         }
-        *steps -= 1;
+        *steps_left -= 1;
+
         images.push(image);
-        let is_complete = images.len() == self.size
-            || (0..self.size).any(|next| self.extend(images, next, classes, steps));
-        if !is_complete {
-            images.pop();
+        if images.len() == self.size {
+            return true;
         }
-        is_complete
+        for next_image in 0..self.size {
+            if self.extend(images, next_image, classes, steps_left) {
+                return true;
+            }
+        }
+
+        // No image suits the following vertex, so backtrack.
+        images.pop();
+        false
+    }
+
+    /// Returns true if `image` is unused, and mapping the next vertex to it preserves all edges to
+    /// and from the vertices that are already mapped.
+    fn is_consistent(&self, images: &[usize], image: usize) -> bool {
+        let vertex = images.len();
+        images.iter().enumerate().all(|(earlier, &earlier_image)| {
+            earlier_image != image
+                && self.label(vertex, earlier) == self.label(image, earlier_image)
+                && self.label(earlier, vertex) == self.label(earlier_image, image)
+        })
     }
 }
 
 fn orbit(vertex: usize, generators: &[Vec<usize>]) -> Vec<usize> {
-    let (mut orbit, mut done) = (vec![vertex], 0);
+    let mut orbit = vec![vertex];
+    let mut done = 0;
     while let Some(&next) = orbit.get(done) {
         for generator in generators {
             if !orbit.contains(&generator[next]) {
@@ -125,4 +162,21 @@ fn orbit(vertex: usize, generators: &[Vec<usize>]) -> Vec<usize> {
 pub(super) fn first_equal<T: PartialEq>(values: &[T]) -> Vec<usize> {
     let first = |value| values.iter().take_while(|other| *other != value).count();
     values.iter().map(first).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_relation_narrows_the_group() {
+        let complete = LabelledGraph::new(5, |_, _| 0);
+        assert_eq!(complete.automorphisms().order, 120);
+
+        let ring = complete.with(|from, to| matches!(from.abs_diff(to), 1 | 4));
+        assert_eq!(ring.automorphisms().order, 10);
+
+        let directed_ring = ring.with(|from, to| (from + 1) % 5 == to);
+        assert_eq!(directed_ring.automorphisms().order, 5);
+    }
 }

@@ -31,12 +31,14 @@ impl Timings {
         gaps: &BTreeSet<PartitionGap>,
         timeout: Span,
     ) -> Timings {
-        let finite = durations.iter().filter_map(|duration| match duration {
-            PartitionDuration::For(time) => Some(time.of(timeout)),
-            PartitionDuration::Forever => None,
-        });
-        let choices: Vec<_> =
-            finite.flat_map(|time| gaps.iter().map(move |&gap| (time, gap))).collect();
+        // Only the last partition can be permanent.
+        let mut choices = Vec::new();
+        for duration in durations {
+            if let PartitionDuration::For(time) = duration {
+                choices.extend(gaps.iter().map(|&gap| (time.of(timeout), gap)));
+            }
+        }
+
         let earlier = vec![choices; length - 1];
         Timings { earlier, last: durations.iter().copied().collect(), timeout }
     }
@@ -77,30 +79,42 @@ impl Timings {
 
     /// Returns the steps that inject `faults` with the timing `index`, and the end of the schedule.
     pub(super) fn steps(&self, mut index: u64, faults: Vec<Fault>) -> (Vec<TimedStep>, Span) {
-        let mut steps: Vec<TimedStep> = Vec::new();
-        // The steps from `active` on have not healed yet.
-        let (mut now, mut active) = (START, 0);
-        let after = |time, fault| TimedStep { after: Some(time), ..Step::from(fault).into() };
-        let heal_at = |end: Span, steps: &mut [TimedStep]| {
-            steps.iter_mut().for_each(|step| step.lasts = step.after.map(|it| Span(end.0 - it.0)));
-        };
+        let mut steps = Vec::new();
+        let mut now = START;
+        let mut first_unhealed = 0;
+
         for (position, fault) in faults.into_iter().enumerate() {
-            steps.push(after(now, fault));
+            steps.push(TimedStep { after: Some(now), ..Step::from(fault).into() });
             let Some(choices) = self.earlier.get(position) else { break };
-            let (duration, gap) = choices[(index % choices.len() as u64) as usize];
-            index /= choices.len() as u64;
+
+            // The index is a mixed-radix number with one digit per partition.
+            let radix = choices.len() as u64;
+            let (duration, gap) = choices[(index % radix) as usize];
+            index /= radix;
+
             now = now + duration;
-            let PartitionGap::Healed(gap) = gap else { continue };
-            heal_at(now, &mut steps[active..]);
-            (now, active) = (now + gap.of(self.timeout), steps.len());
+            if let PartitionGap::Healed(pause) = gap {
+                heal_at(now, &mut steps[first_unhealed..]);
+                first_unhealed = steps.len();
+                now = now + pause.of(self.timeout);
+            }
         }
+
+        // The remaining digit selects the duration of the last partition.
         match self.last[index as usize] {
             PartitionDuration::For(duration) => {
                 now = now + duration.of(self.timeout);
-                heal_at(now, &mut steps[active..]);
+                heal_at(now, &mut steps[first_unhealed..]);
             }
             PartitionDuration::Forever => now = now + self.timeout.times(TIMEOUTS_OF_WRITES),
         }
         (steps, now)
+    }
+}
+
+/// Sets the durations of `steps` so that they all last until `end`.
+fn heal_at(end: Span, steps: &mut [TimedStep]) {
+    for step in steps {
+        step.lasts = step.after.map(|start| Span(end.0 - start.0));
     }
 }
