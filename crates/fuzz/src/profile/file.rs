@@ -106,18 +106,16 @@ pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
 
 /// Serialises every field of `profile` as TOML.
 pub(super) fn write(profile: &Profile) -> String {
-    let count = |(low, high)| Some(Located::new(CountRange::Between(format!("{low}..{high}"))));
-    let list = |all: Vec<String>| Some(Located::new(all.into_iter().map(Located::new).collect()));
-    let weight = |kind: FaultKind| Directive::new(kind.name(), profile.weight(kind).to_string());
-    let file = ProfileFile {
+    let latencies = profile.latencies.iter().map(|(low, high)| format!("{low}..{high}"));
+    let weights =
+        FaultKind::all().map(|kind| Directive::new(kind.name(), profile.weight(kind).to_string()));
+    let mut file = ProfileFile {
         base: None,
-        masters: count(profile.masters),
-        replicas_per_master: count(profile.replicas),
-        steps: count(profile.steps),
-        node_timeouts: list(profile.node_timeouts.iter().map(Span::to_string).collect()),
-        latencies: list(
-            profile.latencies.iter().map(|(low, high)| format!("{low}..{high}")).collect(),
-        ),
+        masters: Some(count_range(profile.masters)),
+        replicas_per_master: Some(count_range(profile.replicas)),
+        steps: Some(count_range(profile.steps)),
+        node_timeouts: Some(string_list(&profile.node_timeouts)),
+        latencies: Some(string_list(latencies)),
         clients: Some(Located::new(profile.clients)),
         rest: Some(Located::new(profile.rest.to_string())),
         dead_for_good: Some(Located::new(profile.dead_for_good)),
@@ -130,26 +128,47 @@ pub(super) fn write(profile: &Profile) -> String {
         generator: Some(Located::new(profile.generator)),
         settings: SettingTable::of(&profile.settings),
         version: profile.version.map(|name| Located::new(name.to_owned())),
-        rules: list(profile.rules.iter().map(RuleChange::to_string).collect())
-            .filter(|_| !profile.rules.is_empty()),
-        defects: list(profile.defects.iter().map(|defect| defect.name().to_owned()).collect())
-            .filter(|_| !profile.defects.is_empty()),
-        weights: Directives(FaultKind::all().map(weight).collect()),
+        rules: None,
+        defects: None,
+        weights: Directives(weights.collect()),
     };
+
+    if !profile.rules.is_empty() {
+        file.rules = Some(string_list(&profile.rules));
+    }
+    if !profile.defects.is_empty() {
+        file.defects = Some(string_list(profile.defects.iter().map(|defect| defect.name())));
+    }
+
     // Serialisation only fails on duplicate keys, and each fault kind appears once.
     toml::to_string(&file).unwrap_or_default()
 }
 
+fn count_range((low, high): (u32, u32)) -> Located<CountRange> {
+    Located::new(CountRange::Between(format!("{low}..{high}")))
+}
+
+fn string_list(items: impl IntoIterator<Item: ToString>) -> Located<Vec<Located<String>>> {
+    Located::new(items.into_iter().map(|item| Located::new(item.to_string())).collect())
+}
+
 /// Parses a duration between 1 ms and `longest`. Redis timers have millisecond resolution.
-fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
+fn parse_duration(text: &str, longest: Span) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
-    match (Span::millis(1)..=longest).contains(&span) {
-        true => Ok(span),
-        false => {
-            let problem = format!("must be between 1ms and {}", units::human(longest));
-            Err(InvalidValue { problem, hint: None })
-        }
+    if !(Span::millis(1)..=longest).contains(&span) {
+        let problem = format!("must be between 1ms and {}", units::human(longest));
+        return Err(InvalidValue { problem, hint: None });
     }
+    Ok(span)
+}
+
+fn parse_latency(text: &str) -> Result<(Span, Span), InvalidValue> {
+    let SpanRange { low, high } = units::nonzero_span_range(text)?;
+    if high > TIMEOUT_MAX {
+        let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
+        return Err(InvalidValue { problem, hint: None });
+    }
+    Ok((low, high))
 }
 
 /// Returns true if the file appears to have been written by `sim fuzz --out`. Any feature missing
@@ -167,44 +186,59 @@ struct ProfileReader<'a> {
 }
 
 impl ProfileReader<'_> {
+    /// Overrides the base profile with each key that `file` sets, collecting all errors.
     fn profile(&mut self, file: &ProfileFile) -> Profile {
         let mut profile = self.base(file.base.as_ref());
+        // An older generator changes the defaults, so it is selected first.
+        self.read_generator(&mut profile, file);
+        self.read_fault_shapes(&mut profile, file);
+        self.read_case_parameters(&mut profile, file);
+        self.read_server_options(&mut profile, file);
+        self.weights(&mut profile, &file.weights);
+        profile
+    }
+
+    fn read_generator(&mut self, profile: &mut Profile, file: &ProfileFile) {
         if is_generated(file) {
             profile.disable_newer_features();
         }
+
         self.ranged(&mut profile.generator, file.generator.as_ref(), 1, GENERATOR.into());
-        if profile.is_first_generator() || is_generated(file) && file.generator.is_none() {
+        let predates_revisions = is_generated(file) && file.generator.is_none();
+        if profile.is_first_generator() || predates_revisions {
             profile.use_first_generator();
         }
-        self.number(&mut profile.long_cuts, file.long_cuts.as_ref(), 100);
+    }
+
+    fn read_fault_shapes(&mut self, profile: &mut Profile, file: &ProfileFile) {
         let shortest = ORDINARY_TIMEOUTS.into();
+        self.percentage(&mut profile.long_cuts, file.long_cuts.as_ref());
         self.ranged(&mut profile.longest_cut, file.longest_cut.as_ref(), shortest, CUT_MAX);
-        self.number(&mut profile.bridged_cuts, file.bridged_cuts.as_ref(), 100);
-        self.number(&mut profile.permanent_cuts, file.permanent_cuts.as_ref(), 100);
-        self.number(&mut profile.domain_faults, file.domain_faults.as_ref(), 100);
+        self.percentage(&mut profile.bridged_cuts, file.bridged_cuts.as_ref());
+        self.percentage(&mut profile.permanent_cuts, file.permanent_cuts.as_ref());
+        self.percentage(&mut profile.domain_faults, file.domain_faults.as_ref());
+    }
+
+    fn read_case_parameters(&mut self, profile: &mut Profile, file: &ProfileFile) {
         self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
         self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
         self.count(&mut profile.steps, file.steps.as_ref(), 1, STEPS_MAX);
+
         self.list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
-            up_to(TIMEOUT_MAX, text)
+            parse_duration(text, TIMEOUT_MAX)
         });
-        let range = |text: &str| {
-            let SpanRange { low, high } = units::nonzero_span_range(text)?;
-            let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
-            if high > TIMEOUT_MAX {
-                Err(InvalidValue { problem, hint: None })
-            } else {
-                Ok((low, high))
-            }
-        };
-        self.list(&mut profile.latencies, file.latencies.as_ref(), range);
-        self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
-        self.number(&mut profile.dead_for_good, file.dead_for_good.as_ref(), DEAD_MAX);
-        self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
+        self.list(&mut profile.latencies, file.latencies.as_ref(), parse_latency);
+
+        self.ranged(&mut profile.clients, file.clients.as_ref(), 0, CLIENTS_MAX);
+        self.ranged(&mut profile.dead_for_good, file.dead_for_good.as_ref(), 0, DEAD_MAX);
+        self.percentage(&mut profile.failovers_together, file.failovers_together.as_ref());
         if let Some(rest) = &file.rest {
-            let time = up_to(REST_MAX, &rest.value);
-            profile.rest = self.check(time, &rest.span).unwrap_or(Span::ZERO);
+            let parsed = parse_duration(&rest.value, REST_MAX);
+            profile.rest = self.check(parsed, &rest.span).unwrap_or(Span::ZERO);
         }
+    }
+
+    fn read_server_options(&mut self, profile: &mut Profile, file: &ProfileFile) {
         if let Some(name) = &file.version {
             profile.version = versions::named(name, self.source, self.errors);
         }
@@ -215,14 +249,13 @@ impl ProfileReader<'_> {
         if let Some(names) = &file.defects {
             profile.defects = defects::named(&names.value, self.source, self.errors);
         }
+
         let version = profile.version.and_then(Version::named).unwrap_or_default();
         settings::read(&file.settings, version, &mut profile.settings, self.errors);
-        self.weights(&mut profile, &file.weights);
-        profile
     }
 
-    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, max: u64) {
-        self.ranged(number, given, 0, max);
+    fn percentage(&mut self, number: &mut u32, given: Option<&Located<u32>>) {
+        self.ranged(number, given, 0, 100);
     }
 
     fn ranged(&mut self, number: &mut u32, given: Option<&Located<u32>>, min: u64, max: u64) {
@@ -242,51 +275,56 @@ impl ProfileReader<'_> {
         found
     }
 
+    /// Returns the value, or records the error at `span`.
     fn check<T>(&mut self, result: Result<T, InvalidValue>, span: &ByteSpan) -> Option<T> {
-        let report = |InvalidValue { problem, hint }| {
-            let message = "invalid value";
-            self.errors.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
-        };
-        result.map_err(report).ok()
+        match result {
+            Ok(value) => Some(value),
+            Err(InvalidValue { problem, hint }) => {
+                let error = Diagnostic::new("invalid value", span.clone(), problem);
+                self.errors.push(error.maybe_hint(hint));
+                None
+            }
+        }
     }
 
     fn base(&mut self, base: Option<&Located<String>>) -> Profile {
         let Some(Located { value: name, span }) = base else { return Profile::default() };
-        Profile::named(name).unwrap_or_else(|| {
-            let names = Profile::NAMED.map(|(name, _)| name);
-            let message = format!("unknown profile `{name}`");
-            let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
-            self.errors.push(error.maybe_hint(suggest::hint(name, names)));
-            Profile::default()
-        })
+        if let Some(profile) = Profile::named(name) {
+            return profile;
+        }
+
+        let names = Profile::NAMED.map(|(name, _)| name);
+        let message = format!("unknown profile `{name}`");
+        let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
+        self.errors.push(error.maybe_hint(suggest::hint(name, names)));
+        Profile::default()
     }
 
-    /// Parses a number or an ascending range into `to`.
+    /// Parses a number or an ascending range into `range`.
     fn count(
         &mut self,
-        to: &mut (u32, u32),
-        count: Option<&Located<CountRange>>,
+        range: &mut (u32, u32),
+        given: Option<&Located<CountRange>>,
         min: u64,
         max: u64,
     ) {
-        let Some(Located { value: count, span }) = count else { return };
-        let text = match count {
+        let Some(Located { value, span }) = given else { return };
+        let text = match value {
             CountRange::Exactly(number) => number.to_string(),
             CountRange::Between(text) => text.clone(),
         };
+
         let (low, high) = text.split_once("..").unwrap_or((&text, &text));
-        let both = units::count(low, min, max)
-            .and_then(|low| Ok((low as u32, units::count(high, min, max)? as u32)));
-        match self.check(both, span) {
-            Some((low, high)) if low > high => {
-                let hint = format!("`\"{high}..{low}\"`");
-                let label = "the start is greater than the end";
-                let error = Diagnostic::new("this range is empty", span.clone(), label);
-                self.errors.push(error.hint(hint));
-            }
-            Some(range) => *to = range,
-            None => {}
+        let Some(low) = self.check(units::count(low, min, max), span) else { return };
+        let Some(high) = self.check(units::count(high, min, max), span) else { return };
+
+        if low > high {
+            let label = "the start is greater than the end";
+            let error = Diagnostic::new("this range is empty", span.clone(), label);
+            self.errors.push(error.hint(format!("`\"{high}..{low}\"`")));
+            return;
         }
+        *range = (low as u32, high as u32);
     }
 
     fn list<T>(
@@ -314,11 +352,13 @@ impl ProfileReader<'_> {
                 self.errors.push(error.maybe_hint(suggest::hint(name, names)));
                 continue;
             };
+
             let number = units::count(&weight.value.value, 0, WEIGHT_MAX);
             if let Some(number) = self.check(number, &weight.value.span) {
                 profile.set_weight(kind, number as u32);
             }
         }
+
         if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
             let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
             let label = "at least one fault kind needs a positive weight";

@@ -120,7 +120,8 @@ impl Profile {
             "default" => {}
             "partitions" => {
                 profile.disable_newer_features();
-                (profile.long_cuts, profile.permanent_cuts) = (25, 25);
+                profile.long_cuts = 25;
+                profile.permanent_cuts = 25;
                 for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
                     profile.set_weight(kind, 0);
                 }
@@ -144,7 +145,9 @@ impl Profile {
     /// nodes, and it ignores the script of the base scenario.
     pub fn use_first_generator(&mut self) {
         self.generator = 1;
-        (self.long_cuts, self.bridged_cuts, self.permanent_cuts) = (0, 0, 0);
+        self.long_cuts = 0;
+        self.bridged_cuts = 0;
+        self.permanent_cuts = 0;
         self.domain_faults = 0;
     }
 

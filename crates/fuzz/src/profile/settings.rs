@@ -57,6 +57,8 @@ pub(super) fn read(
             errors.push(Diagnostic::new(message, list.span.clone(), label));
             continue;
         }
+
+        // Validate each value by applying it to a default configuration.
         let mut values = Vec::new();
         for Located { value, span } in &list.value {
             let value = Located { value: value.to_string(), span: span.clone() };
@@ -66,6 +68,7 @@ pub(super) fn read(
                 Err(error) => errors.push(bad_directive(&directive, &error, version)),
             }
         }
+
         match settings.iter_mut().find(|setting| setting.name == name.value) {
             Some(setting) => setting.values = values,
             None => settings.push(VariedSetting { name: name.value.clone(), values }),
@@ -81,12 +84,12 @@ pub(super) struct SettingTable(Vec<SettingLine>);
 
 impl SettingTable {
     pub(super) fn of(settings: &[VariedSetting]) -> SettingTable {
-        let values = |setting: &VariedSetting| {
-            let values = setting.values.iter().map(|value| SettingValue::of(value));
-            Located::new(values.map(Located::new).collect())
-        };
-        let lines = settings.iter();
-        SettingTable(lines.map(|one| (Located::new(one.name.clone()), values(one))).collect())
+        let mut lines = Vec::new();
+        for setting in settings {
+            let values = setting.values.iter().map(|value| Located::new(SettingValue::of(value)));
+            lines.push((Located::new(setting.name.clone()), Located::new(values.collect())));
+        }
+        SettingTable(lines)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -105,8 +108,10 @@ enum SettingValue {
 
 impl SettingValue {
     fn of(text: &str) -> SettingValue {
-        let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
-        number.map_or_else(|| SettingValue::Text(text.to_owned()), SettingValue::Number)
+        match text.parse::<i64>() {
+            Ok(number) if number.to_string() == text => SettingValue::Number(number),
+            _ => SettingValue::Text(text.to_owned()),
+        }
     }
 }
 
