@@ -33,18 +33,18 @@ impl OperatorChange {
     /// Returns the keys of a scenario that the change sets, with their values.
     #[must_use]
     pub fn settings(self) -> Vec<(&'static str, String)> {
-        let one = |name, value: &dyn ToString| vec![(name, value.to_string())];
+        let setting = |name, value: &dyn ToString| vec![(name, value.to_string())];
         match self {
-            OperatorChange::Wait(count) => one("wait", &count),
-            OperatorChange::MinReplicas(count) => one("min-replicas-to-write", &count),
-            OperatorChange::ShortLag => one("min-replicas-max-lag", &1),
-            OperatorChange::NoReplicaMigration => one("cluster-allow-replica-migration", &"no"),
-            OperatorChange::NodeTimeout(timeout) => one(TIMEOUT, &timeout.as_millis()),
-            OperatorChange::AppendOnly { syncs_always: false } => one("appendonly", &"yes"),
+            OperatorChange::Wait(count) => setting("wait", &count),
+            OperatorChange::MinReplicas(count) => setting("min-replicas-to-write", &count),
+            OperatorChange::ShortLag => setting("min-replicas-max-lag", &1),
+            OperatorChange::NoReplicaMigration => setting("cluster-allow-replica-migration", &"no"),
+            OperatorChange::NodeTimeout(timeout) => setting(TIMEOUT, &timeout.as_millis()),
+            OperatorChange::AppendOnly { syncs_always: false } => setting("appendonly", &"yes"),
             OperatorChange::AppendOnly { syncs_always: true } => {
-                [one("appendonly", &"yes"), one("appendfsync", &"always")].concat()
+                [setting("appendonly", &"yes"), setting("appendfsync", &"always")].concat()
             }
-            OperatorChange::ReplicasPerMaster(count) => one("replicas-per-master", &count),
+            OperatorChange::ReplicasPerMaster(count) => setting("replicas-per-master", &count),
         }
     }
 
@@ -52,8 +52,8 @@ impl OperatorChange {
         match self {
             OperatorChange::Wait(count) => {
                 for Located { value: workload, .. } in &mut file.workload {
-                    let own = workload.wait.as_ref().map_or(0, |wait| wait.value);
-                    workload.wait = Some(Located::new(own.max(count)));
+                    let current = workload.wait.as_ref().map_or(0, |wait| wait.value);
+                    workload.wait = Some(Located::new(current.max(count)));
                 }
             }
             OperatorChange::ReplicasPerMaster(count) => {
@@ -76,7 +76,7 @@ impl OperatorChange {
                 workload.settings.quorum.is_some_and(|quorum| quorum.replicas >= count)
             }),
             OperatorChange::MinReplicas(count) => {
-                configs.all(|it| it.min_replicas_to_write >= count)
+                configs.all(|config| config.min_replicas_to_write >= count)
             }
             OperatorChange::ReplicasPerMaster(_) => false,
             _ => configs.all(|config| {
@@ -124,8 +124,8 @@ impl Remedy {
     fn is_sensible(&self, plan: &Plan, replicas: u32) -> bool {
         use OperatorChange::{MinReplicas, ReplicasPerMaster, ShortLag, Wait};
 
-        let adds_replica = self.0.iter().any(|it| matches!(it, ReplicasPerMaster(_)));
-        let counts_replicas = self.0.iter().any(|it| matches!(it, MinReplicas(_)))
+        let adds_replica = self.0.iter().any(|change| matches!(change, ReplicasPerMaster(_)));
+        let counts_replicas = self.0.iter().any(|change| matches!(change, MinReplicas(_)))
             || plan.nodes.iter().any(|node| node.config.min_replicas_to_write > 0);
         self.0.iter().all(|change| match *change {
             Wait(count) | MinReplicas(count) => count <= replicas + u32::from(adds_replica),
@@ -138,7 +138,7 @@ impl Remedy {
     pub(super) fn keeps_schedules(&self) -> bool {
         use OperatorChange::{NodeTimeout, ReplicasPerMaster};
 
-        !self.0.iter().any(|it| matches!(it, NodeTimeout(_) | ReplicasPerMaster(_)))
+        !self.0.iter().any(|change| matches!(change, NodeTimeout(_) | ReplicasPerMaster(_)))
     }
 
     pub(super) fn applied_to(&self, file: &ScenarioFile) -> ScenarioFile {
@@ -150,19 +150,27 @@ impl Remedy {
     }
 }
 
+/// Returns the changes to try, least disruptive first. The smallest shard has `replicas` replicas.
 fn single_changes(base: &BaseScenario, replicas: u32) -> Vec<OperatorChange> {
     let mut changes = Vec::new();
+
+    // The counts go one beyond `replicas`, for pairs that also add a replica.
     if !base.file().workload.is_empty() {
         changes.extend((1..=replicas + 1).map(OperatorChange::Wait));
     }
     changes.extend((1..=replicas + 1).map(OperatorChange::MinReplicas));
     changes.extend([OperatorChange::ShortLag, OperatorChange::NoReplicaMigration]);
-    for timeout in [Span::millis(base.timeout().as_millis() / 2), base.timeout().times(2)] {
+
+    let halved = Span::millis(base.timeout().as_millis() / 2);
+    let doubled = base.timeout().times(2);
+    for timeout in [halved, doubled] {
         if (TIMEOUT_MIN..=TIMEOUT_MAX).contains(&timeout) {
             changes.push(OperatorChange::NodeTimeout(timeout));
         }
     }
-    changes.extend([false, true].map(|syncs_always| OperatorChange::AppendOnly { syncs_always }));
+
+    changes.push(OperatorChange::AppendOnly { syncs_always: false });
+    changes.push(OperatorChange::AppendOnly { syncs_always: true });
 
     // For a listing, or a cluster that the script creates, it is unknown where new replicas would go.
     if let Some(Located { value: cluster, .. }) = &base.file().cluster

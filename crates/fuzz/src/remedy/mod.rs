@@ -122,15 +122,18 @@ impl Campaign {
         let mut counterexamples = vec![first.shrunk.file.clone()];
         counterexamples.extend(failing_seeds(tally, base).into_iter().map(|seed| self.plan(seed)));
 
+        // A new search must be large enough that a rare failure would show several times.
         let failures = tally.broken.get(&first.signature).map_or(1, |hits| hits.count.max(1));
         let for_rare_failure = (tally.plans * EXPECTED_FAILURES / failures).min(tally.plans);
+        let size = tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure);
+
         let search = RemedySearch {
             campaign: self,
             base,
             counterexamples,
             confirmed: confirmed_ratios(&faultless),
             unused,
-            size: tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure),
+            size,
             searched: 0,
             is_cancelled,
         };
@@ -178,7 +181,9 @@ fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
     let workloads = Story::of(plan, &options, &mut Silence).workloads;
     workloads
         .into_iter()
-        .map(|it| (it.name, it.acknowledged as f64 / it.writes.max(1) as f64))
+        .map(|workload| {
+            (workload.name, workload.acknowledged as f64 / workload.writes.max(1) as f64)
+        })
         .collect()
 }
 
@@ -199,8 +204,12 @@ struct RemedySearch<'a> {
 
 /// The result of one test case of a new search.
 enum CaseResult {
-    /// The value holds the runs without and with the remedy, if they were compared.
-    Passed(Option<[ServiceTotals; 2]>),
+    Passed,
+    /// The test case passed, and also ran without the remedy.
+    Compared {
+        unchanged: ServiceTotals,
+        changed: ServiceTotals,
+    },
     Failed,
     Incomplete,
     Cancelled,
@@ -222,30 +231,37 @@ impl RemedySearch<'_> {
         RemedyReport { rejected, verdict: RemedyVerdict::NoneSurvives }
     }
 
+    /// Tests one candidate, starting with the cheapest checks.
     fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, Rejection> {
         for (index, file) in self.counterexamples.iter().enumerate() {
             if (self.is_cancelled)() {
                 return Ok(RemedyVerdict::CutShort(None));
             }
-            let has_failed = self.measure(&remedy.applied_to(file)).map(|run| run.failed > 0);
-            match (index, has_failed) {
-                (0, None) => return Err(Rejection::Untestable),
-                (0, Some(true)) => return Err(Rejection::FailsFirstCounterexample),
-                (_, Some(true)) => return Err(Rejection::FailsOtherSchedule),
-                _ => {}
+
+            // Only the first counterexample, which is the shrunk one, has to run to its end.
+            let run = self.measure(&remedy.applied_to(file));
+            if index == 0 {
+                let run = run.ok_or(Rejection::Untestable)?;
+                if run.failed > 0 {
+                    return Err(Rejection::FailsFirstCounterexample);
+                }
+            } else if run.is_some_and(|run| run.failed > 0) {
+                return Err(Rejection::FailsOtherSchedule);
             }
         }
 
+        // A remedy must not avoid losses merely by leaving writes unconfirmed.
         let changed = self.campaign.with_remedy(remedy).ok_or(Rejection::Untestable)?;
         let faultless = changed.faultless_plan().ok_or(Rejection::Untestable)?;
         let ratios = confirmed_ratios(&faultless);
-        for (name, before) in &self.confirmed {
-            if ratios.get(name).is_none_or(|&after| after < before * CONFIRMED_SHARE_MIN) {
+        for (workload, before) in &self.confirmed {
+            if ratios.get(workload).is_none_or(|&after| after < before * CONFIRMED_SHARE_MIN) {
                 return Err(Rejection::Vacuous);
             }
         }
 
-        self.search(remedy, if remedy.keeps_schedules() { self.campaign } else { &changed })
+        let schedules = if remedy.keeps_schedules() { self.campaign } else { &changed };
+        self.search(remedy, schedules)
     }
 
     /// Runs the test cases of `schedules` with the remedy, until one of them fails.
@@ -266,20 +282,22 @@ impl RemedySearch<'_> {
         let mut done = 0;
         while done < evidence.planned {
             // Batches start small, because most candidates fail early.
-            let batch = done..(done + (done / 2).max(4)).min(evidence.planned);
+            let batch_size = (done / 2).max(4);
+            let batch = done..(done + batch_size).min(evidence.planned);
             done = batch.end;
-            let run = |index| (index, self.run_case(remedy, schedules, index));
-            let results: Vec<_> = batch.into_par_iter().map(run).collect();
+            let results: Vec<_> = batch
+                .into_par_iter()
+                .map(|index| (index, self.run_case(remedy, schedules, index)))
+                .collect();
             self.searched += results.len() as u64;
 
             let mut is_cut_short = false;
             for (index, result) in results {
                 match result {
-                    CaseResult::Passed(comparison) => {
+                    CaseResult::Passed => evidence.passed += 1,
+                    CaseResult::Compared { unchanged, changed } => {
                         evidence.passed += 1;
-                        if let Some([unchanged, changed]) = comparison {
-                            evidence.cost.add(unchanged, changed);
-                        }
+                        evidence.cost.add(unchanged, changed);
                     }
                     CaseResult::Failed => {
                         // The next candidates are likely to fail in the same way.
@@ -304,6 +322,7 @@ impl RemedySearch<'_> {
         Ok(RemedyVerdict::Survives(evidence))
     }
 
+    /// Runs one test case with the remedy. The first few also run without it, to measure its cost.
     fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> CaseResult {
         if (self.is_cancelled)() {
             return CaseResult::Cancelled;
@@ -314,7 +333,7 @@ impl RemedySearch<'_> {
             return CaseResult::Failed;
         }
         if index >= COST_CASES.min(self.size_of(self.campaign)) {
-            return CaseResult::Passed(None);
+            return CaseResult::Passed;
         }
 
         // The cost is always measured on the schedules of the unchanged cluster.
@@ -327,7 +346,11 @@ impl RemedySearch<'_> {
         if changed.is_some_and(|run| run.failed > 0) {
             return CaseResult::Failed;
         }
-        CaseResult::Passed(self.measure(&original).zip(changed).map(Into::into))
+
+        match (self.measure(&original), changed) {
+            (Some(unchanged), Some(changed)) => CaseResult::Compared { unchanged, changed },
+            _ => CaseResult::Passed,
+        }
     }
 
     fn measure(&self, file: &ScenarioFile) -> Option<ServiceTotals> {
