@@ -32,6 +32,7 @@ impl Aftermath {
 
         let world = &finished.world;
         let view = view.take();
+        // A node has a name only once it has run.
         let dead = plan.roster.members().filter(|&node| {
             world.status(node) == ProcessStatus::Down && view.node(node).name().is_some()
         });

@@ -14,10 +14,11 @@ use crate::change::{with_change, with_changes};
 pub use crate::evidence::FixEffect;
 use crate::evidence::SeedSample;
 use crate::find_first::find_first;
-use crate::known::{Weakness, known_fix_reverts};
+use crate::known::{Weakness, known_fix_reverts, with_fixes};
 use crate::names::serde_by_name;
 use crate::signature::{Signature, property};
 use crate::trial;
+use sim_engine::invariants::Invariant;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_store::rules::{Defect, Version};
@@ -68,8 +69,10 @@ impl ViolationOrigin {
         let Some(sample) = SeedSample::gather(plan, target) else {
             return ViolationOrigin { cause, versions: Vec::new() };
         };
-        if cause == ViolationCause::Unknown {
-            cause = ending_rule(&sample).map_or(cause, ViolationCause::Rule);
+        if cause == ViolationCause::Unknown
+            && let Some(change) = ending_rule(&sample)
+        {
+            cause = ViolationCause::Rule(change);
         }
         ViolationOrigin { cause, versions: affected_versions(&sample) }
     }
@@ -91,35 +94,37 @@ pub(crate) fn name(plan: &Plan, target: &Signature) -> ViolationCause {
 /// Returns the suspect whose fix ends the violation most reliably or, failing that, the suspects
 /// whose fixes end it together.
 fn confirmed(sample: &SeedSample<'_>, suspects: &[&'static Weakness]) -> Option<ViolationCause> {
-    let remaining = |weaknesses: &[&Weakness]| {
-        sample
-            .failures_left(&with_changes(&sample.plan, weaknesses.iter().filter_map(|it| it.ends)))
-    };
-    let mut fixable: Vec<&Weakness> =
-        suspects.iter().copied().filter(|it| it.ends.is_some()).collect();
+    let mut fixable = suspects.to_vec();
+    fixable.retain(|weakness| weakness.ends.is_some());
 
+    // Try each fix alone. A fix that leaves no seed failing beats one that leaves some.
     let mut nearly_fixed = None;
     for &weakness in &fixable {
-        match remaining(&[weakness]) {
+        match sample.failures_left(&with_fixes(&sample.plan, &[weakness])) {
             Some(0) => return Some(ViolationCause::Known(weakness)),
-            Some(_) => nearly_fixed = nearly_fixed.or(Some(weakness)),
-            None => {}
+            Some(_) if nearly_fixed.is_none() => nearly_fixed = Some(weakness),
+            _ => {}
         }
     }
     if let Some(weakness) = nearly_fixed {
         return Some(ViolationCause::Known(weakness));
     }
 
-    if fixable.len() < 2 || remaining(&fixable).is_none() {
+    // Try all fixes together, and then drop those that are not needed.
+    if fixable.len() < 2 || !fixes_suffice(sample, &fixable) {
         return None;
     }
     for index in (0..fixable.len()).rev() {
         let removed = fixable.remove(index);
-        if remaining(&fixable).is_none() {
+        if !fixes_suffice(sample, &fixable) {
             fixable.insert(index, removed);
         }
     }
     Some(ViolationCause::Several(fixable))
+}
+
+fn fixes_suffice(sample: &SeedSample<'_>, weaknesses: &[&Weakness]) -> bool {
+    sample.failures_left(&with_fixes(&sample.plan, weaknesses)).is_some()
 }
 
 /// Checks whether the violation occurs only because all known fixes are enabled.
@@ -136,42 +141,68 @@ fn side_effect(sample: &SeedSample<'_>) -> Option<ViolationCause> {
 
 /// Returns a rule change that ends the violation and its harm, preferring the rules of real releases.
 fn ending_rule(sample: &SeedSample<'_>) -> Option<RuleChange> {
-    let (plan, target) = (&sample.plan, sample.target);
-    let property = property(plan, target);
-    // The fix for an unrelated weakness can only remove the occasion for the violation, such as the
-    // election in which it shows. A timing rule can only make it rarer.
-    let is_plausible = |change: &RuleChange| {
-        let mut fixed = Weakness::all().iter().filter(|it| it.ends == Some(*change)).peekable();
-        !change.rule.affects_only_timing()
-            && (fixed.peek().is_none() || fixed.any(|it| it.can_cause(target, property)))
-    };
-    let mut changes: Vec<RuleChange> = RuleChange::all().filter(is_plausible).collect();
-    changes.sort_by_key(|change| (!change.has, change.rule.versions().is_empty()));
-
+    // Give up if the violation is too rare to tell a fix from chance.
     sample.seeds_to_rule_out()?;
+
+    let property = property(&sample.plan, sample.target);
+    let mut changes: Vec<RuleChange> = RuleChange::all()
+        .filter(|&change| is_plausible_fix(change, sample.target, property))
+        .collect();
+    changes.sort_by_key(|change| {
+        let disables_rule = !change.has;
+        let is_unreleased = change.rule.versions().is_empty();
+        (disables_rule, is_unreleased)
+    });
+
     find_first(&changes, |&change| {
-        let changed = with_change(plan, change)?;
-        let is_fixed = sample.effect_of(&changed) == FixEffect::Fixed;
-        (is_fixed && sample.is_ruled_out_in(&changed)).then_some(change)
+        let changed = with_change(&sample.plan, change)?;
+        let is_fixed =
+            sample.effect_of(&changed) == FixEffect::Fixed && sample.is_ruled_out_in(&changed);
+        is_fixed.then_some(change)
     })
+}
+
+fn is_plausible_fix(change: RuleChange, target: &Signature, property: Option<Invariant>) -> bool {
+    // A timing rule can only make the violation rarer.
+    if change.rule.affects_only_timing() {
+        return false;
+    }
+    if Weakness::fixed_by(change).is_none() {
+        return true;
+    }
+
+    // The fix for an unrelated weakness can only remove the occasion for the violation, such as the
+    // election in which it shows.
+    Weakness::all()
+        .iter()
+        .any(|weakness| weakness.ends == Some(change) && weakness.can_cause(target, property))
 }
 
 /// Runs `file` with and without `changes`, and returns their weakest effect over a few seeds.
 #[must_use]
 pub fn fix_effect(file: &ScenarioFile, target: &Signature, changes: &[RuleChange]) -> FixEffect {
-    let Some(sample) = trial::load(file).ok().and_then(|it| SeedSample::gather(&it, target)) else {
-        return FixEffect::Untested;
-    };
+    let Ok(plan) = trial::load(file) else { return FixEffect::Untested };
+    let Some(sample) = SeedSample::gather(&plan, target) else { return FixEffect::Untested };
     sample.effect_of(&with_changes(&sample.plan, changes.iter().copied()))
 }
 
 fn affected_versions(sample: &SeedSample<'_>) -> Vec<&'static str> {
-    let is_affected = |(_, version): &&(&str, Version)| {
-        let mut other = sample.plan.clone();
-        other.nodes.iter_mut().for_each(|node| node.config.upgrade(*version));
-        sample.is_reproducible() && sample.recurs_in(&other)
-    };
-    Version::ALL.par_iter().filter(is_affected).map(|(name, _)| *name).collect()
+    if !sample.is_reproducible() {
+        return Vec::new();
+    }
+    Version::ALL
+        .par_iter()
+        .filter(|(_, version)| recurs_on(sample, *version))
+        .map(|(name, _)| *name)
+        .collect()
+}
+
+fn recurs_on(sample: &SeedSample<'_>, version: Version) -> bool {
+    let mut plan = sample.plan.clone();
+    for node in &mut plan.nodes {
+        node.config.upgrade(version);
+    }
+    sample.recurs_in(&plan)
 }
 
 impl ViolationCause {
@@ -181,8 +212,8 @@ impl ViolationCause {
         if text == "unknown" {
             return Some(ViolationCause::Unknown);
         }
-        let (what, name) = text.split_once(' ')?;
-        Some(match what {
+        let (tag, name) = text.split_once(' ')?;
+        Some(match tag {
             "defect" => ViolationCause::Defect(Defect::named(name)?),
             "altered" => ViolationCause::Altered(RuleChange::named(name)?),
             "side-effect" if name == "several" => ViolationCause::SideEffect(None),

@@ -26,10 +26,8 @@ impl RuleChange {
     /// Parses a change such as `+votes-are-not-spaced`.
     #[must_use]
     pub fn named(text: &str) -> Option<RuleChange> {
-        let change = |name, has| Rule::named(name).map(|rule| RuleChange { rule, has });
-        text.strip_prefix('+')
-            .and_then(|name| change(name, true))
-            .or_else(|| text.strip_prefix('-').and_then(|name| change(name, false)))
+        let name = text.strip_prefix(['+', '-'])?;
+        Some(RuleChange { rule: Rule::named(name)?, has: text.starts_with('+') })
     }
 
     /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
@@ -39,12 +37,17 @@ impl RuleChange {
         if version.has(self.rule) == self.has {
             return None;
         }
-        let changed = if self.has { version.with(self.rule) } else { version.without(self.rule) };
-        Some(match self.rule.conflicting_rule() {
-            Some(rival) if self.has => changed.without(rival),
-            Some(rival) if version.changes().any(|it| it == (rival, false)) => changed.with(rival),
-            _ => changed,
-        })
+
+        let mut changed =
+            if self.has { version.with(self.rule) } else { version.without(self.rule) };
+        if let Some(rival) = self.rule.conflicting_rule() {
+            if self.has {
+                changed = changed.without(rival);
+            } else if version.changes().any(|(rule, is_enabled)| rule == rival && !is_enabled) {
+                changed = changed.with(rival);
+            }
+        }
+        Some(changed)
     }
 
     /// Returns true if a release that the nodes of `plan` run, or are upgraded to, lacks this change.
@@ -88,7 +91,8 @@ pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
 /// the change has no effect.
 pub(crate) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
     let mut changed = plan.clone();
-    apply_change(&mut changed, change).then_some(changed)
+    let has_effect = apply_change(&mut changed, change);
+    has_effect.then_some(changed)
 }
 
 /// Returns a copy of `plan` with all `changes` applied.

@@ -50,7 +50,9 @@ impl Weakness {
     #[must_use]
     pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
         let property = sim_engine::invariants::violation_property(signature.id());
-        Weakness::all().iter().find(|it| it.ends.is_none() && it.can_cause(signature, property))
+        Weakness::all()
+            .iter()
+            .find(|weakness| weakness.ends.is_none() && weakness.can_cause(signature, property))
     }
 
     /// Returns `None`, because no signature identifies its cause without a trigger.

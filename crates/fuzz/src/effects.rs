@@ -1,12 +1,11 @@
 //! Measures how each rule change affects the violations of a set of test cases (`--with-each`).
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
 
 use rayon::prelude::*;
 
 use crate::campaign::Campaign;
 use crate::change::{RuleChange, with_change};
-use crate::signature::Signature;
 use crate::trial;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rng::Seed;
@@ -36,45 +35,49 @@ impl Campaign {
     /// # Errors
     /// Fails if a generated test case is invalid, which indicates a bug in the generator.
     pub fn effects(&self, seeds: &[Seed]) -> Result<RuleEffects, Box<Rejected>> {
-        let plans = seeds.par_iter().map(|&seed| {
-            let plan = self.case(seed).plan()?;
-            let before = trial::judge(&plan).broken;
-            let changed = RuleChange::all().map(|change| {
-                let changed = with_change(&plan, change)?;
-                Some((change, trial::judge(&changed).broken))
-            });
-            Ok((before, changed.flatten().collect()))
-        });
-        let plans: Vec<PlanResults> = plans.collect::<Result<_, Box<Rejected>>>()?;
-        let mut all = RuleEffects { plans: plans.len() as u64, ..RuleEffects::default() };
-        for (before, changed) in &plans {
-            all.breaches += before.len() as u64;
-            for (change, after) in changed {
-                all.add(
-                    *change,
-                    before.difference(after).count(),
-                    after.difference(before).count(),
-                );
-            }
+        let cases: Vec<RuleEffects> =
+            seeds.par_iter().map(|&seed| self.effects_on_case(seed)).collect::<Result<_, _>>()?;
+
+        let mut total = RuleEffects::default();
+        for case in cases {
+            total.merge(case);
         }
-        all.effects.sort_by_key(|effect| {
-            (std::cmp::Reverse(effect.ended), effect.begun, effect.change.rule as u32)
-        });
-        Ok(all)
+        total
+            .effects
+            .sort_by_key(|effect| (Reverse(effect.ended), effect.begun, effect.change.rule as u32));
+        Ok(total)
+    }
+
+    fn effects_on_case(&self, seed: Seed) -> Result<RuleEffects, Box<Rejected>> {
+        let plan = self.case(seed).plan()?;
+        let before = trial::judge(&plan).broken;
+
+        let mut effects = Vec::new();
+        for change in RuleChange::all() {
+            let Some(changed) = with_change(&plan, change) else { continue };
+            let after = trial::judge(&changed).broken;
+            effects.push(RuleEffect {
+                change,
+                ended: before.difference(&after).count() as u64,
+                begun: after.difference(&before).count() as u64,
+            });
+        }
+        Ok(RuleEffects { plans: 1, breaches: before.len() as u64, effects })
     }
 }
 
-/// The baseline violations of one test case, and its violations under each rule change.
-type PlanResults = (BTreeSet<Signature>, Vec<(RuleChange, BTreeSet<Signature>)>);
-
 impl RuleEffects {
-    fn add(&mut self, change: RuleChange, ended: usize, begun: usize) {
-        let (ended, begun) = (ended as u64, begun as u64);
-        match self.effects.iter_mut().find(|effect| effect.change == change) {
-            Some(effect) => {
-                (effect.ended, effect.begun) = (effect.ended + ended, effect.begun + begun)
+    fn merge(&mut self, other: RuleEffects) {
+        self.plans += other.plans;
+        self.breaches += other.breaches;
+        for effect in other.effects {
+            match self.effects.iter_mut().find(|total| total.change == effect.change) {
+                Some(total) => {
+                    total.ended += effect.ended;
+                    total.begun += effect.begun;
+                }
+                None => self.effects.push(effect),
             }
-            None => self.effects.push(RuleEffect { change, ended, begun }),
         }
     }
 }

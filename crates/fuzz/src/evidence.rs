@@ -9,7 +9,6 @@ use crate::triage::FailureClass;
 use crate::trial::{self, LoggedTrial, TrialResult};
 use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;
-use sim_runner::runner::record::Ending;
 use sim_scenario::plan::Plan;
 
 /// The number of failing seeds to collect, and the number of seeds to try for that.
@@ -49,7 +48,7 @@ impl FixEffect {
         target: &Signature,
         property: Option<Invariant>,
     ) -> FixEffect {
-        if matches!(after.ending, Ending::InVain | Ending::Limit | Ending::Impossible) {
+        if after.is_cut_short() {
             return FixEffect::Untested;
         }
         if target.promise().is_some() {
@@ -61,15 +60,21 @@ impl FixEffect {
         if after.report.count(checked) == 0 || after.report.count(target.invariant) == 0 {
             return FixEffect::Untested;
         }
+        if after.broken.iter().any(|signature| signature.violates(checked)) {
+            return FixEffect::HarmRemains;
+        }
 
-        let own = harm::of_failure(&before.report, target);
-        let other_losses = before.report.harm().lost_writes - own.lost_writes;
-        let left = after.report.harm();
-        if after.broken.iter().any(|it| it.violates(checked))
-            || (left.is_down && !before.report.harm().is_down)
-            || (own.lost_writes > 0 && left.lost_writes > other_losses)
-            || (checked == Invariant::Availability && own.is_down && left.is_down)
-        {
+        let harm_before = before.report.harm();
+        let harm_after = after.report.harm();
+        let target_harm = harm::of_failure(&before.report, target);
+        let unrelated_losses = harm_before.lost_writes - target_harm.lost_writes;
+
+        let causes_outage = harm_after.is_down && !harm_before.is_down;
+        let still_loses_writes =
+            target_harm.lost_writes > 0 && harm_after.lost_writes > unrelated_losses;
+        let is_still_down =
+            checked == Invariant::Availability && target_harm.is_down && harm_after.is_down;
+        if causes_outage || still_loses_writes || is_still_down {
             return FixEffect::HarmRemains;
         }
         FixEffect::Fixed
@@ -160,11 +165,14 @@ impl<'a> SeedSample<'a> {
 
     /// Returns true if there is strong evidence that the violation cannot occur in `changed`.
     pub(crate) fn is_ruled_out_in(&self, changed: &Plan) -> bool {
-        let passes = |seeds| !(1..=seeds).any(|seed| violates(changed, self.target, seed));
-        !self.recurs_in(changed) && self.seeds_to_rule_out().is_some_and(passes)
+        if self.recurs_in(changed) {
+            return false;
+        }
+        let Some(seeds) = self.seeds_to_rule_out() else { return false };
+        !(1..=seeds).any(|seed| violates(changed, self.target, seed))
     }
 }
 
 fn violates(plan: &Plan, target: &Signature, seed: u64) -> bool {
-    !trial::triggered(&with_seed(plan.clone(), seed), &[target]).is_empty()
+    trial::violates(&with_seed(plan.clone(), seed), target)
 }

@@ -1,7 +1,8 @@
 //! A deterministic parallel search.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Returns the first `Some` that `check` produces, in item order. The result does not depend on the
 /// number of threads.
@@ -12,31 +13,46 @@ pub(crate) fn find_first<T: Sync, R: Send>(
     items: &[T],
     check: impl Fn(&T) -> Option<R> + Sync,
 ) -> Option<R> {
-    let next = AtomicUsize::new(0);
-    let first: Mutex<Option<(usize, R)>> = Mutex::new(None);
-    let found = || first.lock().unwrap_or_else(PoisonError::into_inner);
-    let search = || {
+    let search = SharedSearch { next_index: AtomicUsize::new(0), matches: Mutex::default() };
+    rayon::scope(|scope| {
+        // The current thread is one of the workers.
+        let workers = rayon::current_num_threads().min(items.len());
+        for _ in 1..workers {
+            scope.spawn(|_| search.work(items, &check));
+        }
+        search.work(items, &check);
+    });
+
+    let (_, result) = search.matches().pop_first()?;
+    Some(result)
+}
+
+struct SharedSearch<R> {
+    next_index: AtomicUsize,
+    /// The results by item index. Each worker adds at most one.
+    matches: Mutex<BTreeMap<usize, R>>,
+}
+
+impl<R> SharedSearch<R> {
+    fn matches(&self) -> MutexGuard<'_, BTreeMap<usize, R>> {
+        self.matches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Claims and checks items until one matches, or until another worker has an earlier match.
+    fn work<T>(&self, items: &[T], check: impl Fn(&T) -> Option<R>) {
         loop {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            let is_behind = found().as_ref().is_some_and(|(before, _)| *before < index);
-            let Some(item) = items.get(index).filter(|_| !is_behind) else { return };
+            let index = self.next_index.fetch_add(1, Ordering::Relaxed);
+            let Some(item) = items.get(index) else { return };
+            if self.matches().keys().any(|&matched| matched < index) {
+                return;
+            }
+
             if let Some(result) = check(item) {
-                let mut first = found();
-                if first.as_ref().is_none_or(|(other, _)| index < *other) {
-                    *first = Some((index, result));
-                }
+                self.matches().insert(index, result);
                 return;
             }
         }
-    };
-    rayon::scope(|scope| {
-        for _ in 1..rayon::current_num_threads().min(items.len()) {
-            scope.spawn(|_| search());
-        }
-        search();
-    });
-    let first = first.into_inner().unwrap_or_else(PoisonError::into_inner);
-    first.map(|(_, result)| result)
+    }
 }
 
 #[cfg(test)]

@@ -55,7 +55,8 @@ impl HarmKind {
     /// Returns the outcomes of a run, each with its size.
     pub(crate) fn of(report: &Report) -> impl Iterator<Item = (HarmKind, u64)> {
         let Harm { lost_writes, downtime, is_down, served_twice, .. } = report.harm();
-        let is_allowed = !report.violations().any(|it| it.violates(Invariant::Durability));
+        let is_allowed =
+            !report.violations().any(|violation| violation.violates(Invariant::Durability));
         let lost = report.data.lost().len() as u64;
         let stranded = report.data.stranded.len() as u64;
         let outcomes = [
@@ -81,7 +82,7 @@ pub struct HarmCount {
 
 impl HarmCount {
     pub(crate) fn merge(&mut self, other: HarmCount) {
-        let worse = std::cmp::max_by_key(*self, other, |it| (it.max, Reverse(it.seed)));
+        let worse = std::cmp::max_by_key(*self, other, |count| (count.max, Reverse(count.seed)));
         *self = HarmCount { cases: self.cases + other.cases, ..worse };
     }
 }

@@ -44,11 +44,13 @@ impl Hits {
     }
 
     fn add(&mut self, kinds: Kinds, seed: u64) {
-        let same = self.simplest.entry(kinds).or_insert(seed);
-        *same = seed.min(*same);
-        let all: Vec<Kinds> = self.simplest.keys().copied().collect();
-        let is_simplest = |one: Kinds| all.iter().all(|&other| other == one || !one.include(other));
-        self.simplest.retain(|&one, _| is_simplest(one));
+        let lowest_seed = self.simplest.entry(kinds).or_insert(seed);
+        *lowest_seed = seed.min(*lowest_seed);
+
+        // Discard each set that is a proper superset of another.
+        let sets: Vec<Kinds> = self.simplest.keys().copied().collect();
+        self.simplest
+            .retain(|&set, _| !sets.iter().any(|&other| other != set && set.include(other)));
     }
 
     /// Returns the simplest test cases, sorted by the number of fault kinds and then by seed.

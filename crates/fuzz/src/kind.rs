@@ -14,19 +14,30 @@ pub enum FaultSource {
     Administrator,
 }
 
-/// A fault kind with its name, source, default weight and description.
-type KindInfo = (FaultKind, &'static str, FaultSource, u32, &'static str);
+struct KindInfo {
+    kind: FaultKind,
+    name: &'static str,
+    source: FaultSource,
+    default_weight: u32,
+    description: &'static str,
+}
 
-/// Declares [`FaultKind`] and `FACTS` from a single list, which keeps their order in sync.
+/// Declares [`FaultKind`] and `KIND_INFO` from a single list, which keeps their order in sync.
 macro_rules! fault_kinds {
-    ($($kind:ident($name:literal, $doer:ident, $weight:literal): $sentence:literal,)+) => {
+    ($($kind:ident($name:literal, $source:ident, $weight:literal): $description:literal,)+) => {
         /// A kind of fault or admin command.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum FaultKind {
-            $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
+            $(#[doc = concat!("`", $name, "`: ", $description, ".")] $kind,)+
         }
 
-        const FACTS: &[KindInfo] = &[$((FaultKind::$kind, $name, FaultSource::$doer, $weight, $sentence),)+];
+        const KIND_INFO: &[KindInfo] = &[$(KindInfo {
+            kind: FaultKind::$kind,
+            name: $name,
+            source: FaultSource::$source,
+            default_weight: $weight,
+            description: $description,
+        },)+];
     };
 }
 
@@ -90,33 +101,33 @@ impl FaultKind {
     }
 
     pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
-        FACTS.iter().map(|(kind, ..)| *kind)
+        KIND_INFO.iter().map(|info| info.kind)
     }
 
     fn info(self) -> &'static KindInfo {
-        &FACTS[self as usize]
+        &KIND_INFO[self as usize]
     }
 
     /// Returns the name used in profiles.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.info().1
+        self.info().name
     }
 
     #[must_use]
     pub fn source(self) -> FaultSource {
-        self.info().2
+        self.info().source
     }
 
     /// Returns the relative frequency of this kind in the default profile.
     #[must_use]
     pub fn default_weight(self) -> u32 {
-        self.info().3
+        self.info().default_weight
     }
 
     #[must_use]
     pub fn description(self) -> &'static str {
-        self.info().4
+        self.info().description
     }
 
     #[must_use]

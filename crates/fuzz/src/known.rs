@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use crate::catalogue::{CauseVariant, RootCause, WeaknessKind};
-use crate::change::RuleChange;
+use crate::change::{RuleChange, with_changes};
 use crate::signature::{Signature, property};
 use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;
@@ -114,17 +114,22 @@ impl Weakness {
 
     /// Returns true if the weakness can cause `signature`, which belongs to `property`.
     pub(crate) fn can_cause(&self, signature: &Signature, property: Option<Invariant>) -> bool {
-        if self.variant.violates.is_empty() {
-            return signature.promise().is_some() && property == Some(Invariant::Durability);
+        let violated = &self.variant.violates;
+        let is_promise = signature.promise().is_some();
+
+        // A weakness that violates no invariant can still lose writes that a user expects to keep.
+        if violated.is_empty() {
+            return is_promise && property == Some(Invariant::Durability);
         }
-        let matches = |&listed: &Invariant| {
-            listed == signature.invariant
-                || Some(listed) == property
-                || signature.promise().is_some()
-                    && property.is_some()
-                    && listed.property() == property
-        };
-        self.variant.violates.iter().any(matches)
+        if violated.contains(&signature.invariant) {
+            return true;
+        }
+
+        let Some(property) = property else { return false };
+        if violated.contains(&property) {
+            return true;
+        }
+        is_promise && violated.iter().any(|invariant| invariant.property() == Some(property))
     }
 }
 
@@ -132,18 +137,23 @@ impl RuleChange {
     /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
     /// and another fix disables it, the fix that comes first in priority order wins.
     #[must_use]
-    pub fn fixes(version: Version) -> Vec<RuleChange> {
-        let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
-        for change in Weakness::fixes() {
-            let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
-            if let Some(version) = change.apply(changed).filter(|_| !is_taken) {
-                let rival = change.rule.conflicting_rule().filter(|&rival| changed.has(rival));
-                remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
-                changed = version;
-                remedies.push(change);
+    pub fn fixes(mut version: Version) -> Vec<RuleChange> {
+        let mut changes: Vec<RuleChange> = Vec::new();
+        for fix in Weakness::fixes() {
+            if changes.iter().any(|earlier| earlier.rule == fix.rule) {
+                continue;
             }
+            let Some(fixed) = fix.apply(version) else { continue };
+
+            if let Some(rival) = fix.rule.conflicting_rule()
+                && version.has(rival)
+            {
+                changes.push(RuleChange { rule: rival, has: false });
+            }
+            changes.push(fix);
+            version = fixed;
         }
-        remedies
+        changes
     }
 }
 
@@ -151,15 +161,24 @@ impl RuleChange {
 /// known fix.
 pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
-    let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {
-        true => baseline.without(rule),
-        false => baseline.with(rule),
-    });
-    let fixes = RuleChange::fixes(baseline);
-    let follows = |it: &RuleChange| version.has(it.rule) == it.has;
-    let revert = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
-    (!fixes.is_empty() && fixes.iter().all(follows))
-        .then(|| fixes.iter().rev().map(revert).collect())
+
+    // Undo the overrides to get the rules of the release.
+    let mut release = version;
+    for (rule, is_enabled) in version.changes() {
+        release = if is_enabled { release.without(rule) } else { release.with(rule) };
+    }
+
+    let fixes = RuleChange::fixes(release);
+    let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.has);
+    if fixes.is_empty() || !has_all_fixes {
+        return None;
+    }
+    Some(fixes.iter().rev().map(|fix| RuleChange { rule: fix.rule, has: !fix.has }).collect())
+}
+
+/// Returns a copy of `plan` with the fixes for those `weaknesses` that have one.
+pub(crate) fn with_fixes(plan: &Plan, weaknesses: &[&Weakness]) -> Plan {
+    with_changes(plan, weaknesses.iter().filter_map(|weakness| weakness.ends))
 }
 
 #[cfg(test)]
@@ -168,7 +187,6 @@ mod tests {
 
     use super::*;
     use crate::campaign::Campaign;
-    use crate::change::with_changes;
     use crate::profile::Profile;
     use crate::trial;
     use sim_store::rng::Seed;
@@ -225,9 +243,8 @@ mod tests {
             let fixes = RuleChange::fixes(version);
             let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
             assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
-            let apply = |version: Version, change: &RuleChange| match change.has {
-                true => version.with(change.rule),
-                false => version.without(change.rule),
+            let apply = |version: Version, change: &RuleChange| {
+                if change.has { version.with(change.rule) } else { version.without(change.rule) }
             };
             let fixed = fixes.iter().fold(version, apply);
             assert!(fixed.contradiction().is_none(), "{name}");

@@ -240,12 +240,18 @@ const RETIRED: &[(&str, &str)] = &[
 
 /// Returns the message for a current or retired kind of violation.
 pub(crate) fn message(id: &str) -> Option<&'static str> {
-    violation_message(id).or(RETIRED.iter().find(|it| it.0 == id).map(|it| it.1))
+    if let Some(message) = violation_message(id) {
+        return Some(message);
+    }
+    RETIRED.iter().find(|(retired, _)| *retired == id).map(|(_, message)| *message)
 }
 
 /// Returns the ID for the message of a current or retired kind of violation.
 pub(crate) fn id_of(message: &str) -> &str {
-    RETIRED.iter().find(|it| it.1 == message).map_or_else(|| violation_id(message), |it| it.0)
+    match RETIRED.iter().find(|(_, retired)| *retired == message) {
+        Some((id, _)) => id,
+        None => violation_id(message),
+    }
 }
 
 /// Returns the violation ID that corresponds to a legacy message.

@@ -19,13 +19,18 @@ pub(crate) fn is_promise(step: &Step) -> bool {
 /// Returns true if the step is a fault. All steps of a generated schedule are delayed with `after`,
 /// including its administrative commands.
 pub(crate) fn is_fault(planned: &PlannedStep) -> bool {
-    planned.after.is_some()
-        || match planned.step {
-            Step::Process(action, _) => action != ProcessAction::Start,
-            Step::Pods(_) => true,
-            Step::RestartAt(..) | Step::Disturb(_) | Step::Pattern(_) | Step::Upgrade(..) => true,
-            _ => false,
-        }
+    if planned.after.is_some() {
+        return true;
+    }
+    match planned.step {
+        Step::Process(action, _) => action != ProcessAction::Start,
+        Step::Pods(_)
+        | Step::RestartAt(..)
+        | Step::Disturb(_)
+        | Step::Pattern(_)
+        | Step::Upgrade(..) => true,
+        _ => false,
+    }
 }
 
 /// Returns the promises that `plan` breaks. `run` must run a plan without ending it early.
@@ -36,13 +41,18 @@ pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BT
     let mut plan = without_invariant_steps(plan);
     let mut broken = BTreeSet::new();
     loop {
-        let Summary { ending, failure, .. } = run(&plan);
-        let Some(failure) = failure.filter(|_| ending == Ending::Unexpected) else { return broken };
+        let Summary { ending: Ending::Unexpected, failure: Some(failure), .. } = run(&plan) else {
+            return broken;
+        };
+
         let has_failed = |step: &PlannedStep| step.span == failure.span && is_promise(&step.step);
-        let Some(at) = plan.steps.iter().position(has_failed) else { return broken };
-        broken.insert(Signature::of_promise(&plan.steps[at].text));
+        let Some(index) = plan.steps.iter().position(has_failed) else { return broken };
+        broken.insert(Signature::of_promise(&plan.steps[index].text));
+
+        // A line in a `repeat` block yields several steps, which all have to go.
         plan.steps.retain(|step| !has_failed(step));
-        if at == plan.steps.len() {
+        let was_last_step = index == plan.steps.len();
+        if was_last_step {
             return broken;
         }
     }

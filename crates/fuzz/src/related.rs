@@ -19,20 +19,21 @@ pub(crate) fn related_weaknesses(
     if !result.broken.contains(target) {
         return Vec::new();
     }
+
     let until = target.find_in(&result.report).map(|violation| violation.at);
     let triggers = log.triggers(plan.nodes.len(), until, &[]);
     let property = property(&plan, target);
 
     let mut related: Vec<&Weakness> = Vec::new();
     for weakness in Weakness::all() {
-        let is_listed = related.iter().any(|it| it.cause().id == weakness.cause().id);
+        let is_listed = related.iter().any(|listed| listed.cause().id == weakness.cause().id);
         if is_listed || weakness.triggers.is_disjoint(&triggers) {
             continue;
         }
 
         let fixed = weakness.ends.and_then(|fix| with_change(&plan, fix));
-        if fixed.is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty()) {
-            // This is the stronger evidence.
+        if fixed.is_some_and(|fixed| !trial::violates(&fixed, target)) {
+            // A fix that works is the stronger evidence, so list this weakness first.
             related.insert(0, weakness);
         } else if weakness.can_cause(target, property) {
             related.push(weakness);

@@ -14,18 +14,22 @@ pub fn first_finding(
     cache: &mut ShrinkCache,
     is_wanted: &mut dyn FnMut(&Finding) -> bool,
 ) -> Option<Finding> {
-    // Each round takes one expensive step, and repeats the earlier ones from the cache.
     loop {
+        // Allow one expensive step per round. The earlier steps are repeated from the cache.
         cache.reset_findings();
-        let steps = Cell::new(0);
+        let requested_steps = Cell::new(0);
         let findings = campaign.findings(tally, cache, || {
-            steps.set(steps.get() + 1);
-            steps.get() == 1
+            requested_steps.set(requested_steps.get() + 1);
+            requested_steps.get() == 1
         });
 
-        let wanted = findings.into_iter().find(&mut *is_wanted);
-        if wanted.is_some() || steps.get() < 2 {
-            return wanted;
+        if let Some(wanted) = findings.into_iter().find(&mut *is_wanted) {
+            return Some(wanted);
+        }
+
+        let has_work_left = requested_steps.get() > 1;
+        if !has_work_left {
+            return None;
         }
     }
 }

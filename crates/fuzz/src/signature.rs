@@ -89,7 +89,9 @@ impl Signature {
 
     /// Returns the violation in `report` that has this signature.
     pub(crate) fn find_in<'r>(&self, report: &'r Report) -> Option<&'r Violation> {
-        report.violations().find(|it| it.invariant == self.invariant && it.way == self.way)
+        report
+            .violations()
+            .find(|violation| violation.invariant == self.invariant && violation.way == self.way)
     }
 
     /// Returns the sort key for signatures that have the same invariant.

@@ -68,32 +68,45 @@ impl ServedTwice {
     }
 }
 
+fn add_counts<K: Copy + Ord>(totals: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {
+    for (&key, count) in counts {
+        *totals.entry(key).or_default() += count;
+    }
+}
+
 impl Tally {
     /// Records the result of one test case.
     pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
+        let report = &verdict.report;
         self.plans += 1;
+
+        // Coverage of faults, protocol decisions and checks.
         for kind in kinds.iter() {
             *self.kinds.entry(kind).or_default() += 1;
         }
-        self.writes.add(verdict.report.writes());
-        let longest_us = verdict.report.served_twice().0;
-        self.served_twice.add(ServedTwice { plans: u64::from(longest_us > 0), longest_us });
-        for (&hit, count) in &verdict.reached.0 {
-            *self.reached.entry(hit).or_default() += count;
-        }
+        add_counts(&mut self.reached, &verdict.reached.0);
         for invariant in Invariant::ALL {
-            *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
+            *self.examined.entry(invariant).or_default() += report.count(invariant);
         }
         for property in Invariant::PROPERTIES {
-            *self.tested.entry(property).or_default() += verdict.report.count(property).min(1);
+            let was_tested = report.count(property) > 0;
+            *self.tested.entry(property).or_default() += u64::from(was_tested);
         }
-        for exemption in verdict.report.exemptions() {
+        for exemption in report.exemptions() {
             *self.exemptions.entry(exemption).or_default() += 1;
         }
-        for (kind, max) in HarmKind::of(&verdict.report) {
-            self.count_harm(kind, HarmCount { cases: 1, max, seed: seed.0 });
+
+        // Harm counts whether or not it violates an invariant.
+        self.writes.add(report.writes());
+        let longest_us = report.served_twice().0;
+        if longest_us > 0 {
+            self.served_twice.add(ServedTwice { plans: 1, longest_us });
         }
-        let case = CaseHarm { seed: seed.0, harm: verdict.report.harm() };
+        for (kind, size) in HarmKind::of(report) {
+            self.count_harm(kind, HarmCount { cases: 1, max: size, seed: seed.0 });
+        }
+
+        let case = CaseHarm { seed: seed.0, harm: report.harm() };
         for signature in &verdict.broken {
             let hits = self.broken.entry(signature.clone()).or_default();
             hits.count_plan(kinds, seed);
@@ -116,32 +129,25 @@ impl Tally {
     }
 
     pub fn merge(&mut self, other: &Tally) {
-        self.incomplete.extend(other.incomplete.clone());
         self.plans += other.plans;
-        for (&kind, count) in &other.kinds {
-            *self.kinds.entry(kind).or_default() += count;
-        }
+        self.incomplete.extend(other.incomplete.clone());
+
+        add_counts(&mut self.kinds, &other.kinds);
+        add_counts(&mut self.reached, &other.reached);
+        add_counts(&mut self.examined, &other.examined);
+        add_counts(&mut self.tested, &other.tested);
+        add_counts(&mut self.exemptions, &other.exemptions);
+
         self.writes.add(&other.writes);
         self.served_twice.add(other.served_twice);
-        for (&hit, count) in &other.reached {
-            *self.reached.entry(hit).or_default() += count;
-        }
-        for (&invariant, count) in &other.examined {
-            *self.examined.entry(invariant).or_default() += count;
-        }
-        for (&property, count) in &other.tested {
-            *self.tested.entry(property).or_default() += count;
-        }
-        for (&exemption, count) in &other.exemptions {
-            *self.exemptions.entry(exemption).or_default() += count;
-        }
         for (&kind, &count) in &other.harm {
             self.count_harm(kind, count);
         }
+
+        self.failures.merge(&other.failures);
         for (signature, hits) in &other.broken {
             self.broken.entry(signature.clone()).or_default().merge(hits);
         }
-        self.failures.merge(&other.failures);
         for (signature, hits) in &other.altered {
             self.altered.entry(signature.clone()).or_default().merge(hits);
         }

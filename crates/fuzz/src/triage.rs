@@ -64,17 +64,25 @@ impl FailureClass {
     ) -> FailureClass {
         let violation = signature.find_in(report);
         let property = property(plan, signature);
-        // These violations name the nodes that observe a problem, which may be in any shard.
-        let is_local = property != Some(Invariant::Convergence)
-            && signature.invariant != Invariant::ClustersComeBack;
-        let nodes = violation.filter(|_| is_local).map_or(&[][..], |violation| &violation.nodes);
-        let mut triggers = log.triggers(plan.nodes.len(), violation.map(|it| it.at), nodes);
+
+        // Look for triggers in the shards of the nodes that the violation names. If those nodes
+        // merely observe the problem, it may be in any shard, which an empty list stands for.
+        let names_observers = property == Some(Invariant::Convergence)
+            || signature.invariant == Invariant::ClustersComeBack;
+        let nodes = match violation {
+            Some(violation) if !names_observers => &violation.nodes[..],
+            _ => &[],
+        };
+        let until = violation.map(|violation| violation.at);
+        let mut triggers = log.triggers(plan.nodes.len(), until, nodes);
+
+        // Keep only the triggers of weaknesses that can cause this violation.
         let suspects = Weakness::suspects(plan, signature, &triggers);
-        triggers.retain(|trigger| suspects.iter().any(|it| it.triggers.contains(trigger)));
-        FailureClass {
-            triggers,
-            harm: HarmClass::of(harm::of_failure(report, signature), property),
-        }
+        triggers
+            .retain(|trigger| suspects.iter().any(|suspect| suspect.triggers.contains(trigger)));
+
+        let harm = HarmClass::of(harm::of_failure(report, signature), property);
+        FailureClass { triggers, harm }
     }
 
     /// Returns true if a failure of the class `candidate` may replace one of this class during
@@ -91,9 +99,10 @@ pub(crate) fn likely_fix(
     target: &Signature,
     suspects: &[&Weakness],
 ) -> Option<RuleChange> {
-    suspects.iter().filter_map(|weakness| weakness.ends).find(|&fix| {
-        with_change(plan, fix).is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty())
-    })
+    suspects
+        .iter()
+        .filter_map(|weakness| weakness.ends)
+        .find(|&fix| with_change(plan, fix).is_some_and(|fixed| !trial::violates(&fixed, target)))
 }
 
 /// The failing test cases of a campaign, grouped by signature and class.

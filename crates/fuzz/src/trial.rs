@@ -15,7 +15,7 @@ use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::id::Ids;
 use sim_store::time::Time;
@@ -27,6 +27,13 @@ pub struct TrialResult {
     pub report: Report,
     /// The protocol decisions that the run exercised.
     pub reached: Reached,
+}
+
+impl TrialResult {
+    /// Returns true if a timeout, a limit or an impossible step ended the script.
+    pub(crate) fn is_cut_short(&self) -> bool {
+        matches!(self.ending, Ending::InVain | Ending::Limit | Ending::Impossible)
+    }
 }
 
 pub(crate) struct LoggedTrial {
@@ -67,11 +74,12 @@ pub(crate) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
 /// no such step.
 #[must_use]
 pub fn expected(plan: &Plan) -> Vec<Invariant> {
-    let which = |step: &PlannedStep| match &step.step {
-        Step::ExpectInvariants(which) => Some(which.clone()),
-        _ => None,
-    };
-    plan.steps.iter().rev().find_map(which).unwrap_or_else(|| Invariant::ALL.to_vec())
+    for planned in plan.steps.iter().rev() {
+        if let Step::ExpectInvariants(invariants) = &planned.step {
+            return invariants.clone();
+        }
+    }
+    Invariant::ALL.to_vec()
 }
 
 /// Returns a copy of `file` without injected defects, or `None` if it has none.
@@ -90,7 +98,7 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
-    run(plan, &options(true)).result
+    run(plan, &early_exit_options()).result
 }
 
 /// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
@@ -104,13 +112,19 @@ pub fn judge_with_promises(plan: &Plan) -> TrialResult {
 /// promises stops at `until`.
 pub(crate) fn judge_and_log(plan: &Plan, until: Option<Time>) -> LoggedTrial {
     if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
-        return run(plan, &Options { until, ..options(true) });
+        return run(plan, &Options { until, ..early_exit_options() });
     }
 
-    let mut last = None;
-    let promises =
-        broken_promises(plan, |plan| last.insert(run(plan, &options(false))).summary.clone());
-    let mut trial = last.expect("`broken_promises` runs the plan at least once");
+    // The plan is rerun after each broken promise, so the last run gets furthest.
+    let mut last_trial = None;
+    let promises = broken_promises(plan, |plan| {
+        let trial = run(plan, &full_run_options());
+        let summary = trial.summary.clone();
+        last_trial = Some(trial);
+        summary
+    });
+
+    let mut trial = last_trial.expect("`broken_promises` runs the plan at least once");
     trial.result.broken.extend(promises);
     trial
 }
@@ -119,20 +133,26 @@ pub(crate) fn judge_and_log(plan: &Plan, until: Option<Time>) -> LoggedTrial {
 /// invariant.
 #[must_use]
 pub fn first_failure(plan: &Plan) -> Option<Signature> {
-    let LoggedTrial { result, summary, .. } = run(plan, &options(false));
-    let failure = summary.failure.filter(|_| summary.ending == Ending::Unexpected);
-    let failed = failure.and_then(|failure| plan.steps.iter().find(|it| it.span == failure.span));
-    if let Some(promise) = failed.filter(|planned| is_promise(&planned.step)) {
-        return Some(Signature::of_promise(&promise.text));
+    let LoggedTrial { result, summary, .. } = run(plan, &full_run_options());
+    if summary.ending == Ending::Unexpected
+        && let Some(failure) = summary.failure
+        && let Some(failed) = plan.steps.iter().find(|step| step.span == failure.span)
+        && is_promise(&failed.step)
+    {
+        return Some(Signature::of_promise(&failed.text));
     }
+
     let expected = expected(plan);
-    result.broken.into_iter().find(|it| expected.iter().any(|&invariant| it.violates(invariant)))
+    result
+        .broken
+        .into_iter()
+        .find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
 }
 
 /// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
 pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
-    run(plan, &options(false)).result
+    run(plan, &full_run_options()).result
 }
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
@@ -143,28 +163,41 @@ pub(crate) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signatu
         return broken;
     }
 
-    let is_enough = |report: &Report| targets.iter().all(|it| it.find_in(report).is_some());
-    let finished = runner::run_until_violation(plan, &options(true), None, &is_enough);
+    let is_enough = |report: &Report| targets.iter().all(|target| target.find_in(report).is_some());
+    let finished = runner::run_until_violation(plan, &early_exit_options(), None, &is_enough);
     let report = finished.report.unwrap_or_default();
     targets.iter().copied().filter(|target| target.find_in(&report).is_some()).cloned().collect()
 }
 
-fn options(ends_at_rest: bool) -> Options {
-    Options { judged: true, without_logs: true, ends_at_rest, ..Options::default() }
+/// Returns true if running `plan` triggers `target`.
+pub(crate) fn violates(plan: &Plan, target: &Signature) -> bool {
+    !triggered(plan, &[target]).is_empty()
+}
+
+fn full_run_options() -> Options {
+    Options { judged: true, without_logs: true, ends_at_rest: false, ..Options::default() }
+}
+
+/// Returns the options for a run that ends once the cluster is quiescent.
+fn early_exit_options() -> Options {
+    Options { ends_at_rest: true, ..full_run_options() }
 }
 
 /// Counts the protocol decisions of a run and logs its events.
 #[derive(Default)]
-struct TrialObserver(Reached, EventLog);
+struct TrialObserver {
+    reached: Reached,
+    log: EventLog,
+}
 
 impl Observer for TrialObserver {
     fn wants(&self) -> Wants {
-        self.0.wants().or(self.1.wants())
+        self.reached.wants().or(self.log.wants())
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        self.0.record(record, ids);
-        self.1.record(record, ids);
+        self.reached.record(record, ids);
+        self.log.record(record, ids);
     }
 }
 
@@ -172,7 +205,8 @@ fn run(plan: &Plan, options: &Options) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
     let finished =
         runner::run_watched(plan, options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
-    let TrialObserver(reached, log) = observer.take();
+    let TrialObserver { reached, log } = observer.take();
+
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
@@ -194,7 +228,7 @@ mod tests {
             let mut profile = Profile::default();
             profile.version = Some(version);
             let case = crate::generate::case(Seed(seed), &profile, None);
-            let run = |plan: Plan| runner::run(&plan, &options(true), &mut Silence);
+            let run = |plan: Plan| runner::run(&plan, &early_exit_options(), &mut Silence);
             let direct = run(case.plan().unwrap());
             let written = run(load(&case.into_file()).unwrap());
             assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");

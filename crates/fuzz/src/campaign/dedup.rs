@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use rayon::prelude::*;
 
 use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
-use crate::cause::ViolationCause;
+use crate::cause::{RuleChange, ViolationCause};
 use crate::kind::Kinds;
 use crate::known::Weakness;
 use crate::signature::{Signature, property};
@@ -34,6 +34,8 @@ pub(super) enum Analysis {
     Complete,
 }
 
+/// Triages and shrinks the failures in `tally`. `should_continue` is called before each step whose
+/// result is not in `cache`.
 pub(super) fn findings(
     campaign: &Campaign,
     tally: &Tally,
@@ -41,25 +43,37 @@ pub(super) fn findings(
     analysis: Analysis,
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
 ) -> Vec<Finding> {
-    let mut found = FindingSet::of(cache);
+    let mut found = FindingSet::restore(cache);
     let queue = queue(tally, &found);
-    for (done, case) in queue.iter().enumerate() {
-        let may_continue = || should_continue(ShrinkProgress { number: done + 1, of: queue.len() });
+    for (index, case) in queue.iter().enumerate() {
+        let progress = ShrinkProgress { number: index + 1, of: queue.len() };
         let hit = case.hit();
+
+        // Triage: find the known weakness that probably caused the failure.
         if !case.class.triggers.is_empty() && !cache.likely.contains_key(&hit) {
-            if !may_continue() {
+            if !should_continue(progress) {
                 break;
             }
-            triage_batch(campaign, &queue[done..], cache);
+            triage_batch(campaign, &queue[index..], cache);
         }
-        let fix = cache.likely.get(&hit).copied().flatten();
+        let likely_fix = cache.likely.get(&hit).copied().flatten();
         let Ok(plan) = campaign.case(case.seed).plan() else { continue };
         let suspects = Weakness::suspects(&plan, case.signature, &case.class.triggers);
-        if !found.needs(case, suspects.into_iter().find(|weakness| weakness.ends == fix)) {
+        let likely_cause = suspects.into_iter().find(|weakness| weakness.ends == likely_fix);
+
+        // Shrinking is expensive, so skip the failures that are unlikely to add a finding.
+        if let Some(finding) = found.explanation_of(case, likely_cause) {
+            add_signature(finding, case.signature);
             continue;
         }
+        let attempts = found.count_attempt(case, likely_cause);
+        let limit = if likely_cause.is_some() { TRIES_IF_KNOWN } else { TRIES_IF_UNEXPLAINED };
+        if attempts > limit {
+            continue;
+        }
+
         if !cache.shrunk.contains_key(&hit) {
-            if !may_continue() {
+            if !should_continue(progress) {
                 break;
             }
             let shrunk = match analysis {
@@ -68,12 +82,13 @@ pub(super) fn findings(
             };
             cache.shrunk.insert(hit.clone(), shrunk);
         }
-        if let Some(Some(shrunk)) = cache.shrunk.get(&hit) {
+        if let Some(shrunk) = &cache.shrunk[&hit] {
             found.add(Finding::new(case.signature, case.seed, shrunk));
         }
     }
-    let findings: Vec<Finding> = found.findings.into_iter().map(|(finding, _)| finding).collect();
-    cache.found = findings.iter().map(|it| (it.hit(), it.also.clone())).collect();
+
+    let findings: Vec<Finding> = found.findings.into_iter().map(|ranked| ranked.finding).collect();
+    cache.found = findings.iter().map(|finding| (finding.hit(), finding.also.clone())).collect();
     findings
 }
 
@@ -81,6 +96,8 @@ pub(super) fn findings(
 struct QueuedFailure<'a> {
     signature: &'a Signature,
     class: FailureClass,
+    /// The position among the test cases with the same signature and class, simplest first.
+    rank: usize,
     kinds: Kinds,
     seed: Seed,
 }
@@ -89,121 +106,176 @@ impl QueuedFailure<'_> {
     fn hit(&self) -> Hit {
         (self.signature.clone(), self.seed.0)
     }
+
+    /// Orders failures by urgency, then by harm, and then by simplicity.
+    fn sort_key(&self) -> impl Ord + use<> {
+        let triggers = &self.class.triggers;
+        let urgency = (self.signature.promise().is_some(), triggers.is_empty());
+        let harm = (self.class.harm, self.signature.concerns_clients());
+        let complexity = (self.rank, triggers.len(), self.kinds.len());
+        (Reverse(urgency), Reverse(harm), complexity, self.seed.0)
+    }
+
+    fn likely_fix(&self, campaign: &Campaign) -> Option<RuleChange> {
+        let plan = campaign.case(self.seed).plan().ok()?;
+        let suspects = Weakness::suspects(&plan, self.signature, &self.class.triggers);
+        triage::likely_fix(&plan, self.signature, &suspects)
+    }
+
+    fn is_explained_by(&self, finding: &Finding, likely_cause: Option<&Weakness>) -> bool {
+        match (likely_cause, &finding.cause) {
+            (Some(likely), ViolationCause::Known(weakness)) => {
+                likely.id == weakness.id && may_merge(&finding.signature, self.signature)
+            }
+            (None, ViolationCause::Rule(_) | ViolationCause::Unknown) => {
+                let is_similar =
+                    finding.signature == *self.signature && self.kinds.resemble(finding.kinds);
+                is_similar || (finding.seed == self.seed && also_violates(finding, self.signature))
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Returns the simplest test cases of each group, in the order in which they are examined.
 fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
-    let groups = &tally.failures.0;
-    let classified =
-        groups.iter().map(|((signature, class), hits)| (signature, class.clone(), hits));
+    let classified = &tally.failures.0;
+    let mut groups = Vec::new();
+    for ((signature, class), hits) in classified {
+        groups.push((signature, class.clone(), hits));
+    }
+
     // Older campaigns and `Tally::add` do not classify their failures.
-    let is_missing = |signature: &Signature| {
-        !groups.keys().any(|(other, _)| other == signature)
-            && !found.findings.iter().any(|(finding, _)| finding.covers(signature))
-    };
-    let others = tally.broken.iter().filter(|(signature, _)| is_missing(signature));
-    let others = others.map(|(signature, hits)| (signature, FailureClass::default(), hits));
-    let mut queue = Vec::new();
-    for (signature, class, hits) in classified.chain(others) {
-        let count = if class.triggers.is_empty() { usize::MAX } else { 1 };
-        for (rank, (kinds, seed)) in hits.in_order().into_iter().take(count).enumerate() {
-            let suspects = class.triggers.len();
-            let urgency = Reverse((signature.promise().is_some(), suspects == 0));
-            let harm = Reverse((class.harm, signature.concerns_clients()));
-            let order = (urgency, harm, rank, suspects, kinds.len(), seed.0);
-            queue.push((order, QueuedFailure { signature, class: class.clone(), kinds, seed }));
+    for (signature, hits) in &tally.broken {
+        let is_classified = classified.keys().any(|(other, _)| other == signature);
+        if !is_classified && !found.covers(signature) {
+            groups.push((signature, FailureClass::default(), hits));
         }
     }
-    queue.sort_by_key(|&(order, _)| order);
-    queue.into_iter().map(|(_, failure)| failure).collect()
+
+    let mut queue = Vec::new();
+    for (signature, class, hits) in groups {
+        let mut cases = hits.in_order();
+        // Only failures without a known trigger are candidates for new bugs.
+        if !class.triggers.is_empty() {
+            cases.truncate(1);
+        }
+        for (rank, (kinds, seed)) in cases.into_iter().enumerate() {
+            queue.push(QueuedFailure { signature, class: class.clone(), rank, kinds, seed });
+        }
+    }
+    queue.sort_by_cached_key(QueuedFailure::sort_key);
+    queue
 }
 
 /// Finds the likely fixes for the next few failures in parallel.
 fn triage_batch(campaign: &Campaign, queue: &[QueuedFailure<'_>], cache: &mut ShrinkCache) {
-    let open = queue.iter().filter(|case| !cache.likely.contains_key(&case.hit()));
-    let batch: Vec<_> = open.take(BATCH_SIZE).collect();
-    let likely_fix = |case: &QueuedFailure<'_>| {
-        let plan = campaign.case(case.seed).plan().ok()?;
-        let suspects = Weakness::suspects(&plan, case.signature, &case.class.triggers);
-        triage::likely_fix(&plan, case.signature, &suspects)
-    };
-    let fixes: Vec<_> = batch.into_par_iter().map(|case| (case.hit(), likely_fix(case))).collect();
+    let pending = queue.iter().filter(|case| !cache.likely.contains_key(&case.hit()));
+    let batch: Vec<_> = pending.take(BATCH_SIZE).collect();
+    let fixes: Vec<_> =
+        batch.into_par_iter().map(|case| (case.hit(), case.likely_fix(campaign))).collect();
     cache.likely.extend(fixes);
 }
 
+struct RankedFinding {
+    finding: Finding,
+    harm: HarmClass,
+}
+
+impl RankedFinding {
+    fn new(finding: Finding) -> RankedFinding {
+        let plan = trial::load(&finding.shrunk.file).ok();
+        let property = plan.and_then(|plan| property(&plan, &finding.signature));
+        RankedFinding { harm: HarmClass::of(finding.shrunk.harm, property), finding }
+    }
+
+    fn severity(&self) -> impl Ord + use<> {
+        (self.harm, self.finding.harms_clients(), self.finding.shrunk.harm)
+    }
+}
+
+/// The failures that share a budget of shrinking attempts.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AttemptGroup {
+    likely_weakness: Option<&'static str>,
+    /// Set only for broken promises and unexplained failures.
+    signature: Option<Signature>,
+    harm: HarmClass,
+}
+
 /// The state of one pass over the failing test cases.
-#[derive(Default)]
 struct FindingSet {
-    /// The findings, each with its class of harm.
-    findings: Vec<(Finding, HarmClass)>,
-    /// The number of test cases shrunk so far, by likely weakness or else by signature.
-    tries: BTreeMap<(Option<&'static str>, Option<Signature>, HarmClass), u32>,
+    findings: Vec<RankedFinding>,
+    attempts: BTreeMap<AttemptGroup, u32>,
 }
 
 impl FindingSet {
     /// Restores the findings of an earlier pass.
-    fn of(cache: &ShrinkCache) -> FindingSet {
-        let finding = |(hit, also): &(Hit, Vec<Signature>)| {
-            let shrunk = cache.shrunk.get(hit)?.as_ref()?;
-            let finding =
-                Finding { also: also.clone(), ..Finding::new(&hit.0, Seed(hit.1), shrunk) };
-            let harm = harm_class(&finding);
-            Some((finding, harm))
-        };
-        FindingSet {
-            findings: cache.found.iter().filter_map(finding).collect(),
-            tries: BTreeMap::new(),
+    fn restore(cache: &ShrinkCache) -> FindingSet {
+        let mut findings = Vec::new();
+        for (hit, also) in &cache.found {
+            let Some(Some(shrunk)) = cache.shrunk.get(hit) else { continue };
+            let (signature, seed) = hit;
+            let mut finding = Finding::new(signature, Seed(*seed), shrunk);
+            finding.also.clone_from(also);
+            findings.push(RankedFinding::new(finding));
         }
+        FindingSet { findings, attempts: BTreeMap::new() }
     }
 
-    /// Returns true if `case` must be shrunk. `likely` is the weakness that seems to have caused it.
-    fn needs(&mut self, case: &QueuedFailure<'_>, likely: Option<&'static Weakness>) -> bool {
-        let QueuedFailure { signature, class, kinds, .. } = case;
-        let explains = |old: &Finding| match (likely, &old.cause) {
-            (Some(likely), ViolationCause::Known(weakness)) => {
-                likely.id == weakness.id && may_merge(&old.signature, signature)
-            }
-            (None, ViolationCause::Rule(_) | ViolationCause::Unknown) => {
-                (old.signature == **signature && kinds.resemble(old.kinds))
-                    || (old.seed == case.seed && also_violates(old, signature))
-            }
-            _ => false,
+    fn covers(&self, signature: &Signature) -> bool {
+        self.findings.iter().any(|ranked| ranked.finding.covers(signature))
+    }
+
+    /// Returns the first finding that explains `case` and is at least as harmful.
+    fn explanation_of(
+        &mut self,
+        case: &QueuedFailure<'_>,
+        likely_cause: Option<&Weakness>,
+    ) -> Option<&mut Finding> {
+        self.findings
+            .iter_mut()
+            .filter(|ranked| ranked.harm >= case.class.harm)
+            .map(|ranked| &mut ranked.finding)
+            .find(|finding| case.is_explained_by(finding, likely_cause))
+    }
+
+    /// Counts an attempt to shrink `case`, and returns the total for its group.
+    fn count_attempt(
+        &mut self,
+        case: &QueuedFailure<'_>,
+        likely_cause: Option<&'static Weakness>,
+    ) -> u32 {
+        let groups_by_signature = likely_cause.is_none() || case.signature.promise().is_some();
+        let group = AttemptGroup {
+            likely_weakness: likely_cause.map(|weakness| weakness.id.as_str()),
+            signature: groups_by_signature.then(|| case.signature.clone()),
+            harm: case.class.harm,
         };
-        let mut findings = self.findings.iter_mut();
-        if let Some((old, _)) = findings.find(|(old, harm)| *harm >= class.harm && explains(old)) {
-            add_signature(old, signature);
-            return false;
-        }
-        let is_separate = likely.is_none() || signature.promise().is_some();
-        let key = (likely.map(|it| &*it.id), is_separate.then(|| (*signature).clone()), class.harm);
-        let tries = self.tries.entry(key).or_default();
-        *tries += 1;
-        *tries <= if likely.is_some() { TRIES_IF_KNOWN } else { TRIES_IF_UNEXPLAINED }
+
+        let attempts = self.attempts.entry(group).or_default();
+        *attempts += 1;
+        *attempts
     }
 
     /// Adds a finding. If one with the same cause exists, keeps the more harmful of the two.
-    fn add(&mut self, mut new: Finding) {
-        let is_same = |old: &Finding| match (&new.cause, &old.cause) {
-            _ if !may_merge(&old.signature, &new.signature) => false,
-            (ViolationCause::Known(one), ViolationCause::Known(other)) => one.id == other.id,
-            (
-                ViolationCause::Rule(_) | ViolationCause::Unknown,
-                ViolationCause::Rule(_) | ViolationCause::Unknown,
-            ) => old.signature == new.signature && new.kinds.resemble(old.kinds),
-            (one, other) => one == other,
+    fn add(&mut self, finding: Finding) {
+        let new = RankedFinding::new(finding);
+        let existing =
+            self.findings.iter_mut().find(|old| is_duplicate(&new.finding, &old.finding));
+        let Some(kept) = existing else {
+            self.findings.push(new);
+            return;
         };
-        let harm = harm_class(&new);
-        let Some((old, worst)) = self.findings.iter_mut().find(|(old, _)| is_same(old)) else {
-            return self.findings.push((new, harm));
-        };
-        if (harm, new.harms_clients(), new.shrunk.harm)
-            > (*worst, old.harms_clients(), old.shrunk.harm)
-        {
-            std::mem::swap(old, &mut new);
-            *worst = harm;
+
+        let mut discarded = new;
+        if discarded.severity() > kept.severity() {
+            std::mem::swap(kept, &mut discarded);
         }
-        for signature in std::iter::once(&new.signature).chain(&new.also) {
-            add_signature(old, signature);
+
+        add_signature(&mut kept.finding, &discarded.finding.signature);
+        for signature in &discarded.finding.also {
+            add_signature(&mut kept.finding, signature);
         }
     }
 }
@@ -216,8 +288,7 @@ fn may_merge(one: &Signature, other: &Signature) -> bool {
 /// Returns true if the shrunk scenario of `finding` also has the violation `other`.
 fn also_violates(finding: &Finding, other: &Signature) -> bool {
     may_merge(&finding.signature, other)
-        && trial::load(&finding.shrunk.file)
-            .is_ok_and(|plan| !trial::triggered(&plan, &[other]).is_empty())
+        && trial::load(&finding.shrunk.file).is_ok_and(|plan| trial::violates(&plan, other))
 }
 
 fn add_signature(finding: &mut Finding, signature: &Signature) {
@@ -226,7 +297,17 @@ fn add_signature(finding: &mut Finding, signature: &Signature) {
     }
 }
 
-fn harm_class(finding: &Finding) -> HarmClass {
-    let plan = trial::load(&finding.shrunk.file).ok();
-    HarmClass::of(finding.shrunk.harm, plan.and_then(|it| property(&it, &finding.signature)))
+fn is_duplicate(new: &Finding, old: &Finding) -> bool {
+    use ViolationCause::{Known, Rule, Unknown};
+
+    if !may_merge(&old.signature, &new.signature) {
+        return false;
+    }
+    match (&new.cause, &old.cause) {
+        (Known(new_weakness), Known(old_weakness)) => new_weakness.id == old_weakness.id,
+        (Rule(_) | Unknown, Rule(_) | Unknown) => {
+            old.signature == new.signature && new.kinds.resemble(old.kinds)
+        }
+        _ => new.cause == old.cause,
+    }
 }

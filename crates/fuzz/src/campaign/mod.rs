@@ -25,7 +25,6 @@ use crate::tally::Tally;
 use crate::triage::FailureClass;
 use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Harm;
-use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
@@ -152,8 +151,10 @@ impl Campaign {
         bounds: SearchBounds,
         numbering: Numbering,
     ) -> Result<Campaign, InvalidSearch> {
-        let base =
-            self.ground.clone().map_or_else(|| generate::smallest_cluster(&self.profile), Ok)?;
+        let base = match &self.ground {
+            Some(base) => base.clone(),
+            None => generate::smallest_cluster(&self.profile)?,
+        };
         let space = ScheduleSpace::new(base, &self.profile, bounds, numbering)?;
         self.profile.exhaustive = Some(Arc::new(space));
         Ok(self)
@@ -179,11 +180,11 @@ impl Campaign {
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
     ) -> Result<Tally, Box<Rejected>> {
-        let merge = |mut total: Tally, other: Tally| {
-            total.merge(&other);
+        let tallies = seeds.into_par_iter().map(|seed| self.run_one(seed));
+        tallies.try_reduce(Tally::default, |mut total, tally| {
+            total.merge(&tally);
             Ok(total)
-        };
-        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, merge)
+        })
     }
 
     /// Runs the test case for one seed on the current thread.
@@ -191,23 +192,29 @@ impl Campaign {
     /// # Errors
     /// Fails if the generated test case is invalid, which indicates a bug in the generator.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
-        let case = self.case(seed);
-        // On failure, reload the test case from its text to get errors with source locations.
-        let plan =
-            case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
-        let LoggedTrial { result: mut verdict, log, .. } = trial::judge_and_log(&plan, None);
-        self.drop_foreign(seed, &plan, &mut verdict.broken);
+        let plan = match self.case(seed).plan() {
+            Ok(plan) => plan,
+            Err(error) => {
+                // Prefer the error from loading the text, which has source locations.
+                trial::load(&self.plan(seed))?;
+                return Err(error);
+            }
+        };
+
+        let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan, None);
+        self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
+
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
         let mut tally = Tally::default();
-        tally.add(seed, kinds, &verdict);
+        tally.add(seed, kinds, &result);
+
         // An exhaustive search must not vouch for a schedule that did not run to its end.
-        let is_cut_short =
-            matches!(verdict.ending, Ending::InVain | Ending::Limit | Ending::Impossible);
-        if is_cut_short && self.profile.exhaustive.is_some() {
-            tally.incomplete.insert(seed.0, verdict.ending.word().to_owned());
+        if result.is_cut_short() && self.profile.exhaustive.is_some() {
+            tally.incomplete.insert(seed.0, result.ending.word().to_owned());
         }
-        for signature in verdict.broken {
-            let class = FailureClass::of_run(&plan, &signature, &verdict.report, &log);
+
+        for signature in result.broken {
+            let class = FailureClass::of_run(&plan, &signature, &result.report, &log);
             tally.failures.add(signature, class, kinds, seed);
         }
         Ok(tally)

@@ -28,37 +28,49 @@ impl Campaign {
     #[must_use]
     pub fn shrink_and_name(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
         let file = self.plan(seed);
-        let Some(other) = self.other_version(&trial::load(&file).ok()?) else {
+        let plan = trial::load(&file).ok()?;
+        let Some(other_version) = self.other_version(&plan) else {
             return shrink::named(&file, target, Effort::Campaign);
         };
-        let on_own_version =
-            |file| shrink::named(&only_on(file, self.version()), target, Effort::Campaign);
-        if let Some(shrunk) = on_own_version(&file) {
+
+        if let Some(shrunk) = self.shrink_without_upgrade(&file, target) {
             return Some(shrunk);
         }
-        let shrunk = shrink::named(&file, target, Effort::Campaign)?;
+
         // The shrunk test case usually reproduces more reliably, so compare the versions again.
-        on_own_version(&shrunk.file).or_else(|| {
-            (!shrink::reproduces(&only_on(&shrunk.file, other), target)).then(|| shrunk.clone())
-        })
+        let with_upgrade = shrink::named(&file, target, Effort::Campaign)?;
+        if let Some(shrunk) = self.shrink_without_upgrade(&with_upgrade.file, target) {
+            return Some(shrunk);
+        }
+        if shrink::reproduces(&only_on(&with_upgrade.file, other_version), target) {
+            return None;
+        }
+        Some(with_upgrade)
+    }
+
+    fn shrink_without_upgrade(&self, file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
+        shrink::named(&only_on(file, self.version()), target, Effort::Campaign)
     }
 
     /// Removes the violations that the test case for `seed` triggers on the other version of its
     /// upgrade, but not on the requested version.
-    pub(crate) fn drop_foreign(&self, seed: Seed, plan: &Plan, broken: &mut BTreeSet<Signature>) {
-        let Some(other) = self.other_version(plan).filter(|_| !broken.is_empty()) else { return };
+    pub(super) fn drop_violations_of_other_version(
+        &self,
+        seed: Seed,
+        plan: &Plan,
+        broken: &mut BTreeSet<Signature>,
+    ) {
+        if broken.is_empty() {
+            return;
+        }
+        let Some(other_version) = self.other_version(plan) else { return };
+
         let file = self.plan(seed);
-        let triggered = |version, targets: &BTreeSet<Signature>| {
-            if targets.is_empty() {
-                return BTreeSet::new();
-            }
-            let plan = trial::load(&only_on(&file, version));
-            let targets = Vec::from_iter(targets);
-            plan.map(|plan| trial::triggered(&plan, &targets)).unwrap_or_default()
-        };
-        let on_other = triggered(other, broken);
-        let foreign = &on_other - &triggered(self.version(), &on_other);
-        broken.retain(|signature| !foreign.contains(signature));
+        let on_other = triggered_on(&file, other_version, broken);
+        let on_both = triggered_on(&file, self.version(), &on_other);
+        for signature in on_other.difference(&on_both) {
+            broken.remove(signature);
+        }
     }
 
     fn version(&self) -> &str {
@@ -81,7 +93,22 @@ impl Campaign {
 /// Returns a copy of `file` in which the nodes start on `version` and are never upgraded.
 fn only_on(file: &ScenarioFile, version: &str) -> ScenarioFile {
     let mut file = with_version(file.clone(), version);
-    let is_upgrade = |step: &_| matches!(step, ScriptStep::Line(it) if it.starts_with("upgrade "));
-    file.script.value.steps.retain(|step| !is_upgrade(&step.value));
+    file.script.value.steps.retain(|step| match &step.value {
+        ScriptStep::Line(line) => !line.starts_with("upgrade "),
+        ScriptStep::Repeat(_) => true,
+    });
     file
+}
+
+/// Returns the `targets` that `file` triggers when all nodes stay on `version`.
+fn triggered_on(
+    file: &ScenarioFile,
+    version: &str,
+    targets: &BTreeSet<Signature>,
+) -> BTreeSet<Signature> {
+    if targets.is_empty() {
+        return BTreeSet::new();
+    }
+    let Ok(plan) = trial::load(&only_on(file, version)) else { return BTreeSet::new() };
+    trial::triggered(&plan, &Vec::from_iter(targets))
 }
