@@ -2,24 +2,26 @@
 
 use crate::generate::{FIRST_PORT, id_of_added, is_outsider};
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::renumber;
+use crate::shrink::renumber::{self, index_without};
 use sim_engine::network::NodeNo;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
 /// Returns candidates that each make one change: remove an added node and its steps, compact the
 /// added nodes' ports, or drop one node from an upgrade.
-pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let nodes = ExtraNodes::of(plan);
-    let without = nodes.indices.iter().enumerate().filter_map(|(number, &index)| {
-        let mut settings = plan.settings.clone();
-        settings.node.remove(index);
-        let removed = nodes.first + number as u32;
-        let moved =
-            |NodeNo(node)| (node != removed).then(|| NodeNo(node - u32::from(node > removed)));
-        renumber::with_settings(plan, settings, &moved, |entry| entry)
-    });
-    without.chain(nodes.compact_ports(plan)).chain(fewer_upgraded(plan)).collect()
+pub(super) fn fewer(case: &ParsedCase) -> Vec<ParsedCase> {
+    let extra = ExtraNodes::of(case);
+    let mut candidates = Vec::new();
+    for (removed, &table_index) in (extra.first..).zip(&extra.indices) {
+        let mut settings = case.settings.clone();
+        settings.node.remove(table_index);
+        let new_number = |NodeNo(node)| index_without(node, removed).map(NodeNo);
+        candidates.extend(renumber::with_settings(case, settings, &new_number, |entry| entry));
+    }
+
+    candidates.extend(extra.compact_ports(case));
+    candidates.extend(fewer_upgraded(case));
+    candidates
 }
 
 /// The nodes that start outside the cluster.
@@ -33,50 +35,60 @@ struct ExtraNodes {
 }
 
 impl ExtraNodes {
-    fn of(plan: &ParsedCase) -> ExtraNodes {
-        let tables = plan.settings.node.iter().enumerate();
-        let indices: Vec<_> = tables.filter(|(_, it)| is_outsider(it)).map(|(at, _)| at).collect();
-        let first = (plan.roster.len() - indices.len()) as u32;
-        let ports = (0..first).map(|node| plan.roster.address(NodeNo(node)).port());
+    fn of(case: &ParsedCase) -> ExtraNodes {
+        let tables = &case.settings.node;
+        let indices: Vec<_> =
+            (0..tables.len()).filter(|&index| is_outsider(&tables[index])).collect();
+        let first = (case.roster.len() - indices.len()) as u32;
+        let ports = (0..first).map(|node| case.roster.address(NodeNo(node)).port());
         let port = ports.max().map_or(FIRST_PORT as u16, |port| port.saturating_add(1));
         ExtraNodes { first, port, indices }
     }
 
     /// Returns a candidate in which the extra nodes use the ports directly after the cluster's
     /// ports. Returns `None` if they already use those ports.
-    fn compact_ports(&self, plan: &ParsedCase) -> Option<ParsedCase> {
-        let mut settings = plan.settings.clone();
+    fn compact_ports(&self, case: &ParsedCase) -> Option<ParsedCase> {
+        let mut settings = case.settings.clone();
         for (&index, port) in self.indices.iter().zip(self.port..) {
             let node = &mut settings.node[index].value;
-            let is_generated_id =
-                |id: &Located<String>| id.value == id_of_added(node.port.value.into());
-            if node.id.as_ref().is_some_and(is_generated_id) {
-                node.id = Some(Located::new(id_of_added(port.into())));
+            // A generated ID starts with the port, so it changes too.
+            if let Some(id) = &mut node.id
+                && id.value == id_of_added(node.port.value.into())
+            {
+                *id = Located::new(id_of_added(port.into()));
             }
             node.port = Located::new(port);
         }
-        (settings != plan.settings)
-            .then(|| renumber::with_settings(plan, settings, &Some, |entry| entry))
-            .flatten()
+        if settings == case.settings {
+            return None;
+        }
+
+        // The nodes keep their numbers, but the steps must name the new ports.
+        renumber::with_settings(case, settings, &Some, |entry| entry)
     }
 }
 
 /// Returns candidates that each drop one node from an `upgrade` step.
-fn fewer_upgraded(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let mut all = Vec::new();
-    for (at, step) in plan.steps.iter().enumerate() {
-        let Some(Step::Upgrade(nodes, version)) = step.step() else { continue };
-        for removed in (0..nodes.len()).filter(|_| nodes.len() > 1) {
-            let mut entry = step.entry.clone();
-            if let Some(Entry::Step { step, .. }) = &mut entry {
-                let mut left = nodes.clone();
-                left.remove(removed);
-                *step = Step::Upgrade(left, *version);
-            }
-            all.extend(entry.and_then(|entry| plan.with_entry(at, entry)));
+fn fewer_upgraded(case: &ParsedCase) -> Vec<ParsedCase> {
+    let mut candidates = Vec::new();
+    for (index, parsed) in case.steps.iter().enumerate() {
+        let Some(Entry::Step { at, after, lasts, begin, ref step }) = parsed.entry else {
+            continue;
+        };
+        let Step::Upgrade(nodes, version) = step else { continue };
+        if nodes.len() < 2 {
+            continue;
+        }
+
+        for removed in 0..nodes.len() {
+            let mut remaining = nodes.clone();
+            remaining.remove(removed);
+            let step = Step::Upgrade(remaining, *version);
+            let entry = Entry::Step { at, after, lasts, begin, step };
+            candidates.extend(case.with_entry(index, entry));
         }
     }
-    all
+    candidates
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The parsed form of a test case, which the shrinking passes edit.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::evidence::own_seed_and_others;
@@ -34,15 +35,26 @@ impl ParsedStep {
             ScriptStep::Line(line) => read(line, Context { roster, start }),
             ScriptStep::Repeat(_) => None,
         };
-        ParsedStep { written, entry }.register_addresses(roster)
+        let step = ParsedStep { written, entry };
+        step.register_addresses(roster);
+        step
     }
 
     /// Registers any new node addresses from this step, so that later steps can refer to them.
-    fn register_addresses(self, roster: &mut Roster) -> ParsedStep {
-        if let Some(step) = self.step() {
-            step.moves().for_each(|(_, to)| roster.add_future_address(to));
+    fn register_addresses(&self, roster: &mut Roster) {
+        let Some(step) = self.step() else { return };
+        for (_, address) in step.moves() {
+            roster.add_future_address(address);
         }
-        self
+    }
+
+    /// Returns true for an `expect` step that does not check `target`.
+    fn checks_other_than(&self, target: &Signature) -> bool {
+        match self.step() {
+            Some(Step::ExpectInvariants(_)) => target.promise().is_some(),
+            Some(step) => is_promise(step) && target.promise() != Some(self.text()),
+            None => false,
+        }
     }
 
     /// Formats `entry` as a step, or returns `None` if it cannot be written as a script line.
@@ -109,10 +121,13 @@ impl ParsedCase {
     /// Parses a scenario. Returns `None` if its settings are invalid.
     pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
         let mut settings = file.clone();
-        let steps = std::mem::take(&mut settings.script.value.steps);
+        let script = std::mem::take(&mut settings.script.value.steps);
         let Plan { mut roster, header, .. } = trial::load_nodes(&settings)?;
-        let read = |step: Located<_>| ParsedStep::new(step.value, &mut roster, header.start);
-        let steps = steps.into_iter().map(read).collect();
+
+        let mut steps = Vec::with_capacity(script.len());
+        for written in script {
+            steps.push(ParsedStep::new(written.value, &mut roster, header.start));
+        }
         Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
     }
 
@@ -140,12 +155,12 @@ impl ParsedCase {
 
     /// Returns a copy without the `expect` steps that do not check `target`.
     pub(super) fn without_other_checks(&self, target: &Signature) -> ParsedCase {
-        let is_other = |step: &ParsedStep| match (step.step(), target.promise()) {
-            (Some(Step::ExpectInvariants(_)), promise) => promise.is_some(),
-            (Some(other), promise) => is_promise(other) && promise != Some(step.text()),
-            (None, _) => false,
-        };
-        self.with_steps(self.steps.iter().filter(|step| !is_other(step)).cloned().collect())
+        let kept = self.steps.iter().filter(|step| !step.checks_other_than(target));
+        self.with_steps(kept.cloned().collect())
+    }
+
+    pub(super) fn without_steps(&self, range: Range<usize>) -> ParsedCase {
+        self.with_steps([&self.steps[..range.start], &self.steps[range.end..]].concat())
     }
 
     /// Returns a copy in which `change` has edited the parsed entries before index `end`.
@@ -171,16 +186,21 @@ impl ParsedCase {
         change: impl Fn(&ParsedStep, &Roster) -> Option<ParsedStep>,
     ) -> Option<ParsedCase> {
         let mut roster = trial::load_nodes(&settings)?.roster;
-        let change = |step| Some(change(step, &roster)?.register_addresses(&mut roster));
-        let steps = self.steps.iter().filter_map(change).collect();
+        let mut steps = Vec::new();
+        for step in &self.steps {
+            if let Some(changed) = change(step, &roster) {
+                changed.register_addresses(&mut roster);
+                steps.push(changed);
+            }
+        }
         Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
     }
 
     /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a
     /// line.
-    pub(super) fn with_entry(&self, at: usize, entry: Entry) -> Option<ParsedCase> {
+    pub(super) fn with_entry(&self, index: usize, entry: Entry) -> Option<ParsedCase> {
         let mut steps = self.steps.clone();
-        steps[at] = ParsedStep::of(entry, &self.roster)?;
+        steps[index] = ParsedStep::of(entry, &self.roster)?;
         Some(self.with_steps(steps))
     }
 

@@ -25,29 +25,37 @@ pub(super) struct ScriptClock {
 }
 
 impl ScriptClock {
+    /// Returns the position that a script has reached after `steps`.
     pub(super) fn after(steps: &[PlannedStep]) -> ScriptClock {
         let mut clock = ScriptClock::default();
         for planned in steps {
-            clock.now = clock.now.max(planned.at.map_or(Span::ZERO, |at| Span(at.0)));
-            let takes = match &planned.step {
-                Step::Wait(range) => range.low,
-                Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {
-                    *lasts
-                }
-                Step::Pattern(Pattern::Swizzle { nodes, every }) => {
-                    every.times(2 * nodes.len() as u64)
-                }
-                _ => Span::ZERO,
-            };
+            if let Some(scheduled) = planned.at {
+                clock.now = clock.now.max(Span(scheduled.0));
+            }
+
+            let duration = running_time(&planned.step);
             if is_fault(planned) {
                 let start = clock.now + planned.after.unwrap_or(Span::ZERO);
-                clock.faults_end = clock.faults_end.max(start + planned.lasts.unwrap_or(takes));
+                let end = start + planned.lasts.unwrap_or(duration);
+                clock.faults_end = clock.faults_end.max(end);
             }
+
+            // A delayed step runs in the background, so the script does not wait for it.
             if planned.after.is_none() {
-                clock.now = clock.now + takes;
+                clock.now = clock.now + duration;
             }
         }
         clock
+    }
+}
+
+/// Returns the minimum time that a wait or a pattern of faults takes.
+fn running_time(step: &Step) -> Span {
+    match step {
+        Step::Wait(range) => range.low,
+        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => *lasts,
+        Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
+        _ => Span::ZERO,
     }
 }
 
@@ -61,11 +69,14 @@ pub(super) fn start(case: &ParsedCase) -> usize {
 /// Returns the index from which all steps are `expect` steps.
 fn first_check(case: &ParsedCase) -> usize {
     let is_check = |step: &Step| is_promise(step) || matches!(step, Step::ExpectInvariants(_));
-    case.steps.iter().rposition(|it| !it.step().is_some_and(is_check)).map_or(0, |last| last + 1)
+    case.steps
+        .iter()
+        .rposition(|step| !step.step().is_some_and(is_check))
+        .map_or(0, |last| last + 1)
 }
 
 pub(super) fn final_wait(case: &ParsedCase) -> Option<usize> {
-    first_check(case).checked_sub(1).filter(|&at| case.steps[at].fixed_wait().is_some())
+    first_check(case).checked_sub(1).filter(|&index| case.steps[index].fixed_wait().is_some())
 }
 
 /// Replaces the final checks with an ending that is long enough whichever steps are removed.
@@ -77,7 +88,9 @@ pub(super) fn settling(case: &ParsedCase) -> Option<ParsedCase> {
     let mut ending: Vec<Step> =
         running_workloads(case, &plan).into_iter().map(Step::StopWorkload).collect();
     if ending.is_empty() && final_wait(case).is_some() {
-        wait = wait.max(steps.pop()?.fixed_wait()?);
+        // Extend the existing wait instead of adding a second one.
+        let existing = steps.pop()?;
+        wait = wait.max(existing.fixed_wait()?);
     }
     ending.push(Step::wait(rounded_up(wait)));
     ending.push(Step::ExpectInvariants(Invariant::ALL.to_vec()));
@@ -92,7 +105,7 @@ fn running_workloads(case: &ParsedCase, plan: &Plan) -> Vec<String> {
     let mut running = Vec::new();
     for workload in &case.settings.workload {
         let name = &workload.value.name.value;
-        let mut is_running = workload.value.started.as_ref().is_some_and(|it| it.value);
+        let mut is_running = workload.value.started.as_ref().is_some_and(|started| started.value);
         for planned in &plan.steps {
             match &planned.step {
                 Step::StartWorkload(started) if started == name => is_running = true,
@@ -120,43 +133,54 @@ fn rounded_up(wait: Span) -> Span {
 /// `sim run` would not show the violation.
 pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
     let plan = case.plan()?;
-    let settled = trial::judge_with_promises(&settling(&case)?.plan()?).report;
-    let whole = settled.harm();
+    let settled_plan = settling(&case)?.plan()?;
+    let settled_report = trial::judge_with_promises(&settled_plan).report;
+    let settled_harm = settled_report.harm();
+    let stays_down = settled_harm.is_down;
+
     if target.promise().is_some() {
         // The length of a permanent outage depends on the wait, and must agree with a replay.
         let harm =
-            if whole.is_down { trial::judge_with_promises(&plan).report.harm() } else { whole };
+            if stays_down { trial::judge_with_promises(&plan).report.harm() } else { settled_harm };
         return Some((case, harm));
     }
 
-    for shorter in with_shorter_waits(&case, &plan, whole.is_down) {
+    // Take the shortest wait that shows the violation and all of the harm.
+    for shorter in with_shorter_waits(&case, &plan, stays_down) {
         let report = trial::judge_to_the_end(&shorter.plan()?).report;
         let Some(violation) = target.find_in(&report) else { continue };
-        if report.harm() == whole || whole.is_down {
+        if report.harm() == settled_harm || stays_down {
             return Some((shorter, report.harm_of(violation)));
         }
     }
 
+    // Keep the ending, but do not let it make a temporary outage look permanent.
     let report = trial::judge_to_the_end(&plan).report;
     let violation = target.find_in(&report)?;
-    let is_cut_short = report.harm().is_down && !whole.is_down;
-    let measured = if is_cut_short { &settled } else { &report };
+    let ends_before_recovery = report.harm().is_down && !stays_down;
+    let measured = if ends_before_recovery { &settled_report } else { &report };
     Some((case, measured.harm_of(violation)))
 }
 
 /// Returns the test case with final waits that outlast the faults by more and more.
 fn with_shorter_waits(case: &ParsedCase, plan: &Plan, stays_down: bool) -> Vec<ParsedCase> {
-    let Some(at) = final_wait(case) else { return Vec::new() };
-    let last_wait = plan.steps.iter().rposition(|it| matches!(it.step, Step::Wait(_)));
-    let clock = ScriptClock::after(&plan.steps[..last_wait.unwrap_or(0)]);
-    let pending = Span(clock.faults_end.0.saturating_sub(clock.now.0));
+    let Some(index) = final_wait(case) else { return Vec::new() };
 
-    let margins = [Span::secs(10), Span::secs(30), settling_time(plan)];
+    // Some faults may still be running when the final wait starts.
+    let last_wait = plan.steps.iter().rposition(|planned| matches!(planned.step, Step::Wait(_)));
+    let clock = ScriptClock::after(&plan.steps[..last_wait.unwrap_or(0)]);
+    let until_faults_end = Span(clock.faults_end.0.saturating_sub(clock.now.0));
+
+    // Only the full settling time shows that an outage is permanent.
+    let full = settling_time(plan);
+    let margins: &[Span] =
+        if stays_down { &[full] } else { &[Span::secs(10), Span::secs(30), full] };
+
     let mut candidates = Vec::new();
-    for &margin in if stays_down { &margins[2..] } else { &margins[..] } {
-        let wait = Step::wait(rounded_up(pending + margin));
+    for &margin in margins {
+        let wait = Step::wait(rounded_up(until_faults_end + margin));
         let mut shorter = case.clone();
-        shorter.steps.splice(at..=at, ParsedStep::immediate(wait, &case.roster));
+        shorter.steps.splice(index..=index, ParsedStep::immediate(wait, &case.roster));
         candidates.push(shorter);
     }
     candidates

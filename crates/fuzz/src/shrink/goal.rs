@@ -4,8 +4,7 @@
 //! to something that looks new, or a lost shard to one lost write.
 
 use crate::cause::ViolationCause;
-use crate::change::with_changes;
-use crate::known::Weakness;
+use crate::known::{Weakness, with_fixes};
 use crate::shrink::promise::PromiseGuard;
 use crate::signature::Signature;
 use crate::triage::FailureClass;
@@ -32,7 +31,9 @@ impl CaseFailure {
     /// Runs `plan`, and returns `None` unless it has violated `target` by the time `until`.
     pub(super) fn of(plan: &Plan, target: &Signature, until: Option<Time>) -> Option<CaseFailure> {
         let LoggedTrial { result, log, began, .. } = trial::judge_and_log(plan, until);
-        result.broken.get(target)?;
+        if !result.broken.contains(target) {
+            return None;
+        }
 
         // Lost writes only count once the cluster has settled.
         let needs_audit =
@@ -41,7 +42,7 @@ impl CaseFailure {
         Some(CaseFailure {
             class: FailureClass::of_run(plan, target, &result.report, &log),
             offset: at.map(|at| at.max(began).since(began)),
-            deadline: at.filter(|_| !needs_audit).map(|at| at + DEADLINE_SLACK),
+            deadline: if needs_audit { None } else { at.map(|at| at + DEADLINE_SLACK) },
         })
     }
 }
@@ -95,7 +96,7 @@ impl<'a> ShrinkGoal<'a> {
             return None;
         }
 
-        let until = current.deadline.filter(|_| !self.runs_to_the_end);
+        let until = if self.runs_to_the_end { None } else { current.deadline };
         let failure = CaseFailure::of(plan, self.target, until)?;
         if !self.original.admits(&failure.class) || !self.has_cause(plan, &failure, current) {
             return None;
@@ -108,22 +109,25 @@ impl<'a> ShrinkGoal<'a> {
         Some(failure)
     }
 
+    /// Returns true if the `failure` of the candidate `plan` has the required cause.
     fn has_cause(&self, plan: &Plan, failure: &CaseFailure, current: &CaseFailure) -> bool {
+        let weaknesses = match &self.cause {
+            RequiredCause::Undecided => return true,
+            RequiredCause::New => return is_unexplained(plan, self.target, failure),
+            RequiredCause::Known(weaknesses) => weaknesses,
+        };
+
         let triggers = &failure.class.triggers;
-        match &self.cause {
-            RequiredCause::Undecided => true,
-            RequiredCause::New => is_unexplained(plan, self.target, failure),
-            RequiredCause::Known(weaknesses) => {
-                if !triggers.is_subset(&current.class.triggers)
-                    || weaknesses.iter().any(|it| it.triggers.is_disjoint(triggers))
-                {
-                    return false;
-                }
-                let fixed = with_changes(plan, weaknesses.iter().filter_map(|it| it.ends));
-                weaknesses.iter().all(|it| it.ends.is_none())
-                    || trial::triggered(&fixed, &[self.target]).is_empty()
-            }
+        let adds_trigger = !triggers.is_subset(&current.class.triggers);
+        let loses_weakness =
+            weaknesses.iter().any(|weakness| weakness.triggers.is_disjoint(triggers));
+        if adds_trigger || loses_weakness {
+            return false;
         }
+
+        // If the weaknesses have fixes, those must still end the violation.
+        let has_fix = weaknesses.iter().any(|weakness| weakness.ends.is_some());
+        !has_fix || !trial::violates(&with_fixes(plan, weaknesses), self.target)
     }
 }
 
@@ -138,7 +142,7 @@ fn is_unexplained(plan: &Plan, target: &Signature, failure: &CaseFailure) -> boo
         return false;
     }
 
-    let fixed = with_changes(plan, suspects.iter().filter_map(|weakness| weakness.ends));
+    let fixed = with_fixes(plan, &suspects);
     CaseFailure::of(&fixed, target, failure.deadline)
         .is_some_and(|left| left.class.triggers.is_subset(&failure.class.triggers))
 }

@@ -24,21 +24,31 @@ pub(super) fn truncated(case: &ParsedCase, at: Span) -> Vec<ParsedCase> {
     vec![stopped, earlier]
 }
 
-/// Returns candidates in which the step at index `at`, and everything after it, occurs sooner.
-pub(super) fn sooner(case: &ParsedCase, at: usize) -> Vec<ParsedCase> {
-    let Some(start) = case.steps[at].delay() else { return Vec::new() };
-    let mut events = Vec::new();
-    for step in &case.steps {
-        if let Some(Entry::Step { after: Some(after), lasts, .. }) = step.entry {
-            events.extend([after, after + lasts.unwrap_or(Span::ZERO)]);
-        }
-    }
-    let previous = events.into_iter().filter(|event| *event < start).max().unwrap_or(Span::ZERO);
+/// Returns candidates in which the step at `index`, and everything after it, occurs sooner.
+pub(super) fn sooner(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+    let Some(start) = case.steps[index].delay() else { return Vec::new() };
 
     // Shifting by whole seconds keeps the phase of the nodes' cron ticks.
-    let idle_seconds = (start.0 - previous.0) / SECOND.0;
-    let kept = [1, 4, 12].into_iter().filter(|kept| kept + 1 < idle_seconds);
-    kept.map(|kept| shifted(case, start, Span::secs(idle_seconds - kept))).collect()
+    let idle_seconds = (start.0 - last_event_before(case, start).0) / SECOND.0;
+    let mut candidates = Vec::new();
+    for kept_seconds in [1, 4, 12] {
+        let removed_seconds = idle_seconds.saturating_sub(kept_seconds);
+        if removed_seconds > 1 {
+            candidates.push(shifted(case, start, Span::secs(removed_seconds)));
+        }
+    }
+    candidates
+}
+
+/// Returns the latest start or end of a delayed step before `time`, or zero if there is none.
+fn last_event_before(case: &ParsedCase, time: Span) -> Span {
+    let mut events = Vec::new();
+    for step in &case.steps {
+        if let Some(Entry::Step { after: Some(start), lasts, .. }) = step.entry {
+            events.extend([start, start + lasts.unwrap_or(Span::ZERO)]);
+        }
+    }
+    events.into_iter().filter(|&event| event < time).max().unwrap_or(Span::ZERO)
 }
 
 /// Moves every event at or after `from` forward by `by`.

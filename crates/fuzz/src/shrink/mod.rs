@@ -35,7 +35,7 @@ pub(crate) use predicate::shrink_while;
 
 use crate::cause::{self, ViolationCause, ViolationOrigin};
 use crate::server_evidence::ServerEvidence;
-use crate::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{CaseFailure, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
 use crate::signature::{Signature, property};
@@ -89,6 +89,8 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
 /// Like [`shrink`], but leaves out the work of [`Shrunk::analysed`].
 pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
     let given = ParsedCase::new(file)?;
+
+    // Check only the target. An invariant also needs an ending that lets the cluster settle.
     let focused = given.without_other_checks(target);
     let prepared =
         if target.promise().is_some() { Some(focused) } else { ending::settling(&focused) };
@@ -97,7 +99,8 @@ pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> 
     for case in prepared.into_iter().chain([given]) {
         let Some((case, failure)) = reproduce(&case, target) else { continue };
 
-        // Stopping candidates early is much cheaper, but a few violations or outages end later.
+        // Stopping candidates early is much cheaper, but a few violations or outages end later. If
+        // the result loses the violation or some of its harm, shrink again with complete runs.
         for runs_to_the_end in [false, true] {
             let goal = ShrinkGoal::new(&case.plan()?, target, &failure, runs_to_the_end);
             let search = ShrinkSearch::new(case.clone(), failure.clone(), goal);
@@ -111,6 +114,7 @@ pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> 
     None
 }
 
+/// Isolates the violation, names its cause, and simplifies the test case while that cause holds.
 /// Returns `None` if `sim run` would not show the violation in the result.
 fn run_phases(mut search: ShrinkSearch<'_>, target: &Signature, effort: Effort) -> Option<Shrunk> {
     search.isolate();
@@ -118,7 +122,8 @@ fn run_phases(mut search: ShrinkSearch<'_>, target: &Signature, effort: Effort) 
     search.goal.keep_cause(&cause);
 
     search.simplify_at_once();
-    if effort == Effort::Thorough || target.promise().is_some() || cause.weaknesses().is_empty() {
+    let is_new = cause.weaknesses().is_empty();
+    if effort == Effort::Thorough || target.promise().is_some() || is_new {
         search.simplify_thoroughly();
     }
 
@@ -148,24 +153,21 @@ fn reproduce(case: &ParsedCase, target: &Signature) -> Option<(ParsedCase, CaseF
 }
 
 /// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
-fn name_the_invariant(plan: &mut ParsedCase, target: &Signature) {
-    plan.settings.title = Some(Located::new(target.to_string()));
-    for step in &mut plan.steps {
-        let mut entry = step.entry.clone();
-        if let Some(Entry::Step { step: Step::ExpectInvariants(which), .. }) = &mut entry
-            && *which == Invariant::ALL
+fn name_the_invariant(case: &mut ParsedCase, target: &Signature) {
+    *case = case.map_entries(case.steps.len(), |entry| {
+        if let Entry::Step { step: Step::ExpectInvariants(invariants), .. } = entry
+            && *invariants == Invariant::ALL
         {
-            *which = vec![target.invariant];
-            if let Some(named) = entry.and_then(|entry| ParsedStep::of(entry, &plan.roster)) {
-                *step = named;
-            }
+            *invariants = vec![target.invariant];
         }
-    }
+    });
+    case.settings.title = Some(Located::new(target.to_string()));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shrink::candidate::ParsedStep;
 
     /// Parses a step for a cluster of three masters and three replicas.
     pub(crate) fn read(line: &str) -> (ParsedCase, ParsedStep) {

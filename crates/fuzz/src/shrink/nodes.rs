@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use crate::generate::requests_before_a_move;
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::renumber;
+use crate::shrink::renumber::{self, index_without};
 use sim_engine::network::NodeNo;
 use sim_scenario::file::ClusterTable;
 use sim_scenario::located::Located;
@@ -34,50 +34,53 @@ impl ClusterSize {
 
 /// Returns candidates with one fewer replica per master, or one fewer shard. The nodes in each step
 /// are renumbered, and steps that refer only to removed nodes are dropped.
-pub(super) fn smaller(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let Some(cluster) = &plan.settings.cluster else { return Vec::new() };
+pub(super) fn smaller(case: &ParsedCase) -> Vec<ParsedCase> {
+    let Some(cluster) = &case.settings.cluster else { return Vec::new() };
     let old = ClusterSize::of(&cluster.value);
-    let mut all = Vec::new();
-    if old.replicas > 0 {
+    let mut candidates = Vec::new();
+
+    // Remove the same replica from every shard. Position 0 is the master.
+    for removed in 1..=old.replicas {
         let size = ClusterSize { replicas: old.replicas - 1, ..old };
-        all.extend((1..=old.replicas).map(|removed| {
-            resize(plan, size, |shard, round| {
-                (round != removed).then(|| (shard, round - u32::from(round > removed)))
-            })
-        }));
+        let remap = |shard, position| Some((shard, index_without(position, removed)?));
+        candidates.extend(resize(case, size, remap));
     }
+
+    // Remove a whole shard.
     if old.masters > MASTERS_MIN {
         let size = ClusterSize { masters: old.masters - 1, ..old };
-        all.extend((0..old.masters).map(|gone| {
-            resize(plan, size, |shard, round| {
-                (shard != gone).then(|| (shard - u32::from(shard > gone), round))
-            })
-        }));
+        for removed in 0..old.masters {
+            let remap = |shard, position| Some((index_without(shard, removed)?, position));
+            candidates.extend(resize(case, size, remap));
+        }
     }
-    all.into_iter().flatten().collect()
+    candidates
 }
 
-/// Rewrites `plan` for a cluster of the given size. `remap` maps a node's old `(shard, round)` to
-/// its new position, where round 0 is the master and later rounds are its replicas.
+/// Rewrites `case` for a cluster of the given size. `remap` maps a node's old shard and position in
+/// that shard to the new ones, or to `None` if the node is removed.
 fn resize(
-    plan: &ParsedCase,
+    case: &ParsedCase,
     size: ClusterSize,
     remap: impl Fn(u32, u32) -> Option<(u32, u32)>,
 ) -> Option<ParsedCase> {
-    let mut settings = plan.settings.clone();
+    let mut settings = case.settings.clone();
     let cluster = &mut settings.cluster.as_mut()?.value;
     let old = ClusterSize::of(cluster);
     cluster.masters = Located::new(size.masters);
     cluster.replicas_per_master = Some(Located::new(size.replicas));
-    let moved = |NodeNo(node)| match node.checked_sub(old.nodes()) {
-        // Nodes outside the cluster are numbered after the members.
-        Some(offset) => Some(NodeNo(size.nodes() + offset)),
-        None => {
-            let (shard, round) = remap(node % old.masters, node / old.masters)?;
-            Some(NodeNo(round * size.masters + shard))
+
+    // Members are numbered `position * masters + shard`. Nodes outside the cluster follow them.
+    let new_number = |NodeNo(node)| {
+        if node >= old.nodes() {
+            return Some(NodeNo(node - old.nodes() + size.nodes()));
         }
+        let (shard, position) = remap(node % old.masters, node / old.masters)?;
+        Some(NodeNo(position * size.masters + shard))
     };
-    renumber::with_settings(plan, settings, &moved, |entry| adjust_abort_point(entry, old, size))
+    renumber::with_settings(case, settings, &new_number, |entry| {
+        adjust_abort_point(entry, old, size)
+    })
 }
 
 /// Adjusts an `abort after N` step so that it still interrupts the same request. `redis-cli`
@@ -86,8 +89,9 @@ fn adjust_abort_point(mut entry: Entry, before: ClusterSize, now: ClusterSize) -
     if let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = &mut entry
         && let CliRunMode::Aborted(number) = &mut cli.manner
     {
-        let [before, now] = [before, now].map(|size| requests_before_a_move(size.nodes()));
-        let number_now = number.get().saturating_sub(before.saturating_sub(now));
+        let saved_requests = requests_before_a_move(before.nodes())
+            .saturating_sub(requests_before_a_move(now.nodes()));
+        let number_now = number.get().saturating_sub(saved_requests);
         *number = NonZeroU32::new(number_now).unwrap_or(NonZeroU32::MIN);
     }
     entry

@@ -14,30 +14,43 @@ pub(crate) fn shrink_violation_while(
     accepts: &dyn Fn(&ScenarioFile) -> bool,
 ) -> ScenarioFile {
     let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
+
     if target.promise().is_some() && !target.is_crash() {
         // An `expect` step can fail trivially if anything but a fault is removed.
-        let others = |case: &ParsedCase| {
-            let mut file = case.file();
-            file.script.value.steps.retain(
-                |step| !matches!(&step.value, ScriptStep::Line(it) if FaultKind::of(it).is_some()),
-            );
-            file
-        };
-        let original = others(&case);
-        drop_chunks(&mut case, 1, &|it| others(it) == original && accepts(&it.file()));
+        let required = without_faults(&case);
+        drop_chunks(&mut case, 1, &|candidate| {
+            without_faults(candidate) == required && accepts(&candidate.file())
+        });
     } else {
-        let mut without_clients = settings::without_clients(&case).into_iter();
-        case = without_clients.find(|it| accepts(&it.file())).unwrap_or(case);
-        // Without these steps, a candidate is either undecided or slow.
-        let endings = |case: &ParsedCase| {
-            let steps = case.steps.iter().filter_map(|it| it.step());
-            steps.filter(|it| matches!(it, Step::Wait(_) | Step::StopWorkload(_))).count()
-        };
-        let original = endings(&case);
-        case = shrink_case(case, &|it| endings(it) == original && accepts(&it.file()));
+        if let Some(candidate) = settings::without_clients(&case).pop()
+            && accepts(&candidate.file())
+        {
+            case = candidate;
+        }
+
+        // Without its waits and stops, a candidate is either undecided or slow.
+        let required = count_waits_and_stops(&case);
+        case = shrink_case(case, &|candidate| {
+            count_waits_and_stops(candidate) == required && accepts(&candidate.file())
+        });
     }
+
     name_the_invariant(&mut case, target);
     case.file()
+}
+
+fn without_faults(case: &ParsedCase) -> ScenarioFile {
+    let mut file = case.file();
+    file.script.value.steps.retain(|step| match &step.value {
+        ScriptStep::Line(line) => FaultKind::of(line).is_none(),
+        ScriptStep::Repeat(_) => true,
+    });
+    file
+}
+
+fn count_waits_and_stops(case: &ParsedCase) -> usize {
+    let steps = case.steps.iter().filter_map(|parsed| parsed.step());
+    steps.filter(|step| matches!(step, Step::Wait(_) | Step::StopWorkload(_))).count()
 }
 
 /// Removes steps, nodes and settings from `file` for as long as `accepts` returns true. The last
@@ -55,18 +68,22 @@ pub(crate) fn shrink_while(
 }
 
 fn shrink_case(mut case: ParsedCase, accepts: &dyn Fn(&ParsedCase) -> bool) -> ParsedCase {
+    // Remove steps in ever smaller chunks.
     let mut size = case.steps.len().div_ceil(2);
     while size > 1 {
         drop_chunks(&mut case, size, accepts);
         size = (size / 2).min(case.steps.len() / 2);
     }
     drop_chunks(&mut case, 1, accepts);
+
+    // Simplify the settings and the cluster.
     let before = case.file();
     for propose in [settings::simpler, added::fewer, nodes::smaller] {
         while let Some(smaller) = propose(&case).into_iter().find(accepts) {
             case = smaller;
         }
     }
+
     // A smaller cluster or a default setting can make more steps redundant.
     if case.file() != before {
         drop_chunks(&mut case, 1, accepts);
@@ -80,7 +97,7 @@ fn drop_chunks(case: &mut ParsedCase, size: usize, accepts: &dyn Fn(&ParsedCase)
     let mut end = case.steps.len().saturating_sub(1);
     while end > 0 {
         let start = end.saturating_sub(size);
-        let candidate = case.with_steps([&case.steps[..start], &case.steps[end..]].concat());
+        let candidate = case.without_steps(start..end);
         if accepts(&candidate) {
             *case = candidate;
         }

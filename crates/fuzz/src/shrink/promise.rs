@@ -81,28 +81,45 @@ fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
         target.promise() == Some(&planned.text)
             && matches!(planned.step, Step::ExpectWorkload(_, assertion) if assertion == lossless)
     });
-    is_lossless && plan.steps.iter().filter(|it| is_fault(it)).all(|it| it.lasts.is_some())
+    is_lossless
+        && plan
+            .steps
+            .iter()
+            .filter(|planned| is_fault(planned))
+            .all(|planned| planned.lasts.is_some())
 }
 
+/// Runs `plan`, and describes the moment at which it first breaks the promise `target`.
 fn failure(plan: &Plan, target: &Signature) -> Option<PromiseFailure> {
     let options = Options { without_logs: true, ..Options::default() };
-    let mut found = None;
-    broken_promises(plan, |plan| {
+    let mut first_failure = None;
+    let broken = broken_promises(plan, |plan| {
         let finished = runner::run(plan, &options, &mut Silence);
-        let failed = finished.summary.failure.as_ref().filter(|failure| {
-            let mut steps = plan.steps.iter();
-            steps.any(|step| step.span == failure.span && target.promise() == Some(&step.text))
-        });
-        if let Some(failure) = failed.filter(|_| found.is_none()) {
-            let view = WorldView(&finished.world);
-            let down = plan.roster.all().filter(|&node| !view.is_up(node)).count();
-            let open_faults = down + view.paths().impaired().count();
-            found = Some(PromiseFailure { observed: failure.label.clone(), open_faults });
+        if first_failure.is_none() {
+            first_failure = failure_in_run(plan, &finished, target);
         }
         finished.summary
-    })
-    .get(target)?;
-    found
+    });
+
+    if broken.contains(target) { first_failure } else { None }
+}
+
+/// Returns `None` unless the run stopped at the promise `target`.
+fn failure_in_run(
+    plan: &Plan,
+    finished: &runner::Finished,
+    target: &Signature,
+) -> Option<PromiseFailure> {
+    let failure = finished.summary.failure.as_ref()?;
+    let promise = target.promise()?;
+    if !plan.steps.iter().any(|step| step.span == failure.span && step.text == promise) {
+        return None;
+    }
+
+    let view = WorldView(&finished.world);
+    let nodes_down = plan.roster.all().filter(|&node| !view.is_up(node)).count();
+    let open_faults = nodes_down + view.paths().impaired().count();
+    Some(PromiseFailure { observed: failure.label.clone(), open_faults })
 }
 
 /// Removes the faults, and the later waits for a condition that they may have brought about.

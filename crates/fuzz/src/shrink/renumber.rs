@@ -3,6 +3,8 @@
 //! Removed nodes are dropped from node lists. Each function returns `None` if its input no longer
 //! makes sense without the removed nodes.
 
+use std::cmp::Ordering;
+
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
@@ -11,55 +13,61 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::step::{Command, Entry, LetValue, Pattern, Renaming, Selector, ShownFile, Step};
 
-/// Returns a copy of `plan` with new settings, renumbering the nodes according to `moved`. `change`
+/// Returns a copy of `case` with new settings, renumbering the nodes according to `moved`. `change`
 /// can make further adjustments to each step. Returns `None` if the settings are invalid.
 pub(super) fn with_settings(
-    plan: &ParsedCase,
+    case: &ParsedCase,
     settings: ScenarioFile,
     moved: &dyn Fn(NodeNo) -> Option<NodeNo>,
     change: impl Fn(Entry) -> Entry,
 ) -> Option<ParsedCase> {
-    plan.with_settings(settings, |step, now| {
-        let Some(before) = &step.entry else { return Some(step.clone()) };
-        let renamed = change(entry(before, &Renaming { before: &plan.roster, now, moved })?);
+    case.with_settings(settings, |step, new_roster| {
+        let Some(old_entry) = &step.entry else { return Some(step.clone()) };
+        let renaming = Renaming { before: &case.roster, now: new_roster, moved };
+        let new_entry = change(renumber_entry(old_entry, &renaming)?);
+
         // Keep the original text if the step and its node names are unchanged.
-        let is_same = renamed == *before
-            && renamed.short_line(now).ok() == before.short_line(&plan.roster).ok();
-        if is_same { Some(step.clone()) } else { ParsedStep::of(renamed, now) }
+        let is_same = new_entry == *old_entry
+            && new_entry.short_line(new_roster).ok() == old_entry.short_line(&case.roster).ok();
+        if is_same { Some(step.clone()) } else { ParsedStep::of(new_entry, new_roster) }
     })
 }
 
-fn entry(entry: &Entry, nodes: &Renaming<'_>) -> Option<Entry> {
-    Some(match entry {
-        Entry::Step { at, after, lasts, begin, step: of } => {
-            let (at, after, lasts, begin) = (*at, *after, *lasts, *begin);
-            Entry::Step { at, after, lasts, begin, step: step(of, nodes)? }
+fn renumber_entry(entry: &Entry, renaming: &Renaming<'_>) -> Option<Entry> {
+    Some(match *entry {
+        Entry::Step { at, after, lasts, begin, ref step } => {
+            Entry::Step { at, after, lasts, begin, step: renumber_step(step, renaming)? }
         }
-        Entry::Typed(text) => Entry::Typed(nodes.typed(text)?),
+        Entry::Typed(ref text) => Entry::Typed(renaming.typed(text)?),
     })
 }
 
-fn step(step: &Step, nodes: &Renaming<'_>) -> Option<Step> {
+/// Renumbers the nodes in a step. Returns `None` if it needs a removed node.
+fn renumber_step(step: &Step, renaming: &Renaming<'_>) -> Option<Step> {
     Some(match step {
-        Step::Command(of) => Step::Command(command(of, nodes)?),
-        Step::Process(action, of) => Step::Process(*action, list(of, nodes)?),
-        Step::RestartAt(node, to) => Step::RestartAt(nodes.node(*node)?, nodes.address(*to)?),
-        Step::Pods(of) => {
-            let mut pods = of.clone();
-            pods.nodes = list(&of.nodes, nodes)?;
+        Step::Command(command) => Step::Command(renumber_command(command, renaming)?),
+        Step::Process(action, nodes) => Step::Process(*action, renumber_nodes(nodes, renaming)?),
+        Step::RestartAt(node, to) => Step::RestartAt(renaming.node(*node)?, renaming.address(*to)?),
+        Step::Pods(pods) => {
+            let mut pods = pods.clone();
+            pods.nodes = renumber_nodes(&pods.nodes, renaming)?;
             Step::Pods(pods)
         }
-        Step::Disturb(faults) => Step::Disturb(non_empty(faults, |of| fault(of, nodes))?),
-        Step::Pattern(of) => Step::Pattern(pattern(of, nodes)?),
-        Step::WaitUntil(of, limit) => Step::WaitUntil(condition(of, nodes)?, *limit),
-        Step::Expect(of) => Step::Expect(condition(of, nodes)?),
-        Step::Send(of) => Step::Send(inquiry(of, nodes)?),
-        Step::ExpectReply(of) => Step::ExpectReply(inquiry(of, nodes)?),
-        Step::WaitReply(of, limit) => Step::WaitReply(inquiry(of, nodes)?, *limit),
-        Step::Listen(of) => Step::Listen(inquiry(of, nodes)?),
-        Step::Let(name, what) => Step::Let(name.clone(), nameable(what, nodes)?),
-        Step::Upgrade(of, version) => Step::Upgrade(list(of, nodes)?, *version),
-        Step::Log(of) => Step::Log(list(of, nodes)?),
+        Step::Disturb(faults) => {
+            Step::Disturb(non_empty(faults, |fault| renumber_fault(fault, renaming))?)
+        }
+        Step::Pattern(pattern) => Step::Pattern(renumber_pattern(pattern, renaming)?),
+        Step::WaitUntil(condition, limit) => {
+            Step::WaitUntil(renumber_condition(condition, renaming)?, *limit)
+        }
+        Step::Expect(condition) => Step::Expect(renumber_condition(condition, renaming)?),
+        Step::Send(query) => Step::Send(renumber_query(query, renaming)?),
+        Step::ExpectReply(query) => Step::ExpectReply(renumber_query(query, renaming)?),
+        Step::WaitReply(query, limit) => Step::WaitReply(renumber_query(query, renaming)?, *limit),
+        Step::Listen(query) => Step::Listen(renumber_query(query, renaming)?),
+        Step::Let(name, value) => Step::Let(name.clone(), renumber_let_value(value, renaming)?),
+        Step::Upgrade(nodes, version) => Step::Upgrade(renumber_nodes(nodes, renaming)?, *version),
+        Step::Log(nodes) => Step::Log(renumber_nodes(nodes, renaming)?),
         Step::Wait(_)
         | Step::WaitForTool(_)
         | Step::WaitForPods
@@ -80,141 +88,152 @@ fn non_empty<T>(all: &[T], renamed: impl Fn(&T) -> Option<T>) -> Option<Vec<T>> 
     (!left.is_empty()).then_some(left)
 }
 
-fn list(all: &[NodeNo], nodes: &Renaming<'_>) -> Option<Vec<NodeNo>> {
-    non_empty(all, |node| nodes.node(*node))
+fn renumber_nodes(all: &[NodeNo], renaming: &Renaming<'_>) -> Option<Vec<NodeNo>> {
+    non_empty(all, |node| renaming.node(*node))
 }
 
 /// Renumbers the nodes on each side of a partition. Returns `None` if fewer than two sides remain.
-fn groups(all: &[Vec<NodeNo>], nodes: &Renaming<'_>) -> Option<Vec<Vec<NodeNo>>> {
-    non_empty(all, |group| list(group, nodes)).filter(|groups| groups.len() > 1)
+fn renumber_groups(all: &[Vec<NodeNo>], renaming: &Renaming<'_>) -> Option<Vec<Vec<NodeNo>>> {
+    non_empty(all, |group| renumber_nodes(group, renaming)).filter(|groups| groups.len() > 1)
 }
 
-fn command(command: &Command, nodes: &Renaming<'_>) -> Option<Command> {
+fn renumber_command(command: &Command, renaming: &Renaming<'_>) -> Option<Command> {
     Some(match command {
-        Command::RedisCli(cli) => Command::RedisCli(nodes.redis_cli(cli)?),
-        Command::Server(node) => Command::Server(nodes.node(*node)?),
+        Command::RedisCli(cli) => Command::RedisCli(renaming.redis_cli(cli)?),
+        Command::Server(node) => Command::Server(renaming.node(*node)?),
         Command::Show(document) => {
-            let node = nodes.node(document.node)?;
+            let node = renaming.node(document.node)?;
             let (_, file) = document.path.rsplit_once('/')?;
-            let path = format!("{}/{file}", nodes.now.name(node));
+            let path = format!("{}/{file}", renaming.now.name(node));
             Command::Show(ShownFile { node, path, ..document.clone() })
         }
-        Command::PipedLogs(of, filters) => Command::PipedLogs(list(of, nodes)?, filters.clone()),
+        Command::PipedLogs(nodes, filters) => {
+            Command::PipedLogs(renumber_nodes(nodes, renaming)?, filters.clone())
+        }
         Command::Version | Command::Nothing | Command::Password(_) => command.clone(),
     })
 }
 
-fn pattern(pattern: &Pattern, nodes: &Renaming<'_>) -> Option<Pattern> {
+fn renumber_pattern(pattern: &Pattern, renaming: &Renaming<'_>) -> Option<Pattern> {
     Some(match pattern {
-        Pattern::Flap { groups: of, every, lasts } => {
-            Pattern::Flap { groups: groups(of, nodes)?, every: *every, lasts: *lasts }
-        }
+        Pattern::Flap { groups, every, lasts } => Pattern::Flap {
+            groups: renumber_groups(groups, renaming)?,
+            every: *every,
+            lasts: *lasts,
+        },
         Pattern::FlapPaths { paths, every, lasts } => {
-            let Fault::Cut(paths) = fault(&Fault::Cut(paths.clone()), nodes)? else { return None };
+            let paths = renumber_paths(paths, renaming)?;
             Pattern::FlapPaths { paths, every: *every, lasts: *lasts }
         }
-        Pattern::Swizzle { nodes: of, every } => {
-            Pattern::Swizzle { nodes: list(of, nodes)?, every: *every }
+        Pattern::Swizzle { nodes, every } => {
+            Pattern::Swizzle { nodes: renumber_nodes(nodes, renaming)?, every: *every }
         }
         Pattern::Random(_) => pattern.clone(),
     })
 }
 
-fn fault(fault: &Fault, nodes: &Renaming<'_>) -> Option<Fault> {
-    let node = |node: &NodeNo| nodes.node(*node);
-    let site = |site: &Site| match site.node() {
-        Some(node) => nodes.node(node).map(Site::from),
-        None => Some(*site),
-    };
-    let paths =
-        |paths: &[(Site, Site)]| non_empty(paths, |(from, to)| Some((site(from)?, site(to)?)));
+/// Renumbers the nodes in a fault. Returns `None` if it needs a removed node.
+fn renumber_fault(fault: &Fault, renaming: &Renaming<'_>) -> Option<Fault> {
     Some(match fault {
-        Fault::Start(of) => Fault::Start(node(of)?),
-        Fault::Kill(of) => Fault::Kill(node(of)?),
-        Fault::Crash(of) => Fault::Crash(node(of)?),
-        Fault::Terminate(of) => Fault::Terminate(node(of)?),
-        Fault::Pause(of) => Fault::Pause(node(of)?),
-        Fault::Resume(of) => Fault::Resume(node(of)?),
-        Fault::PowerOff(of) => Fault::PowerOff(node(of)?),
-        Fault::Arm(of, armed) => Fault::Arm(node(of)?, *armed),
-        Fault::Disarm(of) => Fault::Disarm(node(of)?),
-        Fault::Clock(of, ahead) => Fault::Clock(node(of)?, *ahead),
-        Fault::ClockJump(of, by) => Fault::ClockJump(node(of)?, *by),
-        Fault::Drift(of, drift) => Fault::Drift(node(of)?, *drift),
-        Fault::Partition(of) => Fault::Partition(groups(of, nodes)?),
-        Fault::Cut(of) => Fault::Cut(paths(of)?),
-        Fault::Mend(of) => Fault::Mend(paths(of)?),
+        Fault::Start(node) => Fault::Start(renaming.node(*node)?),
+        Fault::Kill(node) => Fault::Kill(renaming.node(*node)?),
+        Fault::Crash(node) => Fault::Crash(renaming.node(*node)?),
+        Fault::Terminate(node) => Fault::Terminate(renaming.node(*node)?),
+        Fault::Pause(node) => Fault::Pause(renaming.node(*node)?),
+        Fault::Resume(node) => Fault::Resume(renaming.node(*node)?),
+        Fault::PowerOff(node) => Fault::PowerOff(renaming.node(*node)?),
+        Fault::Arm(node, armed) => Fault::Arm(renaming.node(*node)?, *armed),
+        Fault::Disarm(node) => Fault::Disarm(renaming.node(*node)?),
+        Fault::Clock(node, ahead) => Fault::Clock(renaming.node(*node)?, *ahead),
+        Fault::ClockJump(node, by) => Fault::ClockJump(renaming.node(*node)?, *by),
+        Fault::Drift(node, drift) => Fault::Drift(renaming.node(*node)?, *drift),
+        Fault::Partition(groups) => Fault::Partition(renumber_groups(groups, renaming)?),
+        Fault::Cut(paths) => Fault::Cut(renumber_paths(paths, renaming)?),
+        Fault::Mend(paths) => Fault::Mend(renumber_paths(paths, renaming)?),
         Fault::Heal => Fault::Heal,
-        Fault::Delay(from, to, delay) => Fault::Delay(site(from)?, site(to)?, *delay),
-        Fault::Loss(from, to, share) => Fault::Loss(site(from)?, site(to)?, *share),
-        Fault::Trap((from, to, kind), trap) => Fault::Trap((node(from)?, node(to)?, *kind), *trap),
-        Fault::Release(from, to) => Fault::Release(node(from)?, node(to)?),
-        Fault::SlowDisk(of, takes) => Fault::SlowDisk(node(of)?, *takes),
-        Fault::LoseConfig(of) => Fault::LoseConfig(node(of)?),
-        Fault::TearConfig(of) => Fault::TearConfig(node(of)?),
-        Fault::Snapshot(of) => Fault::Snapshot(node(of)?),
-        Fault::Restore(of) => Fault::Restore(node(of)?),
-        Fault::LoseDisk(of) => Fault::LoseDisk(node(of)?),
-        Fault::Move(of, to) => Fault::Move(node(of)?, nodes.address(*to)?),
+        Fault::Delay(from, to, delay) => {
+            Fault::Delay(renumber_site(*from, renaming)?, renumber_site(*to, renaming)?, *delay)
+        }
+        Fault::Loss(from, to, share) => {
+            Fault::Loss(renumber_site(*from, renaming)?, renumber_site(*to, renaming)?, *share)
+        }
+        Fault::Trap((from, to, kind), trap) => {
+            Fault::Trap((renaming.node(*from)?, renaming.node(*to)?, *kind), *trap)
+        }
+        Fault::Release(from, to) => Fault::Release(renaming.node(*from)?, renaming.node(*to)?),
+        Fault::SlowDisk(node, takes) => Fault::SlowDisk(renaming.node(*node)?, *takes),
+        Fault::LoseConfig(node) => Fault::LoseConfig(renaming.node(*node)?),
+        Fault::TearConfig(node) => Fault::TearConfig(renaming.node(*node)?),
+        Fault::Snapshot(node) => Fault::Snapshot(renaming.node(*node)?),
+        Fault::Restore(node) => Fault::Restore(renaming.node(*node)?),
+        Fault::LoseDisk(node) => Fault::LoseDisk(renaming.node(*node)?),
+        Fault::Move(node, to) => Fault::Move(renaming.node(*node)?, renaming.address(*to)?),
     })
 }
 
-fn condition(of: &Condition, nodes: &Renaming<'_>) -> Option<Condition> {
-    let node = |node: &NodeNo| nodes.node(*node);
-    let part = |(of, inner): &(NodeNo, Condition)| Some((node(of)?, condition(inner, nodes)?));
-    Some(match of {
-        Condition::Not(inner) => Condition::Not(Box::new(condition(inner, nodes)?)),
-        Condition::Every(each) => Condition::Every(non_empty(each, part)?),
-        Condition::Each(each) => Condition::Each(non_empty(each, part)?),
-        Condition::Sees(of, other, PeerStatus::ReplicaOf(master)) => {
-            Condition::Sees(node(of)?, node(other)?, PeerStatus::ReplicaOf(node(master)?))
+/// Renumbers the nodes in a condition. Returns `None` if it needs a removed node.
+fn renumber_condition(condition: &Condition, renaming: &Renaming<'_>) -> Option<Condition> {
+    Some(match condition {
+        Condition::Not(inner) => Condition::Not(Box::new(renumber_condition(inner, renaming)?)),
+        Condition::Every(each) => Condition::Every(renumber_node_conditions(each, renaming)?),
+        Condition::Each(each) => Condition::Each(renumber_node_conditions(each, renaming)?),
+        Condition::Sees(node, other, PeerStatus::ReplicaOf(master)) => Condition::Sees(
+            renaming.node(*node)?,
+            renaming.node(*other)?,
+            PeerStatus::ReplicaOf(renaming.node(*master)?),
+        ),
+        Condition::SlotOwner(slot, Some(owner)) => {
+            Condition::SlotOwner(*slot, Some(renaming.node(*owner)?))
         }
-        Condition::SlotOwner(slot, Some(owner)) => Condition::SlotOwner(*slot, Some(node(owner)?)),
         Condition::RangeOwner(first, last, Some(owner)) => {
-            Condition::RangeOwner(*first, *last, Some(node(owner)?))
+            Condition::RangeOwner(*first, *last, Some(renaming.node(*owner)?))
         }
-        Condition::All(parts) => {
-            Condition::All(parts.iter().map(|part| condition(part, nodes)).collect::<Option<_>>()?)
+        Condition::All(parts) => Condition::All(
+            parts.iter().map(|part| renumber_condition(part, renaming)).collect::<Option<_>>()?,
+        ),
+        Condition::Running(node, is_up) => Condition::Running(renaming.node(*node)?, *is_up),
+        Condition::State(node, state) => Condition::State(renaming.node(*node)?, *state),
+        Condition::SlotCount(node, comparison, count) => {
+            Condition::SlotCount(renaming.node(*node)?, *comparison, *count)
         }
-        Condition::Running(of, is_up) => Condition::Running(node(of)?, *is_up),
-        Condition::State(of, state) => Condition::State(node(of)?, *state),
-        Condition::SlotCount(of, comparison, count) => {
-            Condition::SlotCount(node(of)?, *comparison, *count)
+        Condition::Knows(node, count) => Condition::Knows(renaming.node(*node)?, *count),
+        Condition::Sees(node, other, status) => {
+            Condition::Sees(renaming.node(*node)?, renaming.node(*other)?, *status)
         }
-        Condition::Knows(of, count) => Condition::Knows(node(of)?, *count),
-        Condition::Sees(of, other, status) => Condition::Sees(node(of)?, node(other)?, *status),
-        Condition::Field(of, field, how, with) => {
-            Condition::Field(node(of)?, field.clone(), *how, with.clone())
+        Condition::Field(node, field, comparison, value) => {
+            Condition::Field(renaming.node(*node)?, field.clone(), *comparison, value.clone())
         }
-        Condition::Key(of, key, value) => Condition::Key(node(of)?, key.clone(), value.clone()),
+        Condition::Key(node, key, value) => {
+            Condition::Key(renaming.node(*node)?, key.clone(), value.clone())
+        }
         Condition::Cluster(_)
         | Condition::NodesAgree
         | Condition::EpochsDiffer
         | Condition::SlotOwner(_, None)
         | Condition::RangeOwner(.., None)
-        | Condition::Output(_) => of.clone(),
+        | Condition::Output(_) => condition.clone(),
     })
 }
 
-fn inquiry(inquiry: &ClientQuery, nodes: &Renaming<'_>) -> Option<ClientQuery> {
-    let asked = match &inquiry.asked {
-        QueryTarget::Nodes(of) => QueryTarget::Nodes(list(of, nodes)?),
+fn renumber_query(query: &ClientQuery, renaming: &Renaming<'_>) -> Option<ClientQuery> {
+    let asked = match &query.asked {
+        QueryTarget::Nodes(nodes) => QueryTarget::Nodes(renumber_nodes(nodes, renaming)?),
         QueryTarget::AnyNode => QueryTarget::AnyNode,
         QueryTarget::Running => QueryTarget::Running,
-        QueryTarget::Cluster(node) => QueryTarget::Cluster(nodes.node(*node)?),
+        QueryTarget::Cluster(node) => QueryTarget::Cluster(renaming.node(*node)?),
     };
-    Some(ClientQuery { asked, ..inquiry.clone() })
+    Some(ClientQuery { asked, ..query.clone() })
 }
 
-fn nameable(what: &LetValue, nodes: &Renaming<'_>) -> Option<LetValue> {
-    Some(match what {
+fn renumber_let_value(value: &LetValue, renaming: &Renaming<'_>) -> Option<LetValue> {
+    Some(match value {
         LetValue::Id(id) => LetValue::Id(*id),
-        LetValue::Number(node, field) => LetValue::Number(nodes.node(*node)?, field.clone()),
+        LetValue::Number(node, field) => LetValue::Number(renaming.node(*node)?, field.clone()),
         LetValue::Node(Selector::ReplicaOf(node)) => {
-            LetValue::Node(Selector::ReplicaOf(nodes.node(*node)?))
+            LetValue::Node(Selector::ReplicaOf(renaming.node(*node)?))
         }
         LetValue::Node(Selector::MasterOf(node)) => {
-            LetValue::Node(Selector::MasterOf(nodes.node(*node)?))
+            LetValue::Node(Selector::MasterOf(renaming.node(*node)?))
         }
         LetValue::Node(
             Selector::AnyNode
@@ -222,8 +241,39 @@ fn nameable(what: &LetValue, nodes: &Renaming<'_>) -> Option<LetValue> {
             | Selector::AnyReplica
             | Selector::OwnerOf(_)
             | Selector::InShard(..),
-        ) => what.clone(),
+        ) => value.clone(),
     })
+}
+
+fn renumber_site(site: Site, renaming: &Renaming<'_>) -> Option<Site> {
+    match site.node() {
+        Some(node) => renaming.node(node).map(Site::from),
+        None => Some(site),
+    }
+}
+
+fn renumber_paths(paths: &[(Site, Site)], renaming: &Renaming<'_>) -> Option<Vec<(Site, Site)>> {
+    non_empty(paths, |&(from, to)| {
+        Some((renumber_site(from, renaming)?, renumber_site(to, renaming)?))
+    })
+}
+
+fn renumber_node_conditions(
+    conditions: &[(NodeNo, Condition)],
+    renaming: &Renaming<'_>,
+) -> Option<Vec<(NodeNo, Condition)>> {
+    non_empty(conditions, |(node, condition)| {
+        Some((renaming.node(*node)?, renumber_condition(condition, renaming)?))
+    })
+}
+
+/// Returns the position that `index` has once the element at `removed` is gone.
+pub(super) fn index_without(index: u32, removed: u32) -> Option<u32> {
+    match index.cmp(&removed) {
+        Ordering::Less => Some(index),
+        Ordering::Equal => None,
+        Ordering::Greater => Some(index - 1),
+    }
 }
 
 #[cfg(test)]
@@ -241,7 +291,7 @@ mod tests {
         cluster.value.replicas_per_master = None;
         let smaller = plan.with_settings(above, |_, now| {
             let renaming = Renaming { before: &plan.roster, now, moved: &moved };
-            ParsedStep::of(entry(step.entry.as_ref().unwrap(), &renaming)?, now)
+            ParsedStep::of(renumber_entry(step.entry.as_ref().unwrap(), &renaming)?, now)
         });
         smaller.unwrap().steps.first().map(|step| step.text().to_owned())
     }

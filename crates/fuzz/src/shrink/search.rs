@@ -95,9 +95,9 @@ impl<'a> ShrinkSearch<'a> {
     /// so that makes all later candidates cheaper.
     fn shorten_recovery(&mut self) {
         if self.goal.target.promise().is_some()
-            && let Some(at) = ending::final_wait(&self.case)
+            && let Some(index) = ending::final_wait(&self.case)
         {
-            self.accept_repeatedly(|case| times::simpler_at(case, at));
+            self.accept_repeatedly(|case| times::simpler_at(case, index));
         }
     }
 
@@ -114,39 +114,44 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     fn remove_idle_time(&mut self) {
-        for at in 0..ending::start(&self.case) {
-            self.accept_first(idle::sooner(&self.case, at));
+        for index in 0..ending::start(&self.case) {
+            self.accept_first(idle::sooner(&self.case, index));
         }
     }
 
     fn shorten_durations(&mut self) {
-        for at in 0..ending::start(&self.case) {
-            self.accept_repeatedly(|case| times::simpler_at(case, at));
+        for index in 0..ending::start(&self.case) {
+            self.accept_repeatedly(|case| times::simpler_at(case, index));
         }
     }
 
-    /// Removes chunks of `size` steps, and halves the size until it reaches one.
+    /// Removes chunks of `size` steps, and halves the size until it reaches one. Returns true if
+    /// any step was removed.
     fn drop_steps(&mut self, mut size: usize) -> bool {
-        let before = self.case.steps.len();
-        // The chunks before `start` have been tried at this size.
-        let mut start = 0;
+        let original_count = self.case.steps.len();
+        // The chunks before this index have been tried at the current size.
+        let mut first_untried = 0;
         while size > 0 {
-            let steps = self.case.steps.clone();
-            let starts = start..(ending::start(&self.case) + 1).saturating_sub(size);
-            let candidates = starts
+            // No chunk may reach into the ending.
+            let ending_start = ending::start(&self.case);
+            let candidates = (first_untried..ending_start)
                 .step_by(size)
-                .map(|from| self.case.with_steps([&steps[..from], &steps[from + size..]].concat()));
+                .filter(|start| start + size <= ending_start)
+                .map(|start| self.case.without_steps(start..start + size))
+                .collect();
 
-            let is_smaller = self.accept_first(candidates.collect());
+            let old_steps = self.case.steps.clone();
+            let is_smaller = self.accept_first(candidates);
             if is_smaller {
-                start =
-                    steps.iter().zip(&self.case.steps).take_while(|(old, new)| old == new).count();
+                // Resume where the chunk was removed.
+                let pairs = old_steps.iter().zip(&self.case.steps);
+                first_untried = pairs.take_while(|(old, new)| old == new).count();
             } else {
                 size /= 2;
-                start = 0;
+                first_untried = 0;
             }
         }
-        self.case.steps.len() < before
+        self.case.steps.len() < original_count
     }
 
     fn accept_repeatedly(&mut self, propose: impl Fn(&ParsedCase) -> Vec<ParsedCase>) -> bool {

@@ -2,70 +2,139 @@
 
 use crate::generate::{OLDEST, TIMEOUT};
 use crate::shrink::candidate::ParsedCase;
-use sim_scenario::file::{ClusterTable, Directive};
+use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 
 /// Returns a candidate with the workloads removed, if the test case has any.
-pub(super) fn without_clients(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let mut without = plan.clone();
-    without.settings.workload.clear();
-    without.steps.retain(|step| !step.step().is_some_and(Step::is_about_workload));
-    let has_any = !plan.settings.workload.is_empty();
-    has_any.then_some(without).into_iter().collect()
+pub(super) fn without_clients(case: &ParsedCase) -> Vec<ParsedCase> {
+    if case.settings.workload.is_empty() {
+        return Vec::new();
+    }
+
+    let mut candidate = case.clone();
+    candidate.settings.workload.clear();
+    candidate.steps.retain(|step| !step.step().is_some_and(Step::is_about_workload));
+    vec![candidate]
 }
 
 /// Returns one candidate for each setting that can be removed or simplified. An extra candidate at
 /// the front applies all of these changes at once.
-pub(super) fn simpler(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let mut simplest = plan.clone();
-    let mut simpler = Vec::new();
-    let mut propose = |change: &dyn Fn(&mut ParsedCase)| {
-        let mut plan = plan.clone();
-        change(&mut plan);
-        change(&mut simplest);
-        simpler.push(plan);
-    };
-    let settings = &plan.settings;
-    if let Some(network) = &settings.network {
-        propose(&|plan| plan.settings.network = None);
-        let latency = network.latency.as_ref().map(|latency| latency.value.as_str());
-        if latency != Some("1ms") {
-            propose(&|plan| {
-                let network = plan.settings.network.iter_mut();
-                network.for_each(|it| it.latency = Some(Located::new("1ms".to_owned())));
-            });
+pub(super) fn simpler(case: &ParsedCase) -> Vec<ParsedCase> {
+    let mut candidates = Vec::new();
+    let mut simplest = case.clone();
+    for simplification in Simplification::all_for(&case.settings) {
+        let mut candidate = case.clone();
+        simplification.apply(&mut candidate.settings);
+        candidates.push(candidate);
+
+        simplification.apply(&mut simplest.settings);
+    }
+
+    if candidates.len() > 1 {
+        candidates.insert(0, simplest);
+    }
+    candidates
+}
+
+const FIXED_LATENCY: &str = "1ms";
+
+/// A change to one setting.
+enum Simplification<'a> {
+    RemoveNetwork,
+    FixLatency,
+    RemoveStart,
+    RemoveVersion,
+    RemoveDirective(&'a Directive),
+    RemoveStrict,
+}
+
+impl<'a> Simplification<'a> {
+    /// Returns the simplifications that apply to `settings`, in the order in which they are tried.
+    fn all_for(settings: &'a ScenarioFile) -> Vec<Simplification<'a>> {
+        let mut all = Vec::new();
+        if let Some(network) = &settings.network {
+            all.push(Simplification::RemoveNetwork);
+            if network.latency.as_ref().is_none_or(|latency| latency.value != FIXED_LATENCY) {
+                all.push(Simplification::FixLatency);
+            }
+        }
+
+        if let Some(cluster) = &settings.cluster {
+            if cluster.value.start.is_some() {
+                all.push(Simplification::RemoveStart);
+            }
+            // The oldest version is the default.
+            if cluster.value.version.as_ref().is_some_and(|version| version.value == OLDEST) {
+                all.push(Simplification::RemoveVersion);
+            }
+        }
+
+        for directive in &settings.config.0 {
+            if !is_required(directive, settings) {
+                all.push(Simplification::RemoveDirective(directive));
+            }
+        }
+
+        if settings.script.value.strict.is_some() {
+            all.push(Simplification::RemoveStrict);
+        }
+        all
+    }
+
+    fn apply(&self, settings: &mut ScenarioFile) {
+        match *self {
+            Simplification::RemoveNetwork => settings.network = None,
+            Simplification::FixLatency => {
+                if let Some(network) = &mut settings.network {
+                    network.latency = Some(Located::new(FIXED_LATENCY.to_owned()));
+                }
+            }
+            Simplification::RemoveStart => {
+                if let Some(cluster) = &mut settings.cluster {
+                    cluster.value.start = None;
+                }
+            }
+            Simplification::RemoveVersion => {
+                if let Some(cluster) = &mut settings.cluster {
+                    cluster.value.version = None;
+                }
+            }
+            Simplification::RemoveDirective(removed) => {
+                settings.config.0.retain(|directive| directive != removed);
+            }
+            Simplification::RemoveStrict => settings.script.value.strict = None,
         }
     }
-    if let Some(cluster) = &settings.cluster {
-        let mut change = |change: &dyn Fn(&mut ClusterTable)| {
-            propose(&|plan| {
-                plan.settings.cluster.iter_mut().for_each(|cluster| change(&mut cluster.value));
-            });
-        };
-        if cluster.value.start.is_some() {
-            change(&|cluster| cluster.start = None);
-        }
-        if cluster.value.version.as_ref().is_some_and(|version| version.value == OLDEST) {
-            change(&|cluster| cluster.version = None);
-        }
+}
+
+fn is_required(directive: &Directive, settings: &ScenarioFile) -> bool {
+    if directive.is(TIMEOUT) {
+        return true;
     }
+
     // Keep AOF enabled when there are rule overrides. `--without known` relies on AOF to prevent
     // the known data loss on restart.
     let has_rules = settings.cluster.as_ref().is_some_and(|cluster| cluster.value.rules.is_some());
-    let is_required = |directive: &Directive| {
-        has_rules && (directive.is("appendonly") || directive.is("appendfsync"))
-    };
-    for directive in &settings.config.0 {
-        if !directive.is(TIMEOUT) && !is_required(directive) {
-            propose(&|plan| plan.settings.config.0.retain(|other| other != directive));
-        }
+    has_rules && (directive.is("appendonly") || directive.is("appendfsync"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trial;
+
+    #[test]
+    fn the_first_candidate_removes_everything_but_the_node_timeout() {
+        let text = "[cluster]\nmasters = 3\nformed = true\n[network]\nlatency = '5ms'\n\
+                    [config]\ncluster-node-timeout = 2000\nappendonly = 'yes'\n\
+                    [script]\nsteps = ['wait 1s']";
+        let candidates = simpler(&ParsedCase::new(&trial::parse(text).unwrap()).unwrap());
+        assert_eq!(candidates.len(), 4);
+
+        let simplest = &candidates[0];
+        assert!(simplest.settings.network.is_none());
+        assert!(matches!(&simplest.settings.config.0[..], [directive] if directive.is(TIMEOUT)));
+        assert!(simpler(simplest).is_empty());
     }
-    if settings.script.value.strict.is_some() {
-        propose(&|plan| plan.settings.script.value.strict = None);
-    }
-    if simpler.len() > 1 {
-        simpler.insert(0, simplest);
-    }
-    simpler
 }

@@ -8,51 +8,73 @@ use sim_store::time::Span;
 pub(super) fn all_rounded(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {
     let mut candidates = Vec::new();
     for grain in [Span::secs(1), Span::millis(100)] {
-        let round = |span: Span| Span(((span.0 + grain.0 / 2) / grain.0).max(1) * grain.0);
-        candidates.push(case.map_entries(end, |entry| {
-            let Entry::Step { after, lasts, step, .. } = entry else { return };
-            *after = after.map(round);
-            *lasts = lasts.map(round);
-            match step {
-                Step::Wait(range) if range.low == range.high => {
-                    *step = Step::wait(round(range.low))
-                }
-                Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts = round(*lasts),
-                _ => {}
-            }
-        }));
+        candidates.push(case.map_entries(end, |entry| round_durations(entry, grain)));
     }
     candidates
 }
 
-/// Returns candidates with simpler durations in the step at index `at`.
-pub(super) fn simpler_at(case: &ParsedCase, at: usize) -> Vec<ParsedCase> {
-    let Some(entry) = &case.steps[at].entry else { return Vec::new() };
-    simpler(entry).into_iter().filter_map(|entry| case.with_entry(at, entry)).collect()
+fn round_durations(entry: &mut Entry, grain: Span) {
+    let Entry::Step { after, lasts, step, .. } = entry else { return };
+    *after = after.map(|delay| round(delay, grain));
+    *lasts = lasts.map(|duration| round(duration, grain));
+    match step {
+        Step::Wait(range) if range.low == range.high => *step = Step::wait(round(range.low, grain)),
+        Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts = round(*lasts, grain),
+        _ => {}
+    }
+}
+
+/// Rounds `span` to the nearest positive multiple of `grain`.
+fn round(span: Span, grain: Span) -> Span {
+    let grains = (span.0 + grain.0 / 2) / grain.0;
+    Span(grains.max(1) * grain.0)
+}
+
+/// Returns candidates with simpler durations in the step at `index`.
+pub(super) fn simpler_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+    let Some(entry) = &case.steps[index].entry else { return Vec::new() };
+    simpler(entry).into_iter().filter_map(|entry| case.with_entry(index, entry)).collect()
 }
 
 /// Returns variants of a step with a simpler start time, followed by variants with a simpler
 /// duration.
 fn simpler(entry: &Entry) -> Vec<Entry> {
     let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
-    let with = |after, lasts, step| Entry::Step { at, after, lasts, begin, step };
-    let delays = after.into_iter().flat_map(simpler_spans);
-    let mut all: Vec<Entry> = delays.map(|after| with(Some(after), lasts, step.clone())).collect();
-    let mut propose = |time, changed: &dyn Fn(Span) -> Entry| {
-        all.extend(simpler_spans(time).into_iter().map(changed));
-    };
-    match (lasts, step) {
-        (Some(lasts), _) => propose(lasts, &|lasts| with(after, Some(lasts), step.clone())),
-        (None, Step::Wait(range)) if range.low == range.high => {
-            propose(range.low, &|time| with(after, None, Step::wait(time)));
+    let mut variants = Vec::new();
+
+    if let Some(delay) = after {
+        for delay in simpler_spans(delay) {
+            let after = Some(delay);
+            variants.push(Entry::Step { at, after, lasts, begin, step: step.clone() });
         }
-        (None, &Step::Pattern(Pattern::Flap { ref groups, every, lasts })) => {
-            let flap = |lasts| Pattern::Flap { groups: groups.clone(), every, lasts };
-            propose(lasts, &|lasts| with(after, None, Step::Pattern(flap(lasts))));
-        }
-        _ => {}
     }
-    all
+
+    if let Some(duration) = lasts {
+        for duration in simpler_spans(duration) {
+            let lasts = Some(duration);
+            variants.push(Entry::Step { at, after, lasts, begin, step: step.clone() });
+        }
+    } else {
+        for step in with_simpler_duration(step) {
+            variants.push(Entry::Step { at, after, lasts, begin, step });
+        }
+    }
+    variants
+}
+
+/// Returns variants of a fixed wait or a flap, whose duration is part of the step itself.
+fn with_simpler_duration(step: &Step) -> Vec<Step> {
+    match step {
+        Step::Wait(range) if range.low == range.high => {
+            simpler_spans(range.low).into_iter().map(Step::wait).collect()
+        }
+        Step::Pattern(Pattern::Flap { groups, every, lasts }) => simpler_spans(*lasts)
+            .into_iter()
+            .map(|lasts| Pattern::Flap { groups: groups.clone(), every: *every, lasts })
+            .map(Step::Pattern)
+            .collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
