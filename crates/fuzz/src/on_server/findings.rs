@@ -12,6 +12,7 @@ use rayon::prelude::*;
 use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
 use crate::cause::{ViolationCause, ViolationOrigin};
 use crate::harm;
+use crate::kind::Kinds;
 use crate::on_server::{FuzzedServer, ServerEvidence};
 use crate::shrink::{Shrunk, shrink_violation_while};
 use crate::signature::Signature;
@@ -53,13 +54,18 @@ impl FuzzedServer {
             if queue.is_empty() || !should_continue(progress) || is_cancelled() {
                 return findings;
             }
+
+            // Shrink one batch in parallel. Its results decide which test cases come next.
             queue.truncate(2 * rayon::current_num_threads());
-            let shrink = |hit: Hit| {
-                let shrunk = self.shrink(&campaign.plan(Seed(hit.1)), &hit.0, is_cancelled);
-                (!is_cancelled()).then_some((hit, shrunk))
-            };
-            let results: Vec<_> =
-                queue.into_par_iter().with_max_len(1).filter_map(shrink).collect();
+            let results: Vec<_> = queue
+                .into_par_iter()
+                .with_max_len(1)
+                .filter_map(|(signature, seed)| {
+                    let shrunk = self.shrink(&campaign.plan(Seed(seed)), &signature, is_cancelled);
+                    // An abandoned attempt must not be cached.
+                    if is_cancelled() { None } else { Some(((signature, seed), shrunk)) }
+                })
+                .collect();
             cache.shrunk.extend(results);
         }
     }
@@ -78,44 +84,63 @@ impl FuzzedServer {
         target: &Signature,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Option<Shrunk> {
-        let violates = |file: &ScenarioFile, ends_at_rest| -> Option<TrialResult> {
-            let plan = trial::load(file).ok()?;
-            self.judge(&plan, ends_at_rest, is_cancelled)
-                .ok()
-                .filter(|result| result.broken.contains(target))
-        };
+        let oracle = ServerOracle { server: self, target, is_cancelled };
         let proposals = Cell::new(0);
-        let smallest = shrink_violation_while(file, target, &|candidate| {
-            let has_budget = proposals.get() < CANDIDATES_MAX;
-            proposals.set(proposals.get() + u64::from(has_budget));
-            has_budget && violates(candidate, true).is_some()
+        let mut shrunk = shrink_violation_while(file, target, &|candidate| {
+            if proposals.get() >= CANDIDATES_MAX {
+                return false;
+            }
+            proposals.set(proposals.get() + 1);
+            oracle.violates(candidate)
         });
-        let unshrunk = || shrink_violation_while(file, target, &|_| false);
-        let confirm = |file: ScenarioFile| violates(&file, false).map(|result| (file, result));
-        let (file, result) = confirm(smallest).or_else(|| confirm(unshrunk()))?;
-        let ViolationOrigin { cause, versions } =
-            self.origin(&file, target, |file| violates(file, true).is_some());
-        let harm = harm::of_failure(&result.report, target);
-        let on_server = Some(self.evidence(&file)?);
-        Some(Shrunk { file, proposals: proposals.get(), cause, versions, harm, on_server })
+
+        // The candidates ended early, so confirm the result with a complete run. Failing that, fall
+        // back to the whole test case by rejecting every candidate.
+        let result = match oracle.confirm(&shrunk) {
+            Some(result) => result,
+            None => {
+                shrunk = shrink_violation_while(file, target, &|_| false);
+                oracle.confirm(&shrunk)?
+            }
+        };
+
+        let origin = self.origin(&shrunk, target, |file| oracle.violates(file));
+        let evidence = self.evidence(&shrunk)?;
+        Some(Shrunk {
+            file: shrunk,
+            proposals: proposals.get(),
+            cause: origin.cause,
+            versions: origin.versions,
+            harm: harm::of_failure(&result.report, target),
+            on_server: Some(evidence),
+        })
     }
 
     /// Runs a scenario as `sim timeline` does.
     fn evidence(&self, file: &ScenarioFile) -> Option<ServerEvidence> {
-        let (plan, mut sink) = (&trial::load(file).ok()?, Silence);
+        let plan = trial::load(file).ok()?;
+        let mut sink = Silence;
         let mut script = ScriptLog::new(&mut sink);
         let RealFinished { summary, began, ended, trace, .. } =
-            real_runner::run(plan, &self.servers, &Options::default(), &mut script).ok()?;
-        let failure = summary.failure.as_ref().map(|it| format!("{}: {}", it.message, it.label));
-        let mut story = ObservedStory::new(plan, script.into_records());
-        trace.add_to(plan, &mut story);
-        let story = &story.finish(self.servers.builds(plan), summary, began, ended);
-        let report = TimelineReport { story, timeline: &Timeline::of(story), from: None, to: None };
+            real_runner::run(&plan, &self.servers, &Options::default(), &mut script).ok()?;
+        let failure = match &summary.failure {
+            Some(failure) => format!("{}: {}", failure.message, failure.label),
+            None => String::new(),
+        };
+
+        let mut observed = ObservedStory::new(&plan, script.into_records());
+        trace.add_to(&plan, &mut observed);
+        let story = observed.finish(self.servers.builds(&plan), summary, began, ended);
+
+        // Render the timeline without colours.
+        let timeline = Timeline::of(&story);
+        let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
         let mut text = anstream::StripStream::new(Vec::new());
         report.text(&mut text).ok()?;
+
         Some(ServerEvidence {
             server: self.identity.title.clone(),
-            failure: failure.unwrap_or_default(),
+            failure,
             timeline: String::from_utf8_lossy(&text.into_inner()).into_owned(),
         })
     }
@@ -127,30 +152,29 @@ impl FuzzedServer {
         target: &Signature,
         server_violates: impl Fn(&ScenarioFile) -> bool,
     ) -> ViolationOrigin {
-        let unknown = |versions| ViolationOrigin { cause: ViolationCause::Unknown, versions };
-        let own = file.seed.as_ref().map_or(1, |seed| seed.value);
-        let reseeded = |count: usize| {
-            (1..=count as u64).map(move |offset| ScenarioFile {
-                seed: Some(Located::new(own.wrapping_add(offset))),
-                ..file.clone()
-            })
-        };
-        let model_violates = |file: &ScenarioFile| {
-            trial::load(file).is_ok_and(|plan| !trial::triggered(&plan, &[target]).is_empty())
-        };
+        let unknown = ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
         if target.is_crash() {
-            return unknown(Vec::new());
+            return unknown;
         }
+
         // Counting stops at an eighth of the seeds, which is enough to call the violation common.
         let common = MODEL_SEEDS / 8;
-        let in_model = reseeded(MODEL_SEEDS).filter(model_violates).take(common).count();
-        if in_model == 0 {
-            return unknown(Vec::new());
+        let model_failures = with_next_seeds(file, MODEL_SEEDS)
+            .filter_map(|file| trial::load(&file).ok())
+            .filter(|plan| trial::violates(plan, target))
+            .take(common)
+            .count();
+        if model_failures == 0 {
+            return unknown;
         }
+
         // A rare race in the model does not explain a violation that the server always has.
-        if in_model < common && reseeded(SERVER_SEEDS).all(|file| server_violates(&file)) {
-            return unknown(vec![self.servers.version()]);
+        if model_failures < common
+            && with_next_seeds(file, SERVER_SEEDS).all(|file| server_violates(&file))
+        {
+            return ViolationOrigin { versions: vec![self.servers.version()], ..unknown };
         }
+
         let mut origin = ViolationOrigin::of(file, target);
         if origin.versions.is_empty() {
             origin.versions.push(self.servers.version());
@@ -159,69 +183,132 @@ impl FuzzedServer {
     }
 }
 
+/// Decides whether scenarios violate `target` on a real server.
+struct ServerOracle<'a> {
+    server: &'a FuzzedServer,
+    target: &'a Signature,
+    is_cancelled: &'a (dyn Fn() -> bool + Sync),
+}
+
+impl ServerOracle<'_> {
+    /// Runs `file` only until the cluster has settled.
+    fn violates(&self, file: &ScenarioFile) -> bool {
+        self.failing_run(file, true).is_some()
+    }
+
+    /// Runs `file` to its end, and returns the result if it has the violation.
+    fn confirm(&self, file: &ScenarioFile) -> Option<TrialResult> {
+        self.failing_run(file, false)
+    }
+
+    fn failing_run(&self, file: &ScenarioFile, ends_at_rest: bool) -> Option<TrialResult> {
+        let plan = trial::load(file).ok()?;
+        let result = self.server.judge(&plan, ends_at_rest, self.is_cancelled).ok()?;
+        result.broken.contains(self.target).then_some(result)
+    }
+}
+
+/// Yields copies of `file` with the `count` seeds that follow its own.
+fn with_next_seeds(file: &ScenarioFile, count: usize) -> impl Iterator<Item = ScenarioFile> {
+    let seed = file.seed.as_ref().map_or(1, |seed| seed.value);
+    (1..=count as u64).map(move |offset| ScenarioFile {
+        seed: Some(Located::new(seed.wrapping_add(offset))),
+        ..file.clone()
+    })
+}
+
 /// Returns the findings so far, and the next test case to shrink for each signature. Signatures
 /// are independent, so the outcome does not depend on the order of the work.
 fn select(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, Vec<Hit>) {
-    let (mut findings, mut queue, mut chosen) = (Vec::<Finding>::new(), Vec::new(), Vec::new());
+    let mut findings = Vec::new();
+    let mut queue = Vec::new();
+    let mut chosen = Vec::new();
     for (signature, hits) in &tally.broken {
-        let earlier = cache.found.iter().filter(|(hit, _)| hit.0 == *signature);
-        let mut seeds: Vec<u64> = earlier.map(|(hit, _)| hit.1).collect();
-        let found = |seeds: &[u64]| -> Vec<Finding> {
-            let finding = |&seed: &u64| {
-                let shrunk = cache.shrunk.get(&(signature.clone(), seed))?.as_ref()?;
-                Some(Finding::new(signature, Seed(seed), shrunk))
-            };
-            seeds.iter().filter_map(finding).collect()
-        };
-        while let Some(seed) = next_case(hits, &seeds, &found(&seeds)) {
-            if !cache.shrunk.contains_key(&(signature.clone(), seed)) {
-                queue.push((signature.clone(), seed));
+        // Continue the earlier choice of test cases up to the first that has not been shrunk.
+        let mut seeds = chosen_seeds(cache, signature);
+        let mut found: Vec<_> =
+            seeds.iter().filter_map(|&seed| cached_finding(cache, signature, seed)).collect();
+        while let Some(seed) = next_case(hits, &seeds, &found) {
+            let hit = (signature.clone(), seed);
+            if !cache.shrunk.contains_key(&hit) {
+                queue.push(hit);
                 break;
             }
             seeds.push(seed);
+            found.extend(cached_finding(cache, signature, seed));
         }
-        findings.extend(found(&seeds));
-        chosen.extend(seeds.into_iter().map(|seed| ((signature.clone(), seed), Vec::new())));
+
+        findings.extend(found);
+        chosen.extend(seeds.into_iter().map(|seed| (signature.clone(), seed)));
     }
-    cache.found = chosen;
+    cache.found = chosen.into_iter().map(|hit| (hit, Vec::new())).collect();
+
     // If time runs out, each signature should have a finding, starting with the most harmful.
     queue.sort_by_key(|(signature, _)| {
-        let harm = tally.broken[signature].worst.map(|it| it.harm);
-        let has_finding = findings.iter().any(|it| it.covers(signature));
+        let harm = tally.broken[signature].worst.map(|case| case.harm);
+        let has_finding = findings.iter().any(|finding| finding.covers(signature));
         (has_finding, signature.promise().is_none(), Reverse(harm))
     });
     (deduplicated(findings), queue)
 }
 
+/// Returns the seeds that an earlier pass has chosen for `signature`.
+fn chosen_seeds(cache: &ShrinkCache, signature: &Signature) -> Vec<u64> {
+    let hits = cache.found.iter().map(|(hit, _)| hit);
+    hits.filter(|(chosen, _)| chosen == signature).map(|&(_, seed)| seed).collect()
+}
+
+fn cached_finding(cache: &ShrinkCache, signature: &Signature, seed: u64) -> Option<Finding> {
+    let shrunk = cache.shrunk.get(&(signature.clone(), seed))?.as_ref()?;
+    Some(Finding::new(signature, Seed(seed), shrunk))
+}
+
 /// Returns the most harmful test case, and after that the simplest one whose faults do not include
 /// those of an earlier finding.
 fn next_case(hits: &Hits, chosen: &[u64], found: &[Finding]) -> Option<u64> {
-    if let Some(worst) = hits.worst.filter(|_| chosen.is_empty()) {
+    if chosen.len() >= CASES_PER_SIGNATURE {
+        return None;
+    }
+    if chosen.is_empty()
+        && let Some(worst) = hits.worst
+    {
         return Some(worst.seed);
     }
-    let mut cases = hits.in_order().into_iter().filter(|_| chosen.len() < CASES_PER_SIGNATURE);
-    let next = cases.find(|(kinds, seed)| {
-        !chosen.contains(&seed.0) && !found.iter().any(|finding| kinds.resemble(finding.kinds))
-    });
-    next.map(|(_, seed)| seed.0)
+
+    for (kinds, Seed(seed)) in hits.in_order() {
+        let is_explained = found.iter().any(|finding| kinds.resemble(finding.kinds));
+        if !chosen.contains(&seed) && !is_explained {
+            return Some(seed);
+        }
+    }
+    None
+}
+
+/// Findings with equal keys are merged.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum MergeKey {
+    Weakness(&'static str),
+    Symptom(Signature, Kinds),
 }
 
 /// Merges the findings that have the same known cause, or the same signature and faults. The most
 /// harmful one represents the others.
 fn deduplicated(mut findings: Vec<Finding>) -> Vec<Finding> {
     findings.sort_by_key(|finding| Reverse(finding.shrunk.harm));
-    let mut distinct = BTreeMap::<_, Finding>::new();
+
+    let mut distinct = BTreeMap::new();
     for finding in findings {
-        let key = match &finding.cause {
-            ViolationCause::Known(weakness) if finding.signature.promise().is_none() => {
-                Ok(weakness.id.clone())
-            }
-            _ => Err((finding.signature.clone(), finding.kinds)),
-        };
         let signature = finding.signature.clone();
-        let first = distinct.entry(key).or_insert(finding);
-        if !first.covers(&signature) {
-            first.also.push(signature);
+        let key = match finding.cause {
+            ViolationCause::Known(weakness) if signature.promise().is_none() => {
+                MergeKey::Weakness(&weakness.id)
+            }
+            _ => MergeKey::Symptom(signature.clone(), finding.kinds),
+        };
+
+        let most_harmful = distinct.entry(key).or_insert(finding);
+        if !most_harmful.covers(&signature) {
+            most_harmful.also.push(signature);
         }
     }
     distinct.into_values().collect()

@@ -114,7 +114,9 @@ impl FuzzedServer {
     /// Selects the server's version and disables the unsupported faults.
     pub fn restrict(&self, profile: &mut Profile) {
         profile.version = Some(self.servers.version());
-        FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
+        for kind in FuzzedServer::UNSUPPORTED {
+            profile.set_weight(kind, 0);
+        }
     }
 
     /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`],
@@ -128,21 +130,32 @@ impl FuzzedServer {
         seeds: Vec<Seed>,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Result<Tally, Box<Rejected>> {
-        let run_one = |seed| {
-            // Load the text, so that the run is exactly that of `sim run`.
-            let file = campaign.plan(seed);
-            let mut tally = Tally::default();
-            match self.judge(&trial::load(&file)?, true, is_cancelled) {
-                Ok(result) => tally.add(seed, Kinds::of(&file), &result),
-                Err(error) => tally.add_incomplete(seed, error.to_string()),
-            }
-            Ok(tally)
-        };
-        let merge = |mut total: Tally, other: Tally| {
-            total.merge(&other);
-            Ok(total)
-        };
-        seeds.into_par_iter().with_max_len(1).map(run_one).try_reduce(Tally::default, merge)
+        seeds
+            .into_par_iter()
+            .with_max_len(1)
+            .map(|seed| self.run_one(campaign, seed, is_cancelled))
+            .try_reduce(Tally::default, |mut total, tally| {
+                total.merge(&tally);
+                Ok(total)
+            })
+    }
+
+    fn run_one(
+        &self,
+        campaign: &Campaign,
+        seed: Seed,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Tally, Box<Rejected>> {
+        // Load the text, so that the run is exactly that of `sim run`.
+        let file = campaign.plan(seed);
+        let plan = trial::load(&file)?;
+
+        let mut tally = Tally::default();
+        match self.judge(&plan, true, is_cancelled) {
+            Ok(result) => tally.add(seed, Kinds::of(&file), &result),
+            Err(error) => tally.add_incomplete(seed, error.to_string()),
+        }
+        Ok(tally)
     }
 
     /// Runs a test case. With `ends_at_rest`, it ends as soon as the cluster has settled.
@@ -158,40 +171,33 @@ impl FuzzedServer {
         if is_cancelled() {
             return Err(IncompleteRun::Cancelled);
         }
+
+        // Promises must see the same state as in `sim run`, so their runs never end early.
         let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
         let ends_at_rest = ends_at_rest && !has_promises;
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
-        let mut last = None;
+
+        // The plan is rerun after each broken promise, so the last run gets furthest.
+        let mut last_run = None;
         let mut broken = trial::broken_promises(plan, |variant| {
-            let finished = real_runner::run_variant(
-                variant,
-                plan,
-                &self.servers,
-                &options,
-                &mut Cancellation(is_cancelled),
-            );
-            let finished = finished.map(|it| (it.summary, it.report, it.crash_site));
-            match last.insert(finished) {
-                Ok((summary, _, None)) => summary.clone(),
-                // No promise is decided after an error or a crash.
-                _ => Summary {
-                    ending: Ending::Unheard,
-                    failure: None,
-                    stats: Stats::default(),
-                    fingerprint: 0,
-                },
-            }
+            let mut sink = Cancellation(is_cancelled);
+            let run = real_runner::run_variant(variant, plan, &self.servers, &options, &mut sink);
+            let summary = match &run {
+                Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
+                _ => undecided_summary(),
+            };
+            last_run = Some(run.map(|run| (run.summary, run.report, run.crash_site)));
+            summary
         });
-        let (summary, report, crash_site) = last.expect("the plan runs at least once")?;
+        let (summary, report, crash_site) = last_run.expect("the plan runs at least once")?;
         let report = report.unwrap_or_default();
-        match (crash_site, summary.failure) {
+
+        if let Some(site) = crash_site {
             // Any other violation may be a consequence of the crash.
-            (Some(site), _) => broken = BTreeSet::from([Signature::of_crash(&site)]),
-            _ if summary.ending == Ending::Unheard => return Err(IncompleteRun::Cancelled),
-            (None, Some(failure)) if summary.ending != Ending::Unexpected || broken.is_empty() => {
-                return Err(IncompleteRun::Script(failure.message));
-            }
-            (None, _) => broken.extend(report.violations().map(Signature::of)),
+            broken = BTreeSet::from([Signature::of_crash(&site)]);
+        } else {
+            check_completed(&summary, &broken)?;
+            broken.extend(report.violations().map(Signature::of));
         }
         Ok(TrialResult { ending: summary.ending, broken, report, reached: Reached::default() })
     }
@@ -207,14 +213,40 @@ impl FuzzedServer {
         target: &Signature,
         runs: usize,
     ) -> Result<usize, IncompleteRun> {
-        let is_alike =
-            |it: &Signature| it.invariant == target.invariant && it.promise() == target.promise();
         let mut plan = plan.clone();
-        (0..runs).try_fold(0, |count, _| {
-            let is_reproduced = self.judge(&plan, true, &|| false)?.broken.iter().any(is_alike);
+        let mut count = 0;
+        for _ in 0..runs {
+            let result = self.judge(&plan, true, &|| false)?;
+            let is_reproduced = result.broken.iter().any(|signature| {
+                signature.invariant == target.invariant && signature.promise() == target.promise()
+            });
+            if is_reproduced {
+                count += 1;
+            }
             plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
-            Ok(count + usize::from(is_reproduced))
-        })
+        }
+        Ok(count)
+    }
+}
+
+/// Returns the summary for a run that decides no promise, because of an error or a crash.
+fn undecided_summary() -> Summary {
+    Summary { ending: Ending::Unheard, failure: None, stats: Stats::default(), fingerprint: 0 }
+}
+
+/// Fails if a run was cancelled, or stopped for another reason than a broken promise.
+fn check_completed(
+    summary: &Summary,
+    broken_promises: &BTreeSet<Signature>,
+) -> Result<(), IncompleteRun> {
+    if summary.ending == Ending::Unheard {
+        return Err(IncompleteRun::Cancelled);
+    }
+
+    let stopped_at_promise = summary.ending == Ending::Unexpected && !broken_promises.is_empty();
+    match &summary.failure {
+        Some(failure) if !stopped_at_promise => Err(IncompleteRun::Script(failure.message.clone())),
+        _ => Ok(()),
     }
 }
 
@@ -226,7 +258,9 @@ mod tests {
         for version in ["redis-8.10", "valkey-9.1"] {
             let mut profile = Profile::default();
             profile.version = Some(version);
-            FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
+            for kind in FuzzedServer::UNSUPPORTED {
+                profile.set_weight(kind, 0);
+            }
             let campaign = Campaign { profile, ground: None };
             for seed in (0..seeds).map(Seed) {
                 let kinds = Kinds::of(&campaign.plan(seed));
