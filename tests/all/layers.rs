@@ -89,7 +89,8 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
 /// exempt from the layering.
 fn production_lines<'c>(file: &Path, code: &'c str) -> impl Iterator<Item = (&'c str, usize)> {
     let file = file.strip_prefix(common::path("")).unwrap();
-    let is_test = file.iter().any(|part| part == "tests" || part == "tests.rs");
+    let is_test =
+        file.iter().any(|part| part == "tests" || part.to_string_lossy().ends_with("tests.rs"));
     let code = if is_test { "" } else { code.split("\n#[cfg(test)]\nmod tests {").next().unwrap() };
     code.lines().map(str::trim_start).zip(1..).filter(|(line, _)| !line.starts_with("//"))
 }
