@@ -3,11 +3,11 @@
 use sim_store::renamed_methods;
 use sim_store::rules::Version;
 
-use crate::Signature;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{RuleChange, ViolationCause};
 use crate::kind::{FaultKind, FaultSource};
 use crate::known::Weakness;
+use crate::signature::Signature;
 use crate::tally::Tally;
 
 impl Campaign {
@@ -50,7 +50,9 @@ impl Weakness {
     #[must_use]
     pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
         let property = sim_engine::invariants::violation_property(signature.id());
-        Weakness::all().iter().find(|it| it.ends.is_none() && it.can_cause(signature, property))
+        Weakness::all()
+            .iter()
+            .find(|weakness| weakness.ends.is_none() && weakness.can_cause(signature, property))
     }
 
     /// Returns `None`, because no signature identifies its cause without a trigger.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::names::serde_by_name;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 
 /// The source of a fault.
@@ -13,19 +14,30 @@ pub enum FaultSource {
     Administrator,
 }
 
-/// A fault kind with its name, source, default weight and description.
-type KindInfo = (FaultKind, &'static str, FaultSource, u32, &'static str);
+struct KindInfo {
+    kind: FaultKind,
+    name: &'static str,
+    source: FaultSource,
+    default_weight: u32,
+    description: &'static str,
+}
 
-/// Declares [`FaultKind`] and `FACTS` from a single list, which keeps their order in sync.
+/// Declares [`FaultKind`] and `KIND_INFO` from a single list, which keeps their order in sync.
 macro_rules! fault_kinds {
-    ($($kind:ident($name:literal, $doer:ident, $weight:literal): $sentence:literal,)+) => {
+    ($($kind:ident($name:literal, $source:ident, $weight:literal): $description:literal,)+) => {
         /// A kind of fault or admin command.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum FaultKind {
-            $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
+            $(#[doc = concat!("`", $name, "`: ", $description, ".")] $kind,)+
         }
 
-        const FACTS: &[KindInfo] = &[$((FaultKind::$kind, $name, FaultSource::$doer, $weight, $sentence),)+];
+        const KIND_INFO: &[KindInfo] = &[$(KindInfo {
+            kind: FaultKind::$kind,
+            name: $name,
+            source: FaultSource::$source,
+            default_weight: $weight,
+            description: $description,
+        },)+];
     };
 }
 
@@ -89,33 +101,33 @@ impl FaultKind {
     }
 
     pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
-        FACTS.iter().map(|(kind, ..)| *kind)
+        KIND_INFO.iter().map(|info| info.kind)
     }
 
     fn info(self) -> &'static KindInfo {
-        &FACTS[self as usize]
+        &KIND_INFO[self as usize]
     }
 
     /// Returns the name used in profiles.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.info().1
+        self.info().name
     }
 
     #[must_use]
     pub fn source(self) -> FaultSource {
-        self.info().2
+        self.info().source
     }
 
     /// Returns the relative frequency of this kind in the default profile.
     #[must_use]
     pub fn default_weight(self) -> u32 {
-        self.info().3
+        self.info().default_weight
     }
 
     #[must_use]
     pub fn description(self) -> &'static str {
-        self.info().4
+        self.info().description
     }
 
     #[must_use]
@@ -278,6 +290,13 @@ impl fmt::Display for Kinds {
     }
 }
 
+serde_by_name!(FaultKind, FaultKind::named);
+serde_by_name!(Kinds, parse_kinds);
+
+fn parse_kinds(names: &str) -> Option<Kinds> {
+    names.split(", ").filter(|name| !name.is_empty()).map(FaultKind::named).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -299,5 +318,18 @@ mod tests {
             assert_eq!(kind as usize, index);
             assert_eq!(FaultKind::named(kind.name()), Some(kind));
         }
+    }
+
+    #[test]
+    fn kinds_round_trip_through_strings() {
+        for all in [
+            vec![],
+            vec![FaultKind::Kill],
+            vec![FaultKind::Kill, FaultKind::Reshard, FaultKind::Partition],
+        ] {
+            let all: Kinds = all.into_iter().collect();
+            assert_eq!(parse_kinds(&all.to_string()), Some(all));
+        }
+        assert_eq!(parse_kinds("kill, foo"), None);
     }
 }

@@ -2,14 +2,13 @@
 
 use std::sync::LazyLock;
 
-use crate::campaign::Finding;
 use crate::catalogue::{CauseVariant, RootCause, WeaknessKind};
-use crate::cause::{RuleChange, ViolationCause};
-use crate::signature::Signature;
-use crate::triage::property;
+use crate::change::{RuleChange, with_changes};
+use crate::signature::{Signature, property};
 use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;
 use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
 #[derive(Debug, PartialEq, Eq)]
@@ -115,28 +114,71 @@ impl Weakness {
 
     /// Returns true if the weakness can cause `signature`, which belongs to `property`.
     pub(crate) fn can_cause(&self, signature: &Signature, property: Option<Invariant>) -> bool {
-        if self.variant.violates.is_empty() {
-            return signature.promise().is_some() && property == Some(Invariant::Durability);
+        let violated = &self.variant.violates;
+        let is_promise = signature.promise().is_some();
+
+        // A weakness that violates no invariant can still lose writes that a user expects to keep.
+        if violated.is_empty() {
+            return is_promise && property == Some(Invariant::Durability);
         }
-        let matches = |&listed: &Invariant| {
-            listed == signature.invariant
-                || Some(listed) == property
-                || signature.promise().is_some()
-                    && property.is_some()
-                    && listed.property() == property
-        };
-        self.variant.violates.iter().any(matches)
+        if violated.contains(&signature.invariant) {
+            return true;
+        }
+
+        let Some(property) = property else { return false };
+        if violated.contains(&property) {
+            return true;
+        }
+        is_promise && violated.iter().any(|invariant| invariant.property() == Some(property))
+    }
+}
+
+impl RuleChange {
+    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
+    /// and another fix disables it, the fix that comes first in priority order wins.
+    #[must_use]
+    pub fn fixes(mut version: Version) -> Vec<RuleChange> {
+        let mut changes: Vec<RuleChange> = Vec::new();
+        for fix in Weakness::fixes() {
+            if changes.iter().any(|earlier| earlier.rule == fix.rule) {
+                continue;
+            }
+            let Some(fixed) = fix.apply(version) else { continue };
+
+            if let Some(rival) = fix.rule.conflicting_rule()
+                && version.has(rival)
+            {
+                changes.push(RuleChange { rule: rival, has: false });
+            }
+            changes.push(fix);
+            version = fixed;
+        }
+        changes
+    }
+}
+
+/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
+/// known fix.
+pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
+    let version = plan.nodes.first()?.config.version;
+
+    // Undo the overrides to get the rules of the release.
+    let mut release = version;
+    for (rule, is_enabled) in version.changes() {
+        release = if is_enabled { release.without(rule) } else { release.with(rule) };
     }
 
-    /// Returns the known weakness that caused a finding. If there are several, returns the first.
-    #[must_use]
-    pub fn of(finding: &Finding) -> Option<&'static Weakness> {
-        match &finding.cause {
-            ViolationCause::Known(weakness) => Some(weakness),
-            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
-            _ => None,
-        }
+    let fixes = RuleChange::fixes(release);
+    let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.has);
+    if fixes.is_empty() || !has_all_fixes {
+        return None;
     }
+    Some(fixes.iter().rev().map(|fix| RuleChange { rule: fix.rule, has: !fix.has }).collect())
+}
+
+/// Returns a copy of `plan` with the fixes for those `weaknesses` that have one.
+pub(crate) fn with_fixes(plan: &Plan, weaknesses: &[&Weakness]) -> Plan {
+    with_changes(plan, weaknesses.iter().filter_map(|weakness| weakness.ends))
 }
 
 #[cfg(test)]
@@ -144,7 +186,29 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use sim_store::rules::Version;
+    use crate::campaign::Campaign;
+    use crate::profile::Profile;
+    use crate::trial;
+    use sim_store::rng::Seed;
+
+    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
+        let mut profile = Profile::default();
+        (profile.version, profile.rules) = (Some(version), rules);
+        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
+    }
+
+    #[test]
+    fn known_fixes_are_reverted_only_if_all_are_enabled() {
+        for (name, version) in Version::ALL {
+            let mut remedies = RuleChange::fixes(version);
+            let plan = plan_with(name, remedies.clone());
+            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
+            let usual = with_changes(&plan, back.into_iter());
+            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
+            remedies.pop();
+            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
+        }
+    }
 
     #[test]
     fn variants_are_valid() {
@@ -179,9 +243,8 @@ mod tests {
             let fixes = RuleChange::fixes(version);
             let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
             assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
-            let apply = |version: Version, change: &RuleChange| match change.has {
-                true => version.with(change.rule),
-                false => version.without(change.rule),
+            let apply = |version: Version, change: &RuleChange| {
+                if change.has { version.with(change.rule) } else { version.without(change.rule) }
             };
             let fixed = fixes.iter().fold(version, apply);
             assert!(fixed.contradiction().is_none(), "{name}");

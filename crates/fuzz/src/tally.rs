@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::RuleHit;
 use crate::harm::{CaseHarm, HarmCount, HarmKind};
+pub use crate::hits::Hits;
 use crate::kind::{FaultKind, Kinds};
 use crate::signature::Signature;
 use crate::triage::FailureIndex;
@@ -67,85 +68,45 @@ impl ServedTwice {
     }
 }
 
-/// The test cases that triggered a given signature.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hits {
-    pub count: u64,
-    /// The lowest seed for each minimal set of fault kinds. Supersets are discarded, on the
-    /// assumption that their extra fault kinds are irrelevant.
-    pub simplest: BTreeMap<Kinds, u64>,
-    /// The lowest failing seed. Missing in campaigns written by older builds.
-    #[serde(default)]
-    pub first: Option<u64>,
-    /// The most harmful test case. Missing in campaigns written by older builds.
-    #[serde(default)]
-    pub worst: Option<CaseHarm>,
-}
-
-impl Hits {
-    pub(crate) fn count_plan(&mut self, kinds: Kinds, seed: Seed) {
-        self.count += 1;
-        self.note_first(Some(seed.0));
-        self.add(kinds, seed.0);
-    }
-
-    pub(crate) fn merge(&mut self, other: &Hits) {
-        self.count += other.count;
-        self.note_first(other.first);
-        self.worst = CaseHarm::worse([self.worst, other.worst]);
-        for (&kinds, &seed) in &other.simplest {
-            self.add(kinds, seed);
-        }
-    }
-
-    fn note_first(&mut self, seed: Option<u64>) {
-        self.first = [self.first, seed].into_iter().flatten().min();
-    }
-
-    fn add(&mut self, kinds: Kinds, seed: u64) {
-        let same = self.simplest.entry(kinds).or_insert(seed);
-        *same = seed.min(*same);
-        let all: Vec<Kinds> = self.simplest.keys().copied().collect();
-        let is_simplest = |one: Kinds| all.iter().all(|&other| other == one || !one.include(other));
-        self.simplest.retain(|&one, _| is_simplest(one));
-    }
-
-    /// Returns the simplest test cases, sorted by the number of fault kinds and then by seed.
-    #[must_use]
-    pub fn in_order(&self) -> Vec<(Kinds, Seed)> {
-        let mut all: Vec<(Kinds, Seed)> =
-            self.simplest.iter().map(|(&kinds, &seed)| (kinds, Seed(seed))).collect();
-        all.sort_by_key(|(kinds, seed)| (kinds.len(), seed.0));
-        all
+fn add_counts<K: Copy + Ord>(totals: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {
+    for (&key, count) in counts {
+        *totals.entry(key).or_default() += count;
     }
 }
 
 impl Tally {
     /// Records the result of one test case.
     pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
+        let report = &verdict.report;
         self.plans += 1;
+
+        // Coverage of faults, protocol decisions and checks.
         for kind in kinds.iter() {
             *self.kinds.entry(kind).or_default() += 1;
         }
-        self.writes.add(verdict.report.writes());
-        let longest_us = verdict.report.served_twice().0;
-        self.served_twice.add(ServedTwice { plans: u64::from(longest_us > 0), longest_us });
-        for (&hit, count) in &verdict.reached.0 {
-            *self.reached.entry(hit).or_default() += count;
-        }
+        add_counts(&mut self.reached, &verdict.reached.0);
         for invariant in Invariant::ALL {
-            *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
+            *self.examined.entry(invariant).or_default() += report.count(invariant);
         }
         for property in Invariant::PROPERTIES {
-            *self.tested.entry(property).or_default() += verdict.report.count(property).min(1);
+            let was_tested = report.count(property) > 0;
+            *self.tested.entry(property).or_default() += u64::from(was_tested);
         }
-        for exemption in verdict.report.exemptions() {
+        for exemption in report.exemptions() {
             *self.exemptions.entry(exemption).or_default() += 1;
         }
-        for (kind, max) in HarmKind::of(&verdict.report) {
-            self.count_harm(kind, HarmCount { cases: 1, max, seed: seed.0 });
+
+        // Harm counts whether or not it violates an invariant.
+        self.writes.add(report.writes());
+        let longest_us = report.served_twice().0;
+        if longest_us > 0 {
+            self.served_twice.add(ServedTwice { plans: 1, longest_us });
         }
-        let case = CaseHarm { seed: seed.0, harm: verdict.report.harm() };
+        for (kind, size) in HarmKind::of(report) {
+            self.count_harm(kind, HarmCount { cases: 1, max: size, seed: seed.0 });
+        }
+
+        let case = CaseHarm { seed: seed.0, harm: report.harm() };
         for signature in &verdict.broken {
             let hits = self.broken.entry(signature.clone()).or_default();
             hits.count_plan(kinds, seed);
@@ -168,32 +129,25 @@ impl Tally {
     }
 
     pub fn merge(&mut self, other: &Tally) {
-        self.incomplete.extend(other.incomplete.clone());
         self.plans += other.plans;
-        for (&kind, count) in &other.kinds {
-            *self.kinds.entry(kind).or_default() += count;
-        }
+        self.incomplete.extend(other.incomplete.clone());
+
+        add_counts(&mut self.kinds, &other.kinds);
+        add_counts(&mut self.reached, &other.reached);
+        add_counts(&mut self.examined, &other.examined);
+        add_counts(&mut self.tested, &other.tested);
+        add_counts(&mut self.exemptions, &other.exemptions);
+
         self.writes.add(&other.writes);
         self.served_twice.add(other.served_twice);
-        for (&hit, count) in &other.reached {
-            *self.reached.entry(hit).or_default() += count;
-        }
-        for (&invariant, count) in &other.examined {
-            *self.examined.entry(invariant).or_default() += count;
-        }
-        for (&property, count) in &other.tested {
-            *self.tested.entry(property).or_default() += count;
-        }
-        for (&exemption, count) in &other.exemptions {
-            *self.exemptions.entry(exemption).or_default() += count;
-        }
         for (&kind, &count) in &other.harm {
             self.count_harm(kind, count);
         }
+
+        self.failures.merge(&other.failures);
         for (signature, hits) in &other.broken {
             self.broken.entry(signature.clone()).or_default().merge(hits);
         }
-        self.failures.merge(&other.failures);
         for (signature, hits) in &other.altered {
             self.altered.entry(signature.clone()).or_default().merge(hits);
         }
@@ -203,33 +157,5 @@ impl Tally {
     pub fn untested(&self) -> impl Iterator<Item = Invariant> {
         let count = |invariant| self.examined.get(&invariant).copied().unwrap_or(0);
         Invariant::ALL.into_iter().filter(move |&invariant| count(invariant) == 0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const KILL: [FaultKind; 1] = [FaultKind::Kill];
-    const TWO: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Reshard];
-    const OTHER: [FaultKind; 2] = [FaultKind::Pause, FaultKind::Reshard];
-
-    fn hits(all: &[(&[FaultKind], u64)]) -> Hits {
-        let mut hits = Hits::default();
-        for (kinds, seed) in all {
-            hits.add(kinds.iter().copied().collect(), *seed);
-        }
-        hits
-    }
-
-    #[test]
-    fn simplest_cases_do_not_depend_on_order() {
-        let all: [(&[FaultKind], u64); 4] = [(&TWO, 1), (&KILL, 9), (&OTHER, 5), (&KILL, 7)];
-        let expected =
-            [(KILL.into_iter().collect(), Seed(7)), (OTHER.into_iter().collect(), Seed(5))];
-        assert_eq!(hits(&all).in_order(), expected);
-        let mut reversed = all;
-        reversed.reverse();
-        assert_eq!(hits(&reversed), hits(&all));
     }
 }

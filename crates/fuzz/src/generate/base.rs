@@ -1,12 +1,15 @@
-//! The base scenario: the cluster, workloads and script that test cases are built on.
+//! Builds a base scenario from a user's file or from a profile.
 
 use std::sync::Arc;
 
-use crate::generate::script::{LineRole, UserScript};
-use crate::generate::topology::Topology;
-use crate::generate::{OLDEST, TIMEOUT, TIMEOUT_MAX, between, default_workload, pick};
+use crate::base::script::{LineRole, UserScript};
+use crate::base::topology::Topology;
+use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
+use crate::generate::{TIMEOUT, between, choose, default_workload, one_in};
 use crate::profile::Profile;
-use crate::{Signature, promise, trial};
+use crate::promise;
+use crate::signature::Signature;
+use crate::trial;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, WorldView};
 use sim_scenario::diagnostic::Rejected;
@@ -22,49 +25,6 @@ use sim_store::time::Span;
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: usize = 1_000;
 
-/// The starting point of a test case: a healthy cluster, its configuration and its workloads.
-#[derive(Debug, Clone)]
-pub struct BaseScenario {
-    pub(super) file: ScenarioFile,
-    /// The cluster before the setup steps.
-    pub(super) formed: Arc<Topology>,
-    /// The cluster after the setup steps.
-    pub(super) topology: Arc<Topology>,
-    pub(super) timeout: Span,
-    /// Whether some nodes run a different version than others.
-    pub(super) is_mixed: bool,
-    /// `None` if the script is invalid. Stored campaigns may have such a script, because the first
-    /// generator ignored it.
-    pub(super) script: Option<Arc<UserScript>>,
-}
-
-/// Compares the files, from which all other fields are derived.
-impl PartialEq for BaseScenario {
-    fn eq(&self, other: &BaseScenario) -> bool {
-        self.file == other.file
-    }
-}
-
-impl Eq for BaseScenario {}
-
-/// Why a scenario cannot be used as the base for fuzzing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidBaseScenario {
-    #[error(
-        "test cases start from a running cluster; set `formed = true` or `nodes` in `[cluster]`, \
-         or create the cluster before the script's first fault"
-    )]
-    NotFormed,
-    #[error("the cluster must have at least two nodes")]
-    Alone,
-    #[error("the cluster must have at most 1,000 nodes")]
-    Crowded,
-    #[error("`cluster-node-timeout` must be at most 10 minutes")]
-    Patient,
-    #[error("the scenario is invalid, or refers to another file")]
-    Invalid,
-}
-
 impl BaseScenario {
     /// Uses `file` as the base for test cases. If its script has setup steps, this runs them to
     /// find the resulting cluster.
@@ -72,98 +32,78 @@ impl BaseScenario {
     /// # Errors
     /// Fails if the scenario has no running cluster, or if its size or node timeout is out of range.
     pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
-        let (loadable, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
-        if plan.roster.members().count() > NODES_MAX {
+        let (loadable_file, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
+        let configs: Vec<_> =
+            plan.roster.members().map(|node| &plan.nodes[node.index()].config).collect();
+        if configs.len() > NODES_MAX {
             return Err(InvalidBaseScenario::Crowded);
         }
-        let configs = || plan.roster.members().map(|node| &plan.nodes[node.index()].config);
-        let timeout = configs().map(|config| config.node_timeout.span()).max();
-        let timeout = timeout.ok_or(InvalidBaseScenario::NotFormed)?;
+        let Some(timeout) = configs.iter().map(|config| config.node_timeout.span()).max() else {
+            return Err(InvalidBaseScenario::NotFormed);
+        };
         if timeout > TIMEOUT_MAX {
             return Err(InvalidBaseScenario::Patient);
         }
-        let is_mixed = configs().zip(configs().skip(1)).any(|(a, b)| a.version != b.version);
+
+        // The script runs on the loadable copy, which may name another version than the original.
         let formed = Arc::new(Topology::formed(&plan));
-        let topology = Arc::clone(&formed);
-        let mut base =
-            BaseScenario { file: loadable, formed, topology, timeout, is_mixed, script: None };
+        let mut base = BaseScenario {
+            file: loadable_file,
+            topology: Arc::clone(&formed),
+            formed,
+            timeout,
+            is_mixed: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
+            script: None,
+        };
         base.read_script();
+        base.file = file;
+
         match base.topology.nodes().len() {
             0 if base.script.is_none() => Err(InvalidBaseScenario::Invalid),
             0 => Err(InvalidBaseScenario::NotFormed),
             1 => Err(InvalidBaseScenario::Alone),
-            _ => Ok(BaseScenario { file, ..base }),
+            _ => Ok(base),
         }
     }
 
-    #[must_use]
-    pub fn file(&self) -> &ScenarioFile {
-        &self.file
-    }
-
-    /// Returns the cluster in which the faults occur.
-    #[must_use]
-    pub fn topology(&self) -> &Topology {
-        &self.topology
-    }
-
-    /// Returns the longest node timeout of any node.
-    #[must_use]
-    pub fn timeout(&self) -> Span {
-        self.timeout
-    }
-
-    /// Returns true if test cases include setup steps or promises from the scenario's script.
-    #[must_use]
-    pub fn has_script(&self) -> bool {
-        self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
-    }
-
-    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
-    #[must_use]
-    pub fn needs_all_nodes(&self) -> bool {
-        self.script.iter().any(|script| script.needs_all_nodes())
-    }
-
-    /// Returns true if test cases check any `expect` step of the scenario.
-    #[must_use]
-    pub fn has_promises(&self) -> bool {
-        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
-    }
-
-    /// Returns true if an `expect` step of the scenario rules out `signature`.
-    #[must_use]
-    pub fn promises(&self, signature: &Signature) -> bool {
-        let mut invariants = self.script.iter().flat_map(|script| script.invariants());
-        signature.promise().is_some() || invariants.any(|it| signature.violates(it))
-    }
-
+    /// Classifies the lines of the script, and applies its setup steps to the topology. Does
+    /// nothing if the script is invalid.
     fn read_script(&mut self) {
         if self.file.script.value.steps.is_empty() {
             self.script = Some(Arc::default());
             return;
         }
-        // Test cases start all workloads, so the script does not have to.
-        let with_workloads = || {
-            let mut file = self.file.clone();
-            file.workload.iter_mut().for_each(|it| it.value.started = Some(Located::new(true)));
-            UserScript::of(&file)
-        };
-        let Some((mut script, as_written)) = UserScript::of(&self.file).or_else(with_workloads)
-        else {
-            return;
-        };
+        let Some((mut script, as_written)) = self.parse_script() else { return };
+
         if let Some(topology) = self.topology_after(script.entries(&[LineRole::Setup])) {
             self.topology = Arc::new(topology);
         }
+
+        // Marking runs a test case, which is built from the preliminary roles in `self.script`.
         self.script = Some(Arc::new(script.clone()));
         self.mark_fault_outcomes(&mut script, &as_written);
         self.script = Some(Arc::new(script));
     }
 
+    fn parse_script(&self) -> Option<(UserScript, Plan)> {
+        if let Some(parsed) = UserScript::of(&self.file) {
+            return Some(parsed);
+        }
+
+        // Test cases start all workloads, so the script does not have to.
+        let mut file = self.file.clone();
+        for workload in &mut file.workload {
+            workload.value.started = Some(Located::new(true));
+        }
+        UserScript::of(&file)
+    }
+
     /// Runs the setup steps and returns the resulting cluster, or `None` if there are no steps.
     fn topology_after(&self, mut setup: Vec<Located<ScriptStep>>) -> Option<Topology> {
-        setup.first()?;
+        if setup.is_empty() {
+            return None;
+        }
+
         // Leave time for gossip to spread the last change.
         setup.push(Located::new(ScriptStep::Line("wait 5s".to_owned())));
         let mut file = ScenarioFile { workload: Vec::new(), lesson: None, ..self.file.clone() };
@@ -177,17 +117,23 @@ impl BaseScenario {
     /// Finds the expectations that hold only because of the script's own faults, such as
     /// `expect slot 0 owner 7003` after `kill 7000`. They cannot be promises.
     fn mark_fault_outcomes(&self, script: &mut UserScript, as_written: &Plan) {
-        let lines = script.lines.iter_mut();
-        let candidates: Vec<_> =
-            lines.filter(|line| line.role == LineRole::Promise && line.follows_fault).collect();
+        let candidates: Vec<_> = script
+            .lines
+            .iter_mut()
+            .filter(|line| line.role == LineRole::Promise && line.follows_fault)
+            .collect();
         if candidates.is_empty() {
             return;
         }
+
         let Ok(without_faults) = self.without_faults(&Profile::default()) else { return };
-        let [broken, broken_anyway] = [&without_faults, as_written].map(promise::broken_in_model);
+        let broken_without_faults = promise::broken_in_model(&without_faults);
+        let broken_as_written = promise::broken_in_model(as_written);
+
         for line in candidates {
-            let signature = line.step.as_ref().map(|step| Signature::of_promise(&step.text));
-            if signature.is_some_and(|it| broken.contains(&it) && !broken_anyway.contains(&it)) {
+            let Some(step) = &line.step else { continue };
+            let promise = Signature::of_promise(&step.text);
+            if broken_without_faults.contains(&promise) && !broken_as_written.contains(&promise) {
                 line.role = LineRole::FaultOutcome;
             }
         }
@@ -214,23 +160,18 @@ impl BaseScenario {
         }
     }
 
-    /// Returns the version that the nodes run. `given` overrides the version in the scenario.
-    pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
-        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
-        let own = own.and_then(|own| Version::resolve(&own.value).ok());
-        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
-    }
-
+    /// Generates a random cluster within the ranges of `profile`.
     pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {
         let masters = between(rng, profile.masters);
         let replicas = between(rng, profile.replicas);
-        let timeout = profile.node_timeouts[pick(rng, profile.node_timeouts.len())];
-        let latency = profile.latencies[pick(rng, profile.latencies.len())];
-        let is_cold = rng.below(3) == 0;
+        let timeout = choose(rng, &profile.node_timeouts);
+        let (min_latency, max_latency) = choose(rng, &profile.latencies);
+        let is_cold = one_in(rng, 3);
+
         let file = ScenarioFile {
             config: Directives(vec![Directive::new(TIMEOUT, timeout.as_millis().to_string())]),
             network: Some(NetworkTable {
-                latency: Some(Located::new(format!("{}..{}", latency.0, latency.1))),
+                latency: Some(Located::new(format!("{min_latency}..{max_latency}"))),
                 ..NetworkTable::default()
             }),
             cluster: Some(Located::new(ClusterTable {
@@ -243,6 +184,7 @@ impl BaseScenario {
             workload: default_workload(profile.clients),
             ..ScenarioFile::default()
         };
+
         let formed = Arc::new(Topology::even(masters, replicas));
         let topology = Arc::clone(&formed);
         BaseScenario { file, formed, topology, timeout, is_mixed: false, script: None }
@@ -252,9 +194,17 @@ impl BaseScenario {
 /// Returns a copy of `file` whose settings are valid, and the plan of those settings. The settings
 /// may require a version that only the profile names, so other versions are tried as well.
 fn loadable(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
-    let others = Version::ALL.into_iter().map(|(name, _)| with_version(file.clone(), name));
-    let load = |file: ScenarioFile| trial::load_nodes(&file).map(|plan| (file, plan));
-    std::iter::once(file.clone()).chain(others).find_map(load)
+    if let Some(plan) = trial::load_nodes(file) {
+        return Some((file.clone(), plan));
+    }
+
+    for (version, _) in Version::ALL {
+        let candidate = with_version(file.clone(), version);
+        if let Some(plan) = trial::load_nodes(&candidate) {
+            return Some((candidate, plan));
+        }
+    }
+    None
 }
 
 pub(crate) fn with_version(mut file: ScenarioFile, version: &str) -> ScenarioFile {

@@ -7,7 +7,7 @@ pub use settings::VariedSetting;
 
 use std::sync::Arc;
 
-use crate::cause::RuleChange;
+use crate::change::RuleChange;
 use crate::exhaustive::ScheduleSpace;
 use crate::kind::{FaultKind, FaultSource};
 use sim_scenario::diagnostic::Rejected;
@@ -16,6 +16,9 @@ use sim_store::time::Span;
 
 /// The current revision of the generator.
 const GENERATOR: u32 = 2;
+
+/// The longest ordinary fault, in node timeouts.
+pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
 
 /// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,7 +120,8 @@ impl Profile {
             "default" => {}
             "partitions" => {
                 profile.disable_newer_features();
-                (profile.long_cuts, profile.permanent_cuts) = (25, 25);
+                profile.long_cuts = 25;
+                profile.permanent_cuts = 25;
                 for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
                     profile.set_weight(kind, 0);
                 }
@@ -141,7 +145,9 @@ impl Profile {
     /// nodes, and it ignores the script of the base scenario.
     pub fn use_first_generator(&mut self) {
         self.generator = 1;
-        (self.long_cuts, self.bridged_cuts, self.permanent_cuts) = (0, 0, 0);
+        self.long_cuts = 0;
+        self.bridged_cuts = 0;
+        self.permanent_cuts = 0;
         self.domain_faults = 0;
     }
 

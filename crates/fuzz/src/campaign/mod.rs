@@ -3,14 +3,21 @@
 //! Shrinking is expensive and most violations share a few causes, so a failing test case is shrunk
 //! only if no earlier finding explains it (`dedup`).
 
+mod dedup;
+mod upgrades;
+
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rayon::prelude::*;
 
+use crate::base::BaseScenario;
+use crate::campaign::dedup::Analysis;
 use crate::cause::{RuleChange, ViolationCause};
-use crate::dedup::{self, Analysis};
-use crate::generate::{self, BaseScenario, TestCase};
+use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::generate::{self, TestCase};
 use crate::kind::{FaultKind, Kinds};
+use crate::known::Weakness;
 use crate::profile::Profile;
 use crate::shrink::Shrunk;
 use crate::signature::Signature;
@@ -18,7 +25,6 @@ use crate::tally::Tally;
 use crate::triage::FailureClass;
 use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Harm;
-use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
@@ -105,6 +111,18 @@ impl Finding {
     }
 }
 
+impl Weakness {
+    /// Returns the known weakness that caused a finding. If there are several, returns the first.
+    #[must_use]
+    pub fn of(finding: &Finding) -> Option<&'static Weakness> {
+        match &finding.cause {
+            ViolationCause::Known(weakness) => Some(weakness),
+            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
+            _ => None,
+        }
+    }
+}
+
 /// Progress through the queue of failing test cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShrinkProgress {
@@ -115,6 +133,33 @@ pub struct ShrinkProgress {
 }
 
 impl Campaign {
+    /// Turns the campaign into an exhaustive search. Without a base scenario, the search uses the
+    /// profile's smallest cluster.
+    ///
+    /// # Errors
+    /// Fails if the bounds allow no schedules or too many.
+    pub fn exhaustive(self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
+        self.exhaustive_with(bounds, Numbering::Current)
+    }
+
+    /// Like [`Campaign::exhaustive`], but with the numbering of a stored campaign.
+    ///
+    /// # Errors
+    /// Fails if the bounds allow no schedules or too many.
+    pub fn exhaustive_with(
+        mut self,
+        bounds: SearchBounds,
+        numbering: Numbering,
+    ) -> Result<Campaign, InvalidSearch> {
+        let base = match &self.ground {
+            Some(base) => base.clone(),
+            None => generate::smallest_cluster(&self.profile)?,
+        };
+        let space = ScheduleSpace::new(base, &self.profile, bounds, numbering)?;
+        self.profile.exhaustive = Some(Arc::new(space));
+        Ok(self)
+    }
+
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
         self.case(seed).into_file()
@@ -135,11 +180,11 @@ impl Campaign {
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
     ) -> Result<Tally, Box<Rejected>> {
-        let merge = |mut total: Tally, other: Tally| {
-            total.merge(&other);
+        let tallies = seeds.into_par_iter().map(|seed| self.run_one(seed));
+        tallies.try_reduce(Tally::default, |mut total, tally| {
+            total.merge(&tally);
             Ok(total)
-        };
-        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, merge)
+        })
     }
 
     /// Runs the test case for one seed on the current thread.
@@ -147,23 +192,29 @@ impl Campaign {
     /// # Errors
     /// Fails if the generated test case is invalid, which indicates a bug in the generator.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
-        let case = self.case(seed);
-        // On failure, reload the test case from its text to get errors with source locations.
-        let plan =
-            case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
-        let LoggedTrial { result: mut verdict, log, .. } = trial::judge_and_log(&plan, None);
-        self.drop_foreign(seed, &plan, &mut verdict.broken);
+        let plan = match self.case(seed).plan() {
+            Ok(plan) => plan,
+            Err(error) => {
+                // Prefer the error from loading the text, which has source locations.
+                trial::load(&self.plan(seed))?;
+                return Err(error);
+            }
+        };
+
+        let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan, None);
+        self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
+
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
         let mut tally = Tally::default();
-        tally.add(seed, kinds, &verdict);
+        tally.add(seed, kinds, &result);
+
         // An exhaustive search must not vouch for a schedule that did not run to its end.
-        let is_cut_short =
-            matches!(verdict.ending, Ending::InVain | Ending::Limit | Ending::Impossible);
-        if is_cut_short && self.profile.exhaustive.is_some() {
-            tally.incomplete.insert(seed.0, verdict.ending.word().to_owned());
+        if result.is_cut_short() && self.profile.exhaustive.is_some() {
+            tally.incomplete.insert(seed.0, result.ending.word().to_owned());
         }
-        for signature in verdict.broken {
-            let class = FailureClass::of_run(&plan, &signature, &verdict.report, &log);
+
+        for signature in result.broken {
+            let class = FailureClass::of_run(&plan, &signature, &result.report, &log);
             tally.failures.add(signature, class, kinds, seed);
         }
         Ok(tally)

@@ -1,0 +1,276 @@
+//! Splits the script of a base scenario into setup steps, promises and unused steps.
+
+use std::collections::BTreeMap;
+
+use crate::promise::{is_fault, is_promise};
+use crate::trial;
+use sim_engine::invariants::Invariant;
+use sim_scenario::file::{RepeatTable, ScenarioFile, ScriptStep};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::located::Located;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::source::ByteSpan;
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
+
+/// How test cases use a line of the base scenario's script.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LineRole {
+    /// Runs before the faults.
+    Setup,
+    /// An `expect` step that runs after the quiet period.
+    Promise,
+    /// A command whose output a promise reads. It runs just before that promise.
+    Probe,
+    /// An `expect` step that holds only after the script's own faults.
+    FaultOutcome,
+    /// An `expect invariants` step. Test cases always check all invariants.
+    Invariants,
+    /// Replaced by the generated schedule.
+    Unused,
+}
+
+/// A line of the script, with `repeat` blocks flattened.
+#[derive(Debug, Clone)]
+pub(crate) struct ScriptLine {
+    /// The location in the user's file.
+    pub(crate) span: ByteSpan,
+    pub(crate) role: LineRole,
+    /// `None` for a line of input to redis-cli, which has the role of the preceding line.
+    pub(crate) step: Option<PlannedStep>,
+    /// Whether a fault precedes the line in the script.
+    pub(crate) follows_fault: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UserScript {
+    entries: Vec<Located<ScriptStep>>,
+    pub(crate) lines: Vec<ScriptLine>,
+}
+
+impl UserScript {
+    /// Assigns a role to each line of `file`, and also returns the plan of the script as written.
+    /// Returns `None` if the script is invalid.
+    pub(crate) fn of(file: &ScenarioFile) -> Option<(UserScript, Plan)> {
+        // The spans in `file` refer to a text that is not available here, so serialise it again to
+        // match its lines to the planned steps.
+        let text = trial::text(file);
+        let plan = trial::read(&text).ok()?;
+        let reparsed = trial::parse(&text)?;
+        let steps_by_offset: BTreeMap<usize, &PlannedStep> =
+            plan.steps.iter().map(|step| (step.span.start, step)).collect();
+
+        let entries = file.script.value.steps.clone();
+        let reparsed_spans = spans(&reparsed.script.value.steps);
+        let mut lines = Vec::new();
+        for (span, reparsed_span) in spans(&entries).into_iter().zip(reparsed_spans) {
+            let step = steps_by_offset.range(reparsed_span).next().map(|(_, &step)| step.clone());
+            lines.push(ScriptLine { span, role: LineRole::Unused, step, follows_fault: false });
+        }
+
+        let mut script = UserScript { entries, lines };
+        script.assign_roles();
+        Some((script, plan))
+    }
+
+    fn assign_roles(&mut self) {
+        let mut context = RoleContext::default();
+        for index in 0..self.lines.len() {
+            let (earlier, remaining) = self.lines.split_at_mut(index);
+            let line = &mut remaining[0];
+            let Some(planned) = &line.step else {
+                // This line is input to redis-cli, so it shares the role of its command.
+                line.role = earlier.last().map_or(LineRole::Unused, |command| command.role);
+                continue;
+            };
+
+            line.follows_fault = context.has_fault;
+            line.role = context.role_of(planned, earlier);
+            context.advance(index, planned, line.role);
+        }
+    }
+
+    /// Returns the steps that have `role`.
+    pub(crate) fn steps(&self, role: LineRole) -> impl Iterator<Item = &Step> {
+        let lines = self.lines.iter().filter(move |line| line.role == role);
+        lines.filter_map(|line| Some(&line.step.as_ref()?.step))
+    }
+
+    /// Returns true if a promise takes time, as `expect cluster ok for 20s` does.
+    pub(crate) fn has_lasting_promise(&self) -> bool {
+        let promises = self.lines.iter().filter(|line| line.role == LineRole::Promise);
+        promises.filter_map(|line| line.step.as_ref()).any(|step| step.lasts.is_some())
+    }
+
+    pub(crate) fn has(&self, role: LineRole) -> bool {
+        self.steps(role).next().is_some()
+    }
+
+    /// Returns true if a promise concerns the nodes rather than a workload. A node that stays down
+    /// or cut off would break such a promise trivially.
+    pub(crate) fn needs_all_nodes(&self) -> bool {
+        self.steps(LineRole::Promise).any(|step| !step.is_about_workload())
+    }
+
+    /// Returns true if a promise checks a reply, which the keys of a workload could change.
+    pub(crate) fn checks_replies(&self) -> bool {
+        self.has(LineRole::Probe)
+            || self.steps(LineRole::Promise).any(|step| matches!(step, Step::ExpectReply(_)))
+    }
+
+    /// Returns the invariants that the script's `expect invariant` steps name.
+    pub(crate) fn invariants(&self) -> impl Iterator<Item = Invariant> {
+        let named = |step: &Step| match step {
+            Step::ExpectInvariants(which) => which.clone(),
+            _ => Vec::new(),
+        };
+        self.steps(LineRole::Invariants).flat_map(named)
+    }
+
+    /// Returns the script entries that have one of `roles`, preserving `repeat` blocks.
+    pub(crate) fn entries(&self, roles: &[LineRole]) -> Vec<Located<ScriptStep>> {
+        select(&self.entries, &mut self.lines.iter(), roles)
+    }
+}
+
+/// The facts about the earlier lines that decide the role of the next one.
+#[derive(Default)]
+struct RoleContext {
+    has_fault: bool,
+    has_setup: bool,
+    /// Whether a setup step has started redis-cli in the background, and no step has awaited it.
+    has_background_tool: bool,
+    /// The index of the latest command, whose output `expect output` reads.
+    last_command: usize,
+}
+
+impl RoleContext {
+    /// Returns the role of the next step. An `expect output` can turn `earlier` lines into probes.
+    fn role_of(&self, planned: &PlannedStep, earlier: &mut [ScriptLine]) -> LineRole {
+        if is_fault(planned) {
+            return LineRole::Unused;
+        }
+
+        match &planned.step {
+            Step::ExpectInvariants(_) => LineRole::Invariants,
+            Step::Expect(condition) if condition.reads_output() => {
+                role_of_output_check(&mut earlier[self.last_command..])
+            }
+            step if is_promise(step) => LineRole::Promise,
+            step if self.is_setup(step) => LineRole::Setup,
+            _ => LineRole::Unused,
+        }
+    }
+
+    fn is_setup(&self, step: &Step) -> bool {
+        match step {
+            // Promises may depend on these steps, wherever they are.
+            Step::Let(..) | Step::Listen(_) | Step::Command(Command::Password(_)) => true,
+            Step::WaitForTool(_) => self.has_background_tool,
+            // For all other steps, the setup ends at the first fault.
+            _ if self.has_fault => false,
+            Step::Command(command) => !is_read_only(command),
+            Step::Send(_) | Step::Process(ProcessAction::Start, _) => true,
+            // These waits let the effects of the setup steps propagate.
+            Step::Wait(_) | Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..) => {
+                self.has_setup
+            }
+            _ => false,
+        }
+    }
+
+    /// Records the line at `index`, which has been given `role`.
+    fn advance(&mut self, index: usize, planned: &PlannedStep, role: LineRole) {
+        self.has_fault |= is_fault(planned);
+        if matches!(planned.step, Step::Command(_)) {
+            self.last_command = index;
+        }
+        if role != LineRole::Setup {
+            return;
+        }
+
+        self.has_setup = true;
+        match &planned.step {
+            Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background => {
+                self.has_background_tool = true;
+            }
+            Step::WaitForTool(_) => self.has_background_tool = false,
+            _ => {}
+        }
+    }
+}
+
+/// Returns the role of an `expect output` step. `sources` starts with the command that produced the
+/// output. The check stays with a setup command, because repeating the command after the faults
+/// would rewrite the data that other promises read.
+fn role_of_output_check(sources: &mut [ScriptLine]) -> LineRole {
+    if sources.first().is_some_and(|command| command.role == LineRole::Setup) {
+        return LineRole::Setup;
+    }
+    for line in sources {
+        let step = line.step.as_ref().map(|planned| &planned.step);
+        if matches!(step, None | Some(Step::Command(_) | Step::Log(_))) {
+            line.role = LineRole::Probe;
+        }
+    }
+    LineRole::Promise
+}
+
+fn is_read_only(command: &Command) -> bool {
+    let cli = match command {
+        Command::RedisCli(cli) => cli,
+        Command::Server(_) => return false,
+        _ => return true,
+    };
+    if let Some(name) = cli.cluster_command() {
+        return matches!(name, "check" | "info");
+    }
+
+    let words = cli.command();
+    if cli.manner == CliRunMode::Background || words.is_empty() {
+        return false;
+    }
+    ClientQuery::new(QueryTarget::Running, words.to_vec()).is_read_only()
+}
+
+/// Returns the span of each line, with `repeat` blocks flattened.
+fn spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
+    let of_entry = |entry: &Located<ScriptStep>| match &entry.value {
+        ScriptStep::Line(_) => vec![entry.span.clone()],
+        ScriptStep::Repeat(table) => spans(&table.steps),
+    };
+    entries.iter().flat_map(of_entry).collect()
+}
+
+/// Returns the entries that have one of `roles`. `lines` yields the flattened lines of `entries`.
+fn select(
+    entries: &[Located<ScriptStep>],
+    lines: &mut std::slice::Iter<'_, ScriptLine>,
+    roles: &[LineRole],
+) -> Vec<Located<ScriptStep>> {
+    let mut selected = Vec::new();
+    for entry in entries {
+        match &entry.value {
+            ScriptStep::Line(written) => {
+                let Some(line) = lines.next() else { continue };
+                if !roles.contains(&line.role) {
+                    continue;
+                }
+
+                // A promise runs after the quiet period, so use its text without the `at` prefix.
+                let text = match &line.step {
+                    Some(step) if line.role != LineRole::Setup => &step.text,
+                    _ => written,
+                };
+                selected.push(Located::new(ScriptStep::Line(text.clone())));
+            }
+            ScriptStep::Repeat(table) => {
+                let steps = select(&table.steps, lines, roles);
+                if !steps.is_empty() {
+                    let block = RepeatTable { repeat: table.repeat.clone(), steps };
+                    selected.push(Located::new(ScriptStep::Repeat(block)));
+                }
+            }
+        }
+    }
+    selected
+}
