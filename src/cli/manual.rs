@@ -18,36 +18,78 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::terminal::width;
 use sim_runner::report::table::{Column, table};
 
-/// Pairs the name of each page with the text of `docs/NAME.md`.
+struct Page {
+    /// The path below `docs/`, without the extension.
+    path: &'static str,
+    markdown: &'static str,
+}
+
+impl Page {
+    /// Returns the page's topic name, which is its file name.
+    fn name(&self) -> &'static str {
+        self.path.rsplit_once('/').map_or(self.path, |(_, name)| name)
+    }
+
+    fn title(&self) -> &'static str {
+        self.markdown.lines().next().unwrap_or_default().trim_start_matches("# ")
+    }
+}
+
+/// Embeds `docs/PATH.md` for each path.
 macro_rules! pages {
-    ($($name:literal),* $(,)?) => {
-        &[$(($name, include_str!(concat!("../../docs/", $name, ".md")))),*]
+    ($($path:literal),* $(,)?) => {
+        &[$(Page { path: $path, markdown: include_str!(concat!("../../docs/", $path, ".md")) }),*]
     };
 }
 
-const PAGES: &[(&str, &str)] = pages![
+const GUIDES: &[Page] = pages![
+    "guides/first-test",
+    "guides/explain-failover",
+    "guides/predict-fault",
+    "guides/diagnose-cluster",
+    "guides/drain-worker",
+    "guides/test-application",
+    "guides/fuzz-cluster",
+    "guides/real-servers",
+    "guides/verify-model",
+    "guides/teach-class",
+];
+
+const REFERENCE: &[Page] = pages![
     "start",
-    "glossary",
+    "scenario",
+    "testing",
+    "analysis",
     "operators",
     "kubernetes",
     "logs",
     "clients",
     "verdicts",
-    "analysis",
-    "outcomes",
     "fuzzing",
-    "lockstep",
-    "teaching",
-    "testing",
-    "scenario",
-    "cli",
-    "versions",
     "invariants",
-    "fidelity",
     "findings",
+    "lockstep",
+    "comparison",
+    "teaching",
+    "versions",
+    "fidelity",
+    "validation",
+    "glossary",
+    "outcomes",
+    "cli",
+];
+
+const INTERNALS: &[Page] = pages![
     "architecture",
+    "internals/virtual-time",
+    "internals/fuzzer",
+    "internals/advice",
+    "internals/extending",
     "rules",
 ];
+
+const PARTS: [(&str, &[Page]); 3] =
+    [("Guides", GUIDES), ("Reference", REFERENCE), ("Internals", INTERNALS)];
 
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the
 /// whole page.
@@ -56,9 +98,12 @@ const PAGES: &[(&str, &str)] = pages![
 /// released.
 const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["install", "installation"], "start", None),
+    (&["whatif", "what-if"], "predict-fault", None),
     (&["whatif", "what-if"], "operators", Some("Predict the effect of a fault")),
+    (&["diagnose"], "diagnose-cluster", None),
     (&["diagnose"], "operators", Some("Diagnose problems")),
     (&["listings"], "operators", Some("Listings")),
+    (&["serve"], "test-application", None),
     (&["serve"], "clients", Some("Serve a cluster")),
     (&["workloads", "workload"], "clients", Some("Workloads")),
     (&["timeline"], "analysis", Some("Show the timeline")),
@@ -66,8 +111,10 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["watch"], "analysis", Some("Watch in the terminal")),
     (&["page"], "analysis", Some("Share a web page")),
     (&["sweep"], "analysis", Some("Measure over many seeds")),
+    (&["fuzz"], "fuzz-cluster", None),
     (&["fuzz"], "fuzzing", Some("Fuzz the protocol")),
-    (&["verify"], "fuzzing", Some("Compare with real servers")),
+    (&["verify"], "verify-model", None),
+    (&["verify"], "comparison", None),
     (&["lesson", "lessons"], "teaching", Some("Lessons")),
     (&["challenge", "challenges"], "teaching", Some("Challenges")),
     (&["tradeoff", "experiment"], "teaching", Some("The timeout experiment")),
@@ -103,12 +150,13 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
 
 /// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the topic is also the name of a command.
 pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
-    let is_topic = |name: &OsString| {
-        let name = name.to_str().unwrap_or_default();
-        command().find_subcommand(name).is_none() && !topic(name).is_empty()
-    };
-    if args.len() == 3 && args[1] == "help" && is_topic(&args[2]) {
-        args[1] = "man".into();
+    if let [_, subcommand, name] = args.as_mut_slice()
+        && subcommand == "help"
+        && let Some(name) = name.to_str()
+        && command().find_subcommand(name).is_none()
+        && !topic(name).is_empty()
+    {
+        *subcommand = "man".into();
     }
     args
 }
@@ -118,12 +166,14 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(directory) = &args.out {
         return write_man_pages(directory);
     }
+
     let names: Vec<String> =
         args.page.iter().map(|name| name.to_string_lossy().into_owned()).collect();
     let mut command = command().disable_help_subcommand(true).term_width(width().columns());
     command.build();
     let command =
         names.iter().try_fold(&mut command, |command, name| command.find_subcommand_mut(name));
+
     let name = names.first().map_or("", String::as_str);
     match (command, args.page.as_slice()) {
         (_, []) if io::stdout().is_terminal() => print(&front_page(), out)?,
@@ -131,21 +181,22 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
         (Some(command), _) if !io::stdout().is_terminal() => write_roff(command, out)?,
         (Some(command), _) => {
             write!(out, "{}", command.render_long_help().ansi())?;
-            print(&guide(name), out)?;
+            print(&listed_text(name), out)?;
         }
         (None, [_]) if !topic(name).is_empty() => print(&topic(name), out)?,
         (None, [directory]) if directory.is_dir() => return write_man_pages(directory),
-        _ => {
-            let message = format!("the manual has no page `{}`", names.join(" "));
-            let pages: Vec<&str> = PAGES.iter().map(|(name, _)| *name).collect();
-            let hint = format!(
-                "use a command, a step, `steps`, `conditions`, `faults`, or one of these pages: {}",
-                pages.join(", ")
-            );
-            return Err(CliError::Usage(message, hint));
-        }
+        _ => return Err(unknown_page(&names.join(" "))),
     }
     Ok(ExitStatus::Success)
+}
+
+fn unknown_page(name: &str) -> CliError {
+    let pages: Vec<&str> = all_pages().map(Page::name).collect();
+    let hint = format!(
+        "use a command, a step, `steps`, `conditions`, `faults`, or one of these pages: {}",
+        pages.join(", ")
+    );
+    CliError::Usage(format!("the manual has no page `{name}`"), hint)
 }
 
 fn write_man_pages(directory: &Path) -> CliResult {
@@ -153,13 +204,19 @@ fn write_man_pages(directory: &Path) -> CliResult {
         OutputKind { name: "a sim man page", matches: |text| text.contains("\n.TH sim") };
     let mut root = command().disable_help_subcommand(true);
     root.build();
-    let (mut pending, mut pages) = (vec![&root], Vec::new());
+
+    // Check every path first, so that a refused one leaves no partial set of pages.
+    let mut pending = vec![&root];
+    let mut pages = Vec::new();
     while let Some(command) = pending.pop() {
         pending.extend(command.get_subcommands());
         let page = Man::new(command.clone());
         pages.push((OutputFile::at(&directory.join(page.get_filename()), MAN_PAGES)?, command));
     }
-    pages.iter().try_for_each(|(file, command)| file.write(|out| write_roff(command, out)))?;
+
+    for (file, command) in pages {
+        file.write(|out| write_roff(command, out))?;
+    }
     Ok(ExitStatus::Success)
 }
 
@@ -180,18 +237,26 @@ fn write_roff(command: &clap::Command, out: &mut dyn io::Write) -> io::Result<()
 
 /// Returns the first page of the manual, followed by the table of contents.
 fn front_page() -> Vec<PageBlock> {
-    let mut contents = String::from(
+    let mut front = page("start");
+    front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command or a step also \
-         works, as do `steps`, `conditions` and `faults`.\n\n```\n",
-    );
-    let mut rows = Vec::new();
-    for (name, text) in PAGES {
-        let title = text.lines().next().unwrap_or_default().trim_start_matches("# ");
-        rows.push([name, title]);
+         works, as do `steps`, `conditions` and `faults`.",
+    ));
+    for (title, pages) in PARTS {
+        front.extend(contents(title, pages));
     }
-    contents += &table(&[Column::left(0); 2], &rows);
-    contents += "```\n";
-    [page("start"), blocks(&contents)].concat()
+    front
+}
+
+/// Lists the names and titles of the pages in one part of the manual.
+fn contents(title: &str, pages: &[Page]) -> Vec<PageBlock> {
+    let rows: Vec<_> = pages.iter().map(|page| [page.name(), page.title()]).collect();
+    let listing = table(&[Column::left(0); 2], &rows);
+    vec![PageBlock::Heading(2, title.to_owned()), PageBlock::Code(listing)]
+}
+
+fn all_pages() -> impl Iterator<Item = &'static Page> {
+    PARTS.into_iter().flat_map(|(_, pages)| pages)
 }
 
 fn print(page: &[PageBlock], out: &mut dyn io::Write) -> io::Result<()> {
@@ -200,7 +265,7 @@ fn print(page: &[PageBlock], out: &mut dyn io::Write) -> io::Result<()> {
 
 /// Returns the page with this name, or an empty list if there is no such page.
 fn page(name: &str) -> Vec<PageBlock> {
-    PAGES.iter().filter(|(page, _)| *page == name).flat_map(|(_, text)| blocks(text)).collect()
+    all_pages().filter(|page| page.name() == name).flat_map(|page| blocks(page.markdown)).collect()
 }
 
 /// Returns a section of a page, including its heading and subsections.
@@ -214,8 +279,8 @@ fn section(name: &str, heading: &str) -> Vec<PageBlock> {
     std::iter::once(first).chain(body).collect()
 }
 
-/// Returns the page or the sections that [`PAGES`] and [`TOPICS`] list under a name.
-fn guide(name: &str) -> Vec<PageBlock> {
+/// Returns the page or the sections that [`PARTS`] and [`TOPICS`] list under a name.
+fn listed_text(name: &str) -> Vec<PageBlock> {
     let entries = TOPICS.iter().filter(|(names, ..)| names.contains(&name));
     let sections = entries.flat_map(|&(_, name, heading)| match heading {
         Some(heading) => section(name, heading),
@@ -226,26 +291,30 @@ fn guide(name: &str) -> Vec<PageBlock> {
 
 /// Returns the text of a topic that is not a command, or an empty list if the topic is unknown.
 fn topic(name: &str) -> Vec<PageBlock> {
-    let matching_steps = || {
-        step_tables(|_, _, cell| {
-            cell.split([' ', '`']).any(|word| !word.is_empty() && word == name)
-        })
-    };
     match name {
         "steps" => {
             let more = [TIMED_FAULTS, VARIABLES].map(|heading| section("scenario", heading));
             [section("scenario", STEPS), filter_tables(more.concat(), |_, _, _| true)].concat()
         }
         "manual" => front_page(),
+        "guides" => contents("Guides", GUIDES),
         "conditions" => step_tables(|_, column, _| column.ends_with("condition")),
         "faults" => step_tables(|heading, _, _| FAULT_HEADINGS.contains(&heading)),
         // `start` is both a page and a step.
-        "start" => [guide(name), matching_steps()].concat(),
-        _ => match guide(name) {
-            guide if guide.is_empty() => matching_steps(),
-            guide => guide,
+        "start" => [listed_text(name), steps_with_word(name)].concat(),
+        _ => match listed_text(name) {
+            text if text.is_empty() => steps_with_word(name),
+            text => text,
         },
     }
+}
+
+/// Returns the table rows of the steps and conditions that contain `word`.
+fn steps_with_word(word: &str) -> Vec<PageBlock> {
+    if word.is_empty() {
+        return Vec::new();
+    }
+    step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word))
 }
 
 /// Applies [`filter_tables`] to all sections that describe steps.
@@ -269,12 +338,15 @@ fn filter_tables(
             PageBlock::Heading(_, text) => title = text,
             PageBlock::Table(header, mut rows) => {
                 rows.retain(|row| keep(&title, &header[0], &row[0]));
-                if !rows.is_empty() {
-                    let heading = PageBlock::Heading(3, title.clone());
-                    let is_new = !kept.contains(&heading);
-                    kept.extend(is_new.then_some(heading));
-                    kept.push(PageBlock::Table(header, rows));
+                if rows.is_empty() {
+                    continue;
                 }
+
+                let heading = PageBlock::Heading(3, title.clone());
+                if !kept.contains(&heading) {
+                    kept.push(heading);
+                }
+                kept.push(PageBlock::Table(header, rows));
             }
             _ => {}
         }
@@ -305,7 +377,7 @@ mod tests {
 
     #[test]
     fn a_section_includes_subsections_but_not_the_next_section() {
-        let serve = render(&guide("serve"));
+        let serve = render(&listed_text("serve"));
         assert!(serve.contains("The control port") && serve.contains("SIM reset"), "{serve}");
         assert!(!serve.contains("lost-by-failover"), "{serve}");
     }
@@ -317,7 +389,7 @@ mod tests {
                      tradeoff whatif diagnose serve versions";
         for name in names.split(' ') {
             assert!(command().find_subcommand(name).is_some(), "{name}");
-            assert!(!guide(name).is_empty(), "{name}");
+            assert!(!listed_text(name).is_empty(), "{name}");
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Renders the Markdown of the manual for a terminal.
 //!
 //! Only the syntax that the manual uses is supported: headings, paragraphs, flat lists, fenced code
-//! and tables. HTML comments are skipped if they start a line.
+//! and tables. HTML, emphasis and link targets are dropped.
 
 use std::io::{self, Write};
 
 use anstyle::Style;
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 use sim_runner::report::width::Width;
 
@@ -15,8 +16,12 @@ const BOLD: Style = Style::new().bold();
 pub(super) enum PageBlock {
     /// The level and the text of a heading.
     Heading(usize, String),
-    /// A paragraph, or a list item including its marker.
-    Text(String),
+    Paragraph(String),
+    /// A list item. The marker is `- ` or a number such as `12. `.
+    Item {
+        marker: String,
+        text: String,
+    },
     /// A code block, which is printed without wrapping.
     Code(String),
     /// The header and the rows of a table.
@@ -25,68 +30,73 @@ pub(super) enum PageBlock {
 
 /// Parses a Markdown page into blocks.
 pub(super) fn blocks(markdown: &str) -> Vec<PageBlock> {
+    let mut parser = Parser::new_ext(markdown, Options::ENABLE_TABLES);
     let mut blocks = Vec::new();
-    // True if the previous line belongs to a paragraph or table that this line can continue.
-    let mut is_open = false;
-    let mut lines = markdown.lines();
-    while let Some(line) = lines.next() {
-        let is_markup = ["#", "|", "```", "<!--"].iter().any(|prefix| line.starts_with(prefix));
-        let is_text = !line.is_empty() && !is_markup;
-        match blocks.last_mut() {
-            _ if line.starts_with("<!--") => {
-                std::iter::once(line).chain(lines.by_ref()).find(|line| line.contains("-->"));
+
+    while let Some(event) = parser.next() {
+        let Event::Start(tag) = event else { continue };
+        let end = tag.to_end();
+        match tag {
+            Tag::Heading { level, .. } => {
+                blocks.push(PageBlock::Heading(level as usize, read_text(&mut parser, end)));
             }
-            _ if line.starts_with("```") => {
-                let code: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
-                blocks.push(PageBlock::Code(code.join("\n")));
-            }
-            Some(PageBlock::Text(text)) if is_text && is_open && list_marker(line).is_empty() => {
-                // The lines are joined first, because a link can span a line break.
-                *text = plain(&format!("{text} {}", line.trim()));
-            }
-            Some(PageBlock::Table(_, rows)) if line.starts_with('|') && is_open => {
-                // Skip the delimiter row below the header.
-                rows.extend((!line.starts_with("|--")).then(|| cells(line)));
-            }
-            _ if line.starts_with('|') => blocks.push(PageBlock::Table(cells(line), Vec::new())),
-            _ if line.starts_with('#') => {
-                let text = line.trim_start_matches('#');
-                blocks.push(PageBlock::Heading(line.len() - text.len(), plain(text.trim())));
-            }
-            _ if is_text => blocks.push(PageBlock::Text(plain(line))),
+            Tag::Paragraph => blocks.push(PageBlock::Paragraph(read_text(&mut parser, end))),
+            Tag::CodeBlock(_) => blocks.push(PageBlock::Code(read_text(&mut parser, end))),
+            Tag::List(first_number) => blocks.extend(read_list(&mut parser, first_number)),
+            Tag::Table(_) => blocks.push(read_table(&mut parser)),
             _ => {}
         }
-        is_open = is_text || line.starts_with('|');
     }
     blocks
 }
 
-/// Returns the list marker at the start of a line, such as `- ` or `12. `, or an empty string.
-fn list_marker(line: &str) -> &str {
-    let digits = line.bytes().take_while(u8::is_ascii_digit).count();
-    let separator = if digits == 0 { "- " } else { ". " };
-    if line[digits..].starts_with(separator) { &line[..digits + separator.len()] } else { "" }
-}
-
-/// Splits a table row into cells. `\|` is a literal pipe.
-fn cells(row: &str) -> Vec<String> {
-    const BAR: &str = "\u{0}";
-    let row = row.replace("\\|", BAR);
-    let cells = row.trim().trim_matches('|').split('|');
-    cells.map(|cell| plain(cell.trim()).replace(BAR, "|")).collect()
-}
-
-/// Removes bold markers and link targets.
-fn plain(text: &str) -> String {
-    let mut text = text.replace("**", "");
-    while let Some(middle) = text.find("](")
-        && let Some(begin) = text[..middle].rfind('[')
-        && let Some(length) = text[middle..].find(')')
-    {
-        let name = text[begin + 1..middle].to_owned();
-        text.replace_range(begin..=middle + length, &name);
+/// Reads the text up to the closing tag `end`. Inline code keeps its backticks.
+fn read_text(parser: &mut Parser<'_>, end: TagEnd) -> String {
+    let mut text = String::new();
+    for event in parser {
+        match event {
+            Event::End(tag) if tag == end => break,
+            Event::Text(part) => text.push_str(&part),
+            Event::Code(code) => text.extend(["`", &code, "`"]),
+            Event::SoftBreak | Event::HardBreak | Event::End(TagEnd::Paragraph) => text.push(' '),
+            _ => {}
+        }
     }
-    text
+    text.trim_end().to_owned()
+}
+
+/// Reads the items of a list. `first_number` is `None` for a bulleted list.
+fn read_list(parser: &mut Parser<'_>, first_number: Option<u64>) -> Vec<PageBlock> {
+    let mut items = Vec::new();
+    while let Some(Event::Start(Tag::Item)) = parser.next() {
+        let marker = match first_number {
+            Some(first) => format!("{}. ", first + items.len() as u64),
+            None => "- ".to_owned(),
+        };
+        let text = read_text(parser, TagEnd::Item);
+        items.push(PageBlock::Item { marker, text });
+    }
+    items
+}
+
+fn read_table(parser: &mut Parser<'_>) -> PageBlock {
+    let mut header = Vec::new();
+    let mut rows = Vec::new();
+    loop {
+        match parser.next() {
+            Some(Event::Start(Tag::TableHead)) => header = read_cells(parser),
+            Some(Event::Start(Tag::TableRow)) => rows.push(read_cells(parser)),
+            _ => return PageBlock::Table(header, rows),
+        }
+    }
+}
+
+fn read_cells(parser: &mut Parser<'_>) -> Vec<String> {
+    let mut cells = Vec::new();
+    while let Some(Event::Start(Tag::TableCell)) = parser.next() {
+        cells.push(read_text(parser, TagEnd::TableCell));
+    }
+    cells
 }
 
 impl PageBlock {
@@ -95,45 +105,58 @@ impl PageBlock {
         writeln!(out)?;
         match self {
             PageBlock::Heading(_, text) => bold(width, "", text, out),
-            PageBlock::Text(text) => {
-                let (marker, text) = text.split_at(list_marker(text).len());
-                write!(out, "{}", width.hanging(marker, text))
-            }
+            PageBlock::Paragraph(text) => write!(out, "{}", width.paragraph(text)),
+            PageBlock::Item { marker, text } => write!(out, "{}", width.hanging(marker, text)),
             PageBlock::Code(text) => text.lines().try_for_each(|line| writeln!(out, "  {line}")),
             PageBlock::Table(header, rows) => {
-                rows.iter().try_for_each(|cells| row(header, cells, width, out))
+                rows.iter().try_for_each(|cells| print_row(header, cells, width, out))
             }
         }
     }
 }
 
 /// Prints a table row as a bold term with its description indented below.
-///
-/// If the table has three columns, the middle cell is printed in parentheses after the term. If it
-/// has more, each cell is printed on its own line with a label.
-fn row(header: &[String], cells: &[String], width: Width, out: &mut dyn Write) -> io::Result<()> {
-    let Some((name, others)) = cells.split_first() else { return Ok(()) };
-    // Put each step on its own line. With the backticks removed, several steps on one line would
-    // look like a single step.
-    let is_step =
-        header.first().is_some_and(|title| title == "step" || title.ends_with("condition"));
-    let name = match is_step {
-        true => name.replace("`, then `", "\n").replace("`, `", "\n"),
-        false => name.clone(),
-    };
-    let name = name.replace('`', "");
-    let mut others = header.iter().skip(1).zip(others).filter(|(_, cell)| !cell.is_empty());
+fn print_row(
+    header: &[String],
+    cells: &[String],
+    width: Width,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let mut columns = header.iter().zip(cells);
+    let Some((first_title, first_cell)) = columns.next() else { return Ok(()) };
+    let mut term = row_term(first_title, first_cell);
+    let mut details = columns.filter(|(_, cell)| !cell.is_empty());
+
+    // In a wide table, each cell gets a line of its own and a label.
     if header.len() > 3 {
-        bold(width, "  ", &name, out)?;
-        return others.try_for_each(|(title, cell)| {
-            write!(out, "{}", width.hanging("      ", &format!("{title}: {cell}")))
-        });
+        bold(width, "  ", &term, out)?;
+        for (title, cell) in details {
+            write!(out, "{}", width.hanging("      ", &format!("{title}: {cell}")))?;
+        }
+        return Ok(());
     }
-    let meaning = others.next_back().map_or("", |(_, cell)| cell);
-    let details: String =
-        others.map(|(title, cell)| format!(" ({title}: {})", cell.replace('`', ""))).collect();
-    format!("{name}{details}").lines().try_for_each(|line| bold(width, "  ", line, out))?;
-    write!(out, "{}", width.hanging("      ", meaning))
+
+    // Otherwise the last cell is the description, and a middle cell follows the term.
+    let description = details.next_back().map_or("", |(_, cell)| cell);
+    if let Some((title, cell)) = details.next() {
+        term = format!("{term} ({title}: {})", cell.replace('`', ""));
+    }
+
+    for line in term.lines() {
+        bold(width, "  ", line, out)?;
+    }
+    write!(out, "{}", width.hanging("      ", description))
+}
+
+/// Returns the first cell of a row without backticks.
+fn row_term(column_title: &str, cell: &str) -> String {
+    let mut term = cell.to_owned();
+
+    // Without backticks, several steps on one line would look like a single step.
+    if column_title == "step" || column_title.ends_with("condition") {
+        term = term.replace("`, then `", "\n").replace("`, `", "\n");
+    }
+    term.replace('`', "")
 }
 
 fn bold(width: Width, indent: &str, text: &str, out: &mut dyn Write) -> io::Result<()> {
@@ -145,6 +168,10 @@ fn bold(width: Width, indent: &str, text: &str, out: &mut dyn Write) -> io::Resu
 mod tests {
     use super::*;
 
+    fn item(marker: &str, text: &str) -> PageBlock {
+        PageBlock::Item { marker: marker.to_owned(), text: text.to_owned() }
+    }
+
     #[test]
     fn a_page_is_parsed_into_blocks() {
         let page = "# A [page](a.md)\n\nSome **bold**\ntext\n- a point\n\n| step | does |\n|---|---|\n\
@@ -154,8 +181,8 @@ mod tests {
             blocks(page),
             [
                 PageBlock::Heading(1, "A page".to_owned()),
-                PageBlock::Text("Some bold text".to_owned()),
-                PageBlock::Text("- a point".to_owned()),
+                PageBlock::Paragraph("Some bold text".to_owned()),
+                item("- ", "a point"),
                 PageBlock::Table(texts(&["step", "does"]), vec![texts(&["`a | b`", "c"])]),
                 PageBlock::Code("# ls".to_owned()),
             ]
@@ -165,14 +192,19 @@ mod tests {
     #[test]
     fn html_comments_are_skipped_outside_code() {
         let page = "a\n<!-- one -->\nb\n<!-- two\n# lines -->\n```\n<!-- c -->\n```\n";
-        let text = |text: &str| PageBlock::Text(text.to_owned());
+        let text = |text: &str| PageBlock::Paragraph(text.to_owned());
         assert_eq!(blocks(page), [text("a"), text("b"), PageBlock::Code("<!-- c -->".to_owned())]);
     }
 
     #[test]
     fn list_items_and_links_can_span_lines() {
         let page = "1. a [long\n   link](a.md)\n2. b\n";
-        let expected = ["1. a long link", "2. b"].map(|text| PageBlock::Text(text.to_owned()));
-        assert_eq!(blocks(page), expected);
+        assert_eq!(blocks(page), [item("1. ", "a long link"), item("2. ", "b")]);
+    }
+
+    #[test]
+    fn markup_is_kept_only_inside_code() {
+        let expected = PageBlock::Paragraph("new `**[a](b)`".to_owned());
+        assert_eq!(blocks("*new* `**[a](b)`"), [expected]);
     }
 }

@@ -1,5 +1,9 @@
 //! Checks the examples, links and coverage of the manual, and the topics of `sim man`.
 
+#[cfg(unix)]
+mod console;
+
+use std::path::PathBuf;
 use std::process::Command;
 
 use redis_cluster_sim::report::sweep::SweepReport;
@@ -14,9 +18,7 @@ use crate::support::project::Project;
 use crate::support::size::sample;
 
 const README: &str = include_str!("../../README.md");
-const START: &str = include_str!("../../docs/start.md");
-#[cfg(unix)]
-const OPERATORS: &str = include_str!("../../docs/operators.md");
+const INDEX: &str = include_str!("../../docs/README.md");
 const CLIENTS: &str = include_str!("../../docs/clients.md");
 const ANALYSIS: &str = include_str!("../../docs/analysis.md");
 const TEACHING: &str = include_str!("../../docs/teaching.md");
@@ -24,10 +26,26 @@ const TESTING: &str = include_str!("../../docs/testing.md");
 const SCENARIO: &str = include_str!("../../docs/scenario.md");
 const CLI: &str = include_str!("../../docs/cli.md");
 
+/// Returns the path and text of every page of the manual except the index.
+fn pages() -> Vec<(PathBuf, String)> {
+    let mut pages = common::files_below("docs", "md");
+    pages.retain(|(path, _)| !path.ends_with("README.md"));
+    pages
+}
+
+#[test]
+fn the_index_links_to_every_page() {
+    for (path, _) in pages() {
+        let relative = path.strip_prefix(common::path("docs")).unwrap();
+        let link = format!("]({})", relative.display()).replace('\\', "/");
+        assert!(INDEX.contains(&link), "{link}");
+    }
+}
+
 #[test]
 fn sim_man_serves_every_page() {
     let project = Project::with(&[]);
-    let pages = common::files_below("docs", "md");
+    let pages = pages();
     let names: Vec<&str> =
         pages.iter().map(|(path, _)| path.file_stem().unwrap().to_str().unwrap()).collect();
     project.sim("man no-such-page").assert(2, &names);
@@ -118,7 +136,7 @@ fn every_key_is_described() {
 
 #[test]
 fn every_example_scenario_runs_to_completion() {
-    for document in [START, SCENARIO, CLIENTS, TEACHING, TESTING] {
+    for document in [SCENARIO, CLIENTS, TEACHING, TESTING] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {
@@ -138,48 +156,12 @@ fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
     document.split(fence.as_str()).skip(1).filter_map(|rest| rest.split("```").next()).collect()
 }
 
-/// Runs the selected `console` examples of a page and checks their output. `…` marks omitted lines.
-#[cfg(unix)]
-fn assert_printed(page: &str, is_wanted: impl Fn(&str) -> bool) {
-    let examples = blocks(page, "console").into_iter();
-    let examples = examples.filter_map(|block| block.strip_prefix("$ sim ")?.split_once('\n'));
-    let examples = examples.filter(|(_, shown)| !shown.is_empty() && !shown.starts_with('$'));
-    let mut count = 0;
-    for (command, shown) in examples.filter(|(command, _)| is_wanted(command)) {
-        let line = format!("\"$0\" {command}");
-        let mut shell = Command::new("sh");
-        let output = shell
-            .current_dir(common::path(""))
-            .args(["-c", &line, env!("CARGO_BIN_EXE_sim")])
-            .output()
-            .unwrap();
-        let printed = String::from_utf8(output.stdout).unwrap();
-        let mut printed = printed.lines();
-        for line in shown.lines().filter(|line| *line != "…") {
-            assert!(printed.any(|other| other == line), "`sim {command}` should print: {line}");
-        }
-        count += 1;
-    }
-    assert!(count > 0, "no example was found");
-}
-
-#[cfg(unix)]
 #[test]
-fn the_readme_shows_current_output() {
-    for name in ["run ", "test ", "why "] {
-        assert_printed(README, |command| command.starts_with(name));
-    }
-    let shop = include_str!("../../examples/shop.toml");
-    assert_eq!(blocks(README, "toml"), [include_str!("../../scenarios/node_down.toml"), shop]);
-    assert_eq!(blocks(include_str!("../../docs/fuzzing.md"), "toml")[0], shop);
-    assert!(include_str!("../../snapshots/node_down.snap").contains(blocks(README, "text")[0]));
-}
+fn quoted_scenarios_match_their_files() {
+    assert_eq!(blocks(README, "toml"), [include_str!("../../scenarios/node_down.toml")]);
 
-#[cfg(unix)]
-#[test]
-fn the_diagnose_example_shows_current_output() {
-    assert_printed(include_str!("../../docs/logs.md"), |_| true);
-    assert_printed(OPERATORS, |command| command.starts_with("diagnose "));
+    let guide = include_str!("../../docs/guides/fuzz-cluster.md");
+    assert_eq!(blocks(guide, "toml"), [include_str!("../../examples/shop.toml")]);
 }
 
 #[test]
@@ -197,15 +179,6 @@ fn the_readme_steps_for_a_first_scenario_work() {
         snapshot.contains("cluster_state:ok") && snapshot.contains("master,fail"),
         "{snapshot}"
     );
-}
-
-#[cfg(unix)]
-#[test]
-#[ignore = "slow"]
-fn measured_examples_show_current_output() {
-    assert_printed(README, |_| true);
-    assert_printed(OPERATORS, |command| command.ends_with("nodes.txt reboot host 10.0.0.5"));
-    assert_printed(ANALYSIS, |command| command.starts_with("sweep "));
 }
 
 #[test]
@@ -231,10 +204,9 @@ fn headings(page: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn every_link_resolves() {
-    let root = common::path("");
-    let pages = std::fs::read_dir(root.join("docs")).unwrap().map(|page| page.unwrap().path());
-    let pages = pages.filter(|page| page.extension().is_some_and(|extension| extension != "png"));
-    let more = ["README.md", "benches/peer/README.md", "web/README.md"].map(|page| root.join(page));
+    let pages = common::files_below("docs", "md").into_iter().map(|(path, _)| path);
+    let more = ["README.md", "CONTRIBUTING.md", "benches/peer/README.md", "web/README.md"]
+        .map(common::path);
     for page in pages.chain(more) {
         let text = std::fs::read_to_string(&page).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next());
@@ -299,9 +271,10 @@ fn every_measure_and_event_is_described() {
 #[test]
 fn the_front_page_of_the_manual_has_the_contents() {
     let project = Project::with(&[]);
-    let parts = ["Getting started", "testing       Snapshot tests"];
+    let parts = ["Getting started", "Guides", "testing     Snapshot tests", "Internals"];
     project.sim("help manual").assert(0, &parts).assert_lacks(".TH");
     project.sim("man").assert(0, &parts);
+    project.sim("help guides").assert(0, &["teach-class"]).assert_lacks("Internals");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Checks the parts of the manual that are generated from the code and from measurements.
 //!
-//! A generated block lies between `<!-- generated: NAME -->` and `<!-- end -->` in `docs/*.md` or
+//! A generated block lies between `<!-- generated: NAME -->` and `<!-- end -->` in `docs/` or
 //! the README. To rewrite all blocks, run `UPDATE_DOCS=1 cargo test --test all generated_docs::`.
 
 use std::collections::BTreeSet;

@@ -28,8 +28,6 @@ use redis_cluster_sim::workload::Loss;
 use crate::common;
 use crate::support::size::{sample, scaled};
 
-const WHY: &str = include_str!("../../docs/analysis.md");
-
 fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
 }
@@ -103,24 +101,6 @@ fn answers_match_snapshots() {
         format!("$ sim why scenarios/{name}.toml \"{question}\"\n{}", answer(name, question))
     });
     assert_snapshot("why", &all.join("\n"));
-}
-
-#[test]
-fn manual_examples_are_current() {
-    let mut shown = 0;
-    let blocks = WHY.split("```console\n$ sim ").skip(1);
-    for block in blocks.filter(|block| !block.starts_with("sweep ")) {
-        let (command, rest) = block.split_once('\n').unwrap();
-        let (what, rest) = (command.split(' ').next(), rest.split("```").next().unwrap());
-        let name = command.split("scenarios/").nth(1).unwrap().split(".toml").next().unwrap();
-        let printed = match what {
-            Some("why") => answer(name, command.split('"').nth(1).unwrap()),
-            _ => timeline(name),
-        };
-        assert_eq!(rest, printed, "{command}");
-        shown += 1;
-    }
-    assert!(shown >= 3, "examples are missing from the manual");
 }
 
 #[test]

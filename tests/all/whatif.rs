@@ -245,33 +245,6 @@ fn each_host_expands_to_every_host() {
     assert_eq!((cases.len(), cases[5].faults[0].as_str()), (6, "kill host 10.0.0.6"));
 }
 
-/// Returns each example command in the manual with its output.
-#[cfg(unix)]
-fn examples() -> Vec<(&'static str, &'static str)> {
-    let document = include_str!("../../docs/operators.md");
-    let blocks = document.split("```console\n").skip(1);
-    let blocks = blocks.filter_map(|rest| rest.split("```").next());
-    let examples = blocks.filter_map(|block| block.strip_prefix("$ sim ")?.split_once('\n'));
-    examples.filter(|(command, _)| command.starts_with("whatif ")).collect()
-}
-
-#[cfg(unix)]
-#[test]
-#[ignore = "slow"]
-fn manual_examples_are_current() {
-    let examples = examples();
-    assert!(examples.len() >= 5, "they are there");
-    for (command, shown) in examples {
-        let line = format!("\"$0\" {command}");
-        let printed = std::process::Command::new("sh")
-            .current_dir(env!("CARGO_MANIFEST_DIR"))
-            .args(["-c", &line, env!("CARGO_BIN_EXE_sim")])
-            .output()
-            .unwrap();
-        assert_eq!(String::from_utf8(printed.stdout).unwrap(), shown, "{command}");
-    }
-}
-
 #[test]
 #[ignore = "slow"]
 fn outages_last_as_long_as_a_sweep_measures() {

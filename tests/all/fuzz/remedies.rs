@@ -145,21 +145,3 @@ fn the_counterexample_is_printed_while_the_search_continues() {
     assert_eq!(first, Some(format!("FAILED: {NO_LOSS}")));
     assert!(remainder.contains("The search for a remedy was cut short"), "{remainder}");
 }
-
-#[test]
-#[ignore = "slow"]
-fn the_guide_shows_the_current_report() {
-    let path = crate::common::path("docs/fuzzing.md");
-    let guide = std::fs::read_to_string(&path).unwrap().replace("\r\n", "\n");
-    let (_, example) = guide.split_once("```console\n$ sim ").unwrap();
-    let (args, shown) = example.split_once("```").unwrap().0.split_once('\n').unwrap();
-
-    let shop = include_str!("../../../examples/shop.toml");
-    let finished = Project::with(&[("examples/shop.toml", shop)]).sim(args);
-    let printed = &finished.assert(1, &["Remedy: `WAIT 2`"]).stdout;
-    if std::env::var_os("UPDATE_DOCS").is_some_and(|value| value == "1") {
-        std::fs::write(path, guide.replacen(shown, printed, 1)).unwrap();
-    } else {
-        assert_eq!(shown, printed, "to update the guide, rerun this test with UPDATE_DOCS=1");
-    }
-}
