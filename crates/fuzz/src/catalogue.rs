@@ -204,10 +204,9 @@ mod tests {
             }
         }
 
-        // These triggers are narrower than their causes. `DelaySkipped` needs a sibling that has not
-        // marked the master as FAIL, and `RequestMistimed` overlooks a link that is reconnecting.
+        // `RequestMistimed` is narrower than its cause: it overlooks a link that is reconnecting.
         missed.sort();
-        assert_eq!(missed, ["failure_is_said_for_ever", "votes_are_asked_for_too_early"]);
+        assert_eq!(missed, ["votes_are_asked_for_too_early"]);
     }
 
     #[test]
