@@ -307,7 +307,10 @@ fn write_scenario(
     let number = scenario.incident + 1;
     let assumed = format!("`{version}` with a node timeout of {} ms", scenario.node_timeout);
     if scenario.is_reproduced {
-        note(&format!("wrote {name}, which reproduces incident {number} as {assumed}"));
+        note(&format!(
+            "wrote {name}, which reproduces incident {number} as {assumed}; the cause and outcome \
+             match, but durations may differ"
+        ));
     } else {
         warn(&format!(
             "wrote {name}, but it does not reproduce incident {number} as {assumed}; adjust its \

@@ -1,4 +1,4 @@
-//! File input. Every command reads its inputs through this module.
+//! Reads the input files that a user or a scenario names.
 //!
 //! This module enforces two rules. First, reading a file outside the scenario's directory prints a
 //! note, or fails if `--deny-outside-files` is set. Second, every input is recorded so that

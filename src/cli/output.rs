@@ -1,4 +1,4 @@
-//! File output. Every command writes its results through this module.
+//! Writes output files safely.
 //!
 //! The output path is checked before the command starts its work. The result is written to a
 //! temporary file that is then renamed into place, so a failure leaves the old file intact. An

@@ -196,7 +196,12 @@ impl WhatifRun<'_> {
                 let message = format!("`--vary {vary}` cannot be combined with `each`");
                 Err(CliError::usage(message, "name a single host, zone or master instead"))
             }
-            (Some(each), None) => self.compare_targets(each, out, err),
+            (Some(each), None) => {
+                if self.args.without_each {
+                    warn("`--without-each` is ignored with `each`; name a single target instead");
+                }
+                self.compare_targets(each, out, err)
+            }
             (None, Some(vary)) => self.compare_values(vary, out, err),
             (None, None) if self.args.without_each => self.compare_rules(out, err),
             (None, None) => self.answer_single(out, err),

@@ -58,7 +58,8 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(in crate::cli) rate: u32,
 
-    /// The number of runs, each with its own seed [default: 100, or 40 per case when comparing].
+    /// The number of runs, each with its own seed [default: 100, or 40 per case with `each` or
+    /// `--without-each`].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(in crate::cli) runs: Option<u32>,
 
