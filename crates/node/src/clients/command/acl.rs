@@ -115,30 +115,36 @@ pub(super) fn check(
         return Err(CommandError::NOT_AUTHENTICATED);
     }
     let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+
+    let in_transaction = node.clients.get(client).is_some_and(|state| state.transaction.is_some());
+    let context = if in_transaction { "multi" } else { "toplevel" };
+    let request = denied_request(node, context, &name, &denial, spec, args);
+    log_denial(node, client, request, ctx);
+
     let error = describe(&denial, &name, spec, args, node.config.version.release());
-    let is_queued = node.clients.get(client).is_some_and(|it| it.transaction.is_some());
-    let context = if is_queued { "multi" } else { "toplevel" };
-    log_denial(node, client, denied_request(node, context, &name, &denial, spec, args), ctx);
     Err(CommandError::coded(format_args!("NOPERM {error}")))
 }
 
 /// Returns a client's user and its name, or `None` if no permission checks are needed.
 fn restricted_user(node: &Node, client: LinkId) -> Option<(&[u8], &AclUser)> {
-    let acl = Some(&node.clients.acl).filter(|acl| !acl.is_unrestricted)?;
+    let acl = &node.clients.acl;
+    if acl.is_unrestricted {
+        return None;
+    }
     let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT);
     Some((name, acl.users.get(name)?))
 }
 
 pub(crate) fn may_read_key(node: &Node, client: LinkId, key: &[u8]) -> bool {
-    restricted_user(node, client)
-        .is_none_or(|(_, user)| user.permissions().any(|it| it.allows_key(key, true, false)))
+    let Some((_, user)) = restricted_user(node, client) else { return true };
+    user.permissions().any(|selector| selector.allows_key(key, true, false))
 }
 
 /// Returns true if one selector allows both the current command and reading any key.
 pub(super) fn may_read_all_keys(call: &CommandCall<'_, '_>) -> bool {
-    restricted_user(call.node, call.client).is_none_or(|(_, user)| {
-        user.permissions()
-            .any(|it| it.reads_all_keys() && it.check(call.spec, call.args, call.release()).is_ok())
+    let Some((_, user)) = restricted_user(call.node, call.client) else { return true };
+    user.permissions().any(|selector| {
+        selector.reads_all_keys() && selector.check(call.spec, call.args, call.release()).is_ok()
     })
 }
 
@@ -170,6 +176,7 @@ pub(super) fn check_in_exec(
 ) -> Result<(), CommandError> {
     let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
     log_denial(node, client, denied_request(node, "multi", &name, &denial, spec, args), ctx);
+
     let action = match denial {
         Forbidden::Command => "execute the command or subcommand",
         Forbidden::Key(_) => "touch the specified keys",
@@ -190,28 +197,25 @@ pub(super) fn check_in_script(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) -> Result<(), String> {
-    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    let Some((user, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    let request = denied_request(node, "lua", &user, &denial, spec, args);
+    log_denial(node, client, request, ctx);
+
     let release = node.config.version.release();
-    log_denial(node, client, denied_request(node, "lua", &name, &denial, spec, args), ctx);
-    Err(match denial {
-        _ if DETAILED_DENIALS.is_in(release) => {
-            format!("ACL failure in script: {}", describe(&denial, &name, spec, args, release))
-        }
-        Forbidden::Command => {
-            "The user executing the script can't run this command or subcommand".to_owned()
-        }
-        Forbidden::Key(_) => {
-            "The user executing the script can't access at least one of the keys mentioned in the \
-                           command arguments"
-                .to_owned()
-        }
-        Forbidden::Channel(_) => {
-            "The user executing the script can't publish to the channel mentioned in the command"
-                .to_owned()
-        }
-    })
+    if DETAILED_DENIALS.is_in(release) {
+        let reason = describe(&denial, &user, spec, args, release);
+        return Err(format!("ACL failure in script: {reason}"));
+    }
+
+    let action = match denial {
+        Forbidden::Command => "run this command or subcommand",
+        Forbidden::Key(_) => "access at least one of the keys mentioned in the command arguments",
+        Forbidden::Channel(_) => "publish to the channel mentioned in the command",
+    };
+    Err(format!("The user executing the script can't {action}"))
 }
 
+/// Returns the text of a NOPERM error in the wording of `release`.
 fn describe(
     denial: &Forbidden,
     user: &[u8],
@@ -220,26 +224,25 @@ fn describe(
     release: Release,
 ) -> String {
     let name = spec.full_name(args, release);
-    match denial {
-        Forbidden::Command if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
-            format!("this user has no permissions to run the '{name}' command or its subcommand")
-        }
-        Forbidden::Command if !DETAILED_DENIALS.is_in(release) => {
-            format!("this user has no permissions to run the '{name}' command")
-        }
-        Forbidden::Command => {
-            format!("User {} has no permissions to run the '{name}' command", text(user))
-        }
-        Forbidden::Key(_) if !DETAILED_DENIALS.is_in(release) => {
-            "this user has no permissions to access one of the keys used as arguments".to_owned()
-        }
-        Forbidden::Key(_) => "No permissions to access a key".to_owned(),
-        Forbidden::Channel(_) if !DETAILED_DENIALS.is_in(release) => {
-            "this user has no permissions to access one of the channels used as arguments"
-                .to_owned()
-        }
-        Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
+    if DETAILED_DENIALS.is_in(release) {
+        return match denial {
+            Forbidden::Command => {
+                format!("User {} has no permissions to run the '{name}' command", text(user))
+            }
+            Forbidden::Key(_) => "No permissions to access a key".to_owned(),
+            Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
+        };
     }
+
+    let action = match denial {
+        Forbidden::Command if SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
+            format!("run the '{name}' command")
+        }
+        Forbidden::Command => format!("run the '{name}' command or its subcommand"),
+        Forbidden::Key(_) => "access one of the keys used as arguments".to_owned(),
+        Forbidden::Channel(_) => "access one of the channels used as arguments".to_owned(),
+    };
+    format!("this user has no permissions to {action}")
 }
 
 fn denied_request(
@@ -250,9 +253,9 @@ fn denied_request(
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> DeniedRequest {
-    let name = || spec.full_name(args, node.config.version.release()).as_bytes().to_vec();
+    let release = node.config.version.release();
     let (reason, object) = match denial {
-        Forbidden::Command => (DenialReason::Command, name()),
+        Forbidden::Command => (DenialReason::Command, spec.full_name(args, release).into()),
         Forbidden::Key(key) => (DenialReason::Key, key.clone()),
         Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
     };

@@ -65,22 +65,27 @@ fn fields(user: &AclUser, release: Release) -> Reply {
     ];
     fields.extend(permission_fields(&user.root, release));
     if HAS_SELECTORS.is_in(release) {
-        let selectors = user.selectors.iter().map(|it| Reply::map(permission_fields(it, release)));
+        let selectors =
+            user.selectors.iter().map(|selector| Reply::map(permission_fields(selector, release)));
         fields.push(("selectors", Reply::Array(selectors.collect())));
     }
     Reply::map(fields)
 }
 
-fn permission_fields(permissions: &AclPermissions, release: Release) -> Vec<(&'static str, Reply)> {
+/// Formats key or channel patterns for ACL GETUSER.
+fn patterns_reply(patterns: &[String], release: Release) -> Reply {
     // Since Redis 7.0, patterns are returned as a single string and keep their prefixes.
-    let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
-        true => Reply::bulk(patterns.join(" ")),
-        false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
-    };
+    if JOINS_PATTERNS.is_in(release) {
+        return Reply::bulk(patterns.join(" "));
+    }
+    Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect())
+}
+
+fn permission_fields(permissions: &AclPermissions, release: Release) -> Vec<(&'static str, Reply)> {
     let mut fields = vec![
         ("commands", Reply::bulk(permissions.commands())),
-        ("keys", patterns(permissions.keys())),
-        ("channels", patterns(permissions.channels())),
+        ("keys", patterns_reply(&permissions.keys(), release)),
+        ("channels", patterns_reply(&permissions.channels(), release)),
     ];
     if HAS_DATABASE_RULES.is_in(release) {
         fields.push(("databases", Reply::bulk("alldbs")));
@@ -105,10 +110,8 @@ fn modifiers(call: &CommandCall<'_, '_>) -> Result<Vec<Vec<u8>>, CommandError> {
             modifier.push(b' ');
             modifier.extend(next);
         }
-        let lower = text(&modifier).to_ascii_lowercase();
-        let limits_databases = |rule: &str| rule.starts_with("db=") || rule == "resetdbs";
-        let mut rules = lower.split(|it| is_selector && matches!(it, '(' | ' ' | ')'));
-        if HAS_DATABASE_RULES.is_in(call.release()) && rules.any(limits_databases) {
+
+        if HAS_DATABASE_RULES.is_in(call.release()) && limits_databases(&modifier, is_selector) {
             return Err(CommandError::not_modelled("acl setuser with database rules"));
         }
         modifiers.push(modifier);
@@ -116,11 +119,23 @@ fn modifiers(call: &CommandCall<'_, '_>) -> Result<Vec<Vec<u8>>, CommandError> {
     Ok(modifiers)
 }
 
+/// Returns true if a modifier, or a rule inside a selector, restricts the accessible databases.
+fn limits_databases(modifier: &[u8], is_selector: bool) -> bool {
+    let separators: &[char] = if is_selector { &['(', ' ', ')'] } else { &[] };
+    keyword(modifier).split(separators).any(|rule| rule.starts_with("db=") || rule == "resetdbs")
+}
+
 /// Closes the connections of a user that `is_affected` selects.
 fn disconnect(call: &mut CommandCall<'_, '_>, name: &[u8], is_affected: &dyn Fn(&Client) -> bool) {
-    let clients = call.node.clients.iter();
-    let affected = clients.filter(|(_, it)| it.user.as_deref() == Some(name) && is_affected(it));
-    for link in affected.map(|(link, _)| link).collect::<Vec<LinkId>>() {
+    let affected: Vec<LinkId> = call
+        .node
+        .clients
+        .iter()
+        .filter(|(_, client)| client.user.as_deref() == Some(name) && is_affected(client))
+        .map(|(link, _)| link)
+        .collect();
+
+    for link in affected {
         if link == call.client {
             state(call.node, link, call.ctx).closes_after_reply = true;
         } else {
@@ -132,10 +147,13 @@ fn disconnect(call: &mut CommandCall<'_, '_>, name: &[u8], is_affected: &dyn Fn(
 
 /// Implements `ACL DRYRUN user command [argument …]`.
 fn dry_run(call: &CommandCall<'_, '_>) -> CommandResult {
-    let (name, command, release) = (text(call.arg(2)), &call.args[3..], call.release());
+    let name = text(call.arg(2));
     let Some(user) = call.node.clients.acl.users.get(call.arg(2)) else {
         return Err(CommandError::err(format_args!("User '{name}' not found")));
     };
+
+    let command = &call.args[3..];
+    let release = call.release();
     let spec = lookup::find_in(&command[0], release)
         .filter(|spec| !unknown::has_unknown_subcommand(spec, command, release));
     let Some(spec) = spec else {
@@ -143,6 +161,7 @@ fn dry_run(call: &CommandCall<'_, '_>) -> CommandResult {
         return Err(unknown::not_modelled(command, release).unwrap_or(missing));
     };
     unknown::check_arity(spec, command, release)?;
+
     let action = match user.check(spec, command, release) {
         Ok(()) => return Ok(Reply::ok()),
         Err(Forbidden::Command) => {
@@ -151,42 +170,62 @@ fn dry_run(call: &CommandCall<'_, '_>) -> CommandResult {
         Err(Forbidden::Key(key)) => format!("access the '{}' key", text(&key)),
         Err(Forbidden::Channel(channel)) => format!("access the '{}' channel", text(&channel)),
     };
-    let subject = match DETAILED_DENIALS.is_in(release) {
-        true => format!("User {name}"),
-        false => "This user".to_owned(),
+    let subject = if DETAILED_DENIALS.is_in(release) {
+        format!("User {name}")
+    } else {
+        "This user".to_owned()
     };
     Ok(Reply::bulk(format!("{subject} has no permissions to {action}")))
 }
 
+/// Implements `ACL SETUSER name [modifier …]`.
 fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (name, release) = (call.arg(2), call.release());
+    let name = call.arg(2);
     if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
         return Err(CommandError::err("Usernames can't contain spaces or null characters"));
     }
-    let known = call.node.clients.acl.users.get(name).cloned();
-    // Both values of `acl-pubsub-default` are also ACL rules.
-    let channels = call.node.config.get("acl-pubsub-default").unwrap_or_default().into_bytes();
     let modifiers = modifiers(call)?;
-    let mut words = Vec::from_iter(known.is_none().then_some(&channels));
-    for word in &modifiers {
-        words.push(word);
-        words.extend(word.eq_ignore_ascii_case(b"reset").then_some(&channels));
+    let release = call.release();
+    // Both values of `acl-pubsub-default` are also ACL rules.
+    let default_channels = call.node.config.get("acl-pubsub-default").unwrap_or_default();
+
+    // Modify a copy, so that an invalid modifier leaves the user unchanged.
+    let mut user = match call.node.clients.acl.users.get(name) {
+        Some(existing) => existing.clone(),
+        None => {
+            let mut user = AclUser::new(release);
+            apply_modifier(&mut user, default_channels.as_bytes(), release)?;
+            user
+        }
+    };
+    for modifier in &modifiers {
+        apply_modifier(&mut user, modifier, release)?;
+        if modifier.eq_ignore_ascii_case(b"reset") {
+            apply_modifier(&mut user, default_channels.as_bytes(), release)?;
+        }
     }
-    let mut user = known.unwrap_or_else(|| AclUser::new(release));
-    for word in words {
-        user.change(word, release).map_err(|reason| {
-            let word = text(word);
-            CommandError::err(format_args!("Error in ACL SETUSER modifier '{word}': {reason}"))
-        })?;
-    }
-    disconnect(call, name, &|client| {
-        let mut channels = client.channels.iter().chain(&client.shard_channels);
-        channels.any(|channel| !user.allows_channel(channel, false))
-            || client.patterns.iter().any(|pattern| !user.allows_channel(pattern, true))
-    });
+
+    disconnect(call, name, &|client| has_forbidden_subscription(client, &user));
     call.node.clients.acl.users.insert(name.to_vec(), user);
     call.node.clients.acl.changed();
     Ok(Reply::ok())
+}
+
+fn apply_modifier(
+    user: &mut AclUser,
+    modifier: &[u8],
+    release: Release,
+) -> Result<(), CommandError> {
+    user.change(modifier, release).map_err(|reason| {
+        let modifier = text(modifier);
+        CommandError::err(format_args!("Error in ACL SETUSER modifier '{modifier}': {reason}"))
+    })
+}
+
+fn has_forbidden_subscription(client: &Client, user: &AclUser) -> bool {
+    let mut channels = client.channels.iter().chain(&client.shard_channels);
+    channels.any(|channel| !user.allows_channel(channel, false))
+        || client.patterns.iter().any(|pattern| !user.allows_channel(pattern, true))
 }
 
 /// Deletes users and closes their connections.
@@ -229,6 +268,7 @@ fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
         ));
     }
+
     let digits = (bits as usize).div_ceil(4);
     let mut password = String::new();
     while password.len() < digits {

@@ -70,43 +70,56 @@ impl AclLog {
 
     pub(super) fn record(&mut self, request: DeniedRequest, client: String, now: Millis) {
         self.totals[request.reason as usize] += 1;
-        let is_same = |entry: &AclLogEntry| {
+
+        // A repeated denial updates its entry and moves it to the front.
+        let duplicate = self.entries.iter().position(|entry| {
             entry.request == request && (now - entry.updated).0 <= AclLog::GROUPING_WINDOW_MS
-        };
-        if let Some(at) = self.entries.iter().position(is_same)
-            && let Some(mut entry) = self.entries.remove(at)
-        {
-            (entry.count, entry.client, entry.updated) = (entry.count + 1, client, now);
-            return self.entries.push_front(entry);
+        });
+        if let Some(index) = duplicate {
+            let mut entry = self.entries.remove(index).expect("the index was just found");
+            entry.count += 1;
+            entry.client = client;
+            entry.updated = now;
+            self.entries.push_front(entry);
+            return;
         }
-        let (number, created, updated) = (self.next_id, now, now);
+
+        self.entries.push_front(AclLogEntry {
+            number: self.next_id,
+            count: 1,
+            request,
+            client,
+            created: now,
+            updated: now,
+        });
         self.next_id += 1;
-        let entry = AclLogEntry { number, count: 1, request, client, created, updated };
-        self.entries.push_front(entry);
         self.entries.truncate(AclLog::LENGTH);
     }
 
     pub(super) fn show(&self, count: usize, now: Millis, release: Release) -> Reply {
-        let entries = self.entries.iter().take(count).map(|entry| {
-            let age = (now - entry.created).0;
-            let mut fields = vec![
-                ("count", Reply::Int(entry.count)),
-                ("reason", Reply::bulk(entry.request.reason.word())),
-                ("context", Reply::bulk(entry.request.context)),
-                ("object", Reply::bulk(&entry.request.object)),
-                ("username", Reply::bulk(&entry.request.user)),
-                ("age-seconds", Reply::Double(format!("{}.{:03}", age / 1_000, age % 1_000))),
-                ("client-info", Reply::bulk(entry.client.trim_end())),
-            ];
-            if HAS_ENTRY_IDS.is_in(release) {
-                fields.extend([
-                    ("entry-id", Reply::Int(entry.number as i64)),
-                    ("timestamp-created", Reply::Int(entry.created.0)),
-                    ("timestamp-last-updated", Reply::Int(entry.updated.0)),
-                ]);
-            }
-            Reply::map(fields)
-        });
+        let entries = self.entries.iter().take(count).map(|entry| describe(entry, now, release));
         Reply::Array(entries.collect())
     }
+}
+
+/// Formats an entry for ACL LOG.
+fn describe(entry: &AclLogEntry, now: Millis, release: Release) -> Reply {
+    let age_ms = (now - entry.created).0;
+    let mut fields = vec![
+        ("count", Reply::Int(entry.count)),
+        ("reason", Reply::bulk(entry.request.reason.word())),
+        ("context", Reply::bulk(entry.request.context)),
+        ("object", Reply::bulk(&entry.request.object)),
+        ("username", Reply::bulk(&entry.request.user)),
+        ("age-seconds", Reply::Double(format!("{}.{:03}", age_ms / 1_000, age_ms % 1_000))),
+        ("client-info", Reply::bulk(entry.client.trim_end())),
+    ];
+    if HAS_ENTRY_IDS.is_in(release) {
+        fields.extend([
+            ("entry-id", Reply::Int(entry.number as i64)),
+            ("timestamp-created", Reply::Int(entry.created.0)),
+            ("timestamp-last-updated", Reply::Int(entry.updated.0)),
+        ]);
+    }
+    Reply::map(fields)
 }

@@ -23,6 +23,43 @@ enum CommandSelector {
     Subcommand(&'static str, String),
 }
 
+impl CommandSelector {
+    /// Parses `@category`, `command` or `command|subcommand`. `allows` is true for a `+` rule.
+    fn parse(name: &str, allows: bool, release: Release) -> Option<CommandSelector> {
+        if let Some(category) = name.strip_prefix('@') {
+            let category = server::categories_of(release).find(|&known| known == category)?;
+            return Some(CommandSelector::Category(category.to_owned()));
+        }
+
+        // A rule may name a command that is not modelled.
+        let mut parts = name.splitn(2, '|');
+        let command = parts.next()?;
+        let spec = lookup::row(command.as_bytes()).filter(|spec| spec.since.is_in(release))?;
+        let Some(subcommand) = parts.next() else {
+            return Some(CommandSelector::Command(spec.name));
+        };
+
+        if SUBCOMMANDS_ARE_COMMANDS.is_in(release) && !spec.subcommands.is_empty() {
+            let (group, _) = spec.find_subcommand(subcommand.as_bytes())?;
+            if !group.since.is_in(release) {
+                return None;
+            }
+        } else if !allows {
+            // Without subcommands, the rule can allow a first argument, but not deny one.
+            return None;
+        }
+        Some(CommandSelector::Subcommand(spec.name, subcommand.to_owned()))
+    }
+
+    /// Returns true if `earlier` is the same selector, or one of this command's subcommands.
+    fn replaces(&self, earlier: &CommandSelector) -> bool {
+        match (self, earlier) {
+            (Self::Command(name), Self::Subcommand(parent, _)) => name == parent,
+            _ => self == earlier,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct CommandRule {
     allows: bool,
@@ -111,44 +148,62 @@ impl AclPermissions {
         args: &[Vec<u8>],
         release: Release,
     ) -> Result<(), Forbidden> {
-        let rule = self.commands.iter().rfind(|rule| rule.applies_to(spec, args, release));
-        if !rule.map_or(self.allows_all_commands, |rule| rule.allows)
-            && !catalog::has_flag(release, spec, args, CommandFlags::NO_AUTH)
-        {
+        // The last rule that matches the command takes precedence.
+        let last_rule = self.commands.iter().rfind(|rule| rule.applies_to(spec, args, release));
+        let is_allowed = last_rule.map_or(self.allows_all_commands, |rule| rule.allows);
+        if !is_allowed && !catalog::has_flag(release, spec, args, CommandFlags::NO_AUTH) {
             return Err(Forbidden::Command);
         }
-        if !self.allows_all_keys
-            && !spec.flags.any(CommandFlags::PUBSUB)
-            && !spec.is_routed_by_cursor()
-        {
+
+        // Shard channels and cursors are routed like keys, but key patterns do not apply to them.
+        let has_real_keys = !spec.flags.any(CommandFlags::PUBSUB) && !spec.is_routed_by_cursor();
+        if has_real_keys && !self.allows_all_keys {
             for (key, flags) in catalog::key_flags(release, spec, args) {
                 self.check_key(key, &flags)?;
             }
         }
-        let (channels, are_patterns) = match spec.name {
-            "publish" | "spublish" => (args.get(1..2), false),
-            "subscribe" | "ssubscribe" => (args.get(1..), false),
-            "psubscribe" => (args.get(1..), true),
-            _ => (None, false),
+
+        self.check_channels(spec, args)
+    }
+
+    fn check_channels(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
+        let channels = match spec.name {
+            "publish" | "spublish" => args.get(1..2),
+            "subscribe" | "ssubscribe" | "psubscribe" => args.get(1..),
+            _ => return Ok(()),
         };
-        match channels.into_iter().flatten().find(|it| !self.allows_channel(it, are_patterns)) {
-            Some(channel) => Err(Forbidden::Channel(channel.clone())),
-            None => Ok(()),
+        let are_patterns = spec.name == "psubscribe";
+
+        for channel in channels.unwrap_or_default() {
+            if !self.allows_channel(channel, are_patterns) {
+                return Err(Forbidden::Channel(channel.clone()));
+            }
         }
+        Ok(())
     }
 
     /// Checks that one pattern grants all the access that the flags of a key spec require.
     fn check_key(&self, key: &[u8], flags: &[Reply]) -> Result<(), Forbidden> {
-        let has = |name: &str| flags.iter().any(|it| matches!(it, Reply::Status(it) if it == name));
-        let (reads, writes) = (has("access"), has("insert") || has("update") || has("delete"));
+        let mut reads = false;
+        let mut writes = false;
+        for flag in flags {
+            if let Reply::Status(name) = flag {
+                reads |= name == "access";
+                writes |= matches!(name.as_str(), "insert" | "update" | "delete");
+            }
+        }
+
         if self.allows_key(key, reads, writes) { Ok(()) } else { Err(Forbidden::Key(key.to_vec())) }
     }
 
     pub(super) fn allows_key(&self, key: &[u8], reads: bool, writes: bool) -> bool {
-        let fits = |rule: &KeyRule| {
-            (rule.reads || !reads) && (rule.writes || !writes) && glob::matches(&rule.pattern, key)
-        };
-        self.allows_all_keys || self.keys.iter().any(fits)
+        if self.allows_all_keys {
+            return true;
+        }
+        self.keys.iter().any(|rule| {
+            let grants_access = (rule.reads || !reads) && (rule.writes || !writes);
+            grants_access && glob::matches(&rule.pattern, key)
+        })
     }
 
     pub(super) fn reads_all_keys(&self) -> bool {
@@ -157,46 +212,74 @@ impl AclPermissions {
 
     /// Returns true if a channel is allowed. A pattern must be identical to an allowed pattern.
     pub(super) fn allows_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
-        let fits =
-            |own: &Vec<u8>| if is_pattern { own == channel } else { glob::matches(own, channel) };
-        self.allows_all_channels || self.channels.iter().any(fits)
+        if self.allows_all_channels {
+            return true;
+        }
+        if is_pattern {
+            return self.channels.iter().any(|allowed| allowed == channel);
+        }
+        self.channels.iter().any(|allowed| glob::matches(allowed, channel))
     }
 
     /// Applies one ACL SETUSER modifier.
     pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
-        let lower = text(word).to_ascii_lowercase();
-        match (lower.as_str(), word) {
-            ("allkeys" | "~*", _) => (self.allows_all_keys, self.keys) = (true, Vec::new()),
-            ("resetkeys", _) => (self.allows_all_keys, self.keys) = (false, Vec::new()),
-            ("allchannels" | "&*", _) => {
-                (self.allows_all_channels, self.channels) = (true, Vec::new());
+        match text(word).to_ascii_lowercase().as_str() {
+            "allkeys" | "~*" => {
+                self.allows_all_keys = true;
+                self.keys.clear();
             }
-            ("resetchannels", _) => {
-                (self.allows_all_channels, self.channels) = (false, Vec::new());
+            "resetkeys" => {
+                self.allows_all_keys = false;
+                self.keys.clear();
             }
-            ("allcommands" | "+@all", _) => {
-                (self.allows_all_commands, self.commands) = (true, Vec::new());
+            "allchannels" | "&*" => {
+                self.allows_all_channels = true;
+                self.channels.clear();
             }
-            ("nocommands" | "-@all", _) => {
-                (self.allows_all_commands, self.commands) = (false, Vec::new());
+            "resetchannels" => {
+                self.allows_all_channels = false;
+                self.channels.clear();
             }
-            ("alldbs", _) if HAS_DATABASE_RULES.is_in(release) => {}
-            (_, [b'~', pattern @ ..]) => self.add_keys(true, true, pattern)?,
-            (_, [b'%', rest @ ..]) if HAS_KEY_PERMISSIONS.is_in(release) => {
-                let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
-                let (kinds, pattern) = (rest[..at].to_ascii_uppercase(), &rest[at + 1..]);
-                if kinds.is_empty() || !kinds.iter().all(|kind| b"RW".contains(kind)) {
-                    return Err(SYNTAX);
-                }
-                self.add_keys(kinds.contains(&b'R'), kinds.contains(&b'W'), pattern)?;
+            "allcommands" | "+@all" => {
+                self.allows_all_commands = true;
+                self.commands.clear();
             }
-            (_, [b'&', pattern @ ..]) => self.add_channel(pattern)?,
-            (_, [sign @ (b'+' | b'-'), ..]) => {
-                self.add_rule(*sign == b'+', &lower[1..], release)?
+            "nocommands" | "-@all" => {
+                self.allows_all_commands = false;
+                self.commands.clear();
             }
-            _ => return Err(SYNTAX),
+            "alldbs" if HAS_DATABASE_RULES.is_in(release) => {}
+            _ => self.add_prefixed_rule(word, release)?,
         }
         Ok(())
+    }
+
+    /// Adds a key, channel or command rule, depending on the first character of `word`.
+    fn add_prefixed_rule(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+        match word {
+            [b'~', pattern @ ..] => self.add_keys(true, true, pattern),
+            [b'%', rule @ ..] if HAS_KEY_PERMISSIONS.is_in(release) => self.add_limited_keys(rule),
+            [b'&', pattern @ ..] => self.add_channel(pattern),
+            [sign @ (b'+' | b'-'), name @ ..] => {
+                let allows = *sign == b'+';
+                let name = text(name).to_ascii_lowercase();
+                let selector = CommandSelector::parse(&name, allows, release)
+                    .ok_or("Unknown command or category name in ACL")?;
+                self.add_rule(CommandRule { allows, selector });
+                Ok(())
+            }
+            _ => Err(SYNTAX),
+        }
+    }
+
+    /// Adds a key rule of the form `R~pattern`, `W~pattern` or `RW~pattern`.
+    fn add_limited_keys(&mut self, rule: &[u8]) -> Result<(), &'static str> {
+        let tilde = rule.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
+        let access = rule[..tilde].to_ascii_uppercase();
+        if access.is_empty() || !access.iter().all(|letter| b"RW".contains(letter)) {
+            return Err(SYNTAX);
+        }
+        self.add_keys(access.contains(&b'R'), access.contains(&b'W'), &rule[tilde + 1..])
     }
 
     fn add_keys(&mut self, reads: bool, writes: bool, pattern: &[u8]) -> Result<(), &'static str> {
@@ -207,7 +290,10 @@ impl AclPermissions {
             );
         }
         match self.keys.iter_mut().find(|rule| rule.pattern == pattern) {
-            Some(rule) => (rule.reads, rule.writes) = (rule.reads || reads, rule.writes || writes),
+            Some(rule) => {
+                rule.reads |= reads;
+                rule.writes |= writes;
+            }
             None => self.keys.push(KeyRule { reads, writes, pattern: pattern.to_vec() }),
         }
         Ok(())
@@ -226,44 +312,10 @@ impl AclPermissions {
         Ok(())
     }
 
-    fn add_rule(&mut self, allows: bool, name: &str, release: Release) -> Result<(), &'static str> {
-        const UNKNOWN: &str = "Unknown command or category name in ACL";
-        // A rule may name a command that is not modelled.
-        let command = |name: &str| {
-            lookup::row(name.as_bytes()).filter(|spec| spec.since.is_in(release)).ok_or(UNKNOWN)
-        };
-        let about = match (name.strip_prefix('@'), name.split_once('|')) {
-            (Some(category), _)
-                if server::categories_of(release).any(|known| known == category) =>
-            {
-                CommandSelector::Category(category.to_owned())
-            }
-            (Some(_), _) => return Err(UNKNOWN),
-            (None, Some((name, word))) => {
-                let spec = command(name)?;
-                // Without subcommands, the rule can allow a first argument, but not deny one.
-                let is_valid =
-                    match SUBCOMMANDS_ARE_COMMANDS.is_in(release) && !spec.subcommands.is_empty() {
-                        true => spec
-                            .find_subcommand(word.as_bytes())
-                            .is_some_and(|(group, _)| group.since.is_in(release)),
-                        false => allows,
-                    };
-                if !is_valid {
-                    return Err(UNKNOWN);
-                }
-                CommandSelector::Subcommand(spec.name, word.to_owned())
-            }
-            (None, None) => CommandSelector::Command(command(name)?.name),
-        };
-        self.commands.retain(|rule| match (&rule.selector, &about) {
-            (CommandSelector::Subcommand(parent, _), CommandSelector::Command(name)) => {
-                parent != name
-            }
-            (old, new) => old != new,
-        });
-        self.commands.push(CommandRule { allows, selector: about });
-        Ok(())
+    /// Appends a command rule and drops the earlier rules that it replaces.
+    fn add_rule(&mut self, rule: CommandRule) {
+        self.commands.retain(|earlier| !rule.selector.replaces(&earlier.selector));
+        self.commands.push(rule);
     }
 
     /// Formats the command rules in the order they were added.
@@ -274,17 +326,17 @@ impl AclPermissions {
     }
 
     pub(super) fn keys(&self) -> Vec<String> {
-        match self.allows_all_keys {
-            true => vec!["~*".to_owned()],
-            false => self.keys.iter().map(KeyRule::text).collect(),
+        if self.allows_all_keys {
+            return vec!["~*".to_owned()];
         }
+        self.keys.iter().map(KeyRule::text).collect()
     }
 
     pub(super) fn channels(&self) -> Vec<String> {
-        match self.allows_all_channels {
-            true => vec!["&*".to_owned()],
-            false => self.channels.iter().map(|channel| format!("&{}", text(channel))).collect(),
+        if self.allows_all_channels {
+            return vec!["&*".to_owned()];
         }
+        self.channels.iter().map(|channel| format!("&{}", text(channel))).collect()
     }
 
     /// Returns the flags with which Redis 6.2 describes unlimited permissions, and if each is set.

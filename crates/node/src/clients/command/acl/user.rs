@@ -82,16 +82,15 @@ impl AclUser {
         args: &[Vec<u8>],
         release: Release,
     ) -> Result<(), Forbidden> {
-        let mut result = self.root.check(spec, args, release);
+        let Err(mut reported) = self.root.check(spec, args, release) else { return Ok(()) };
         for selector in &self.selectors {
+            let Err(denial) = selector.check(spec, args, release) else { return Ok(()) };
             // The denial that passed the most checks is the most helpful one.
-            match (&result, selector.check(spec, args, release)) {
-                (Ok(()), _) | (_, Ok(())) => return Ok(()),
-                (Err(Forbidden::Command), later) => result = later,
-                (Err(_), Err(_)) => {}
+            if reported == Forbidden::Command {
+                reported = denial;
             }
         }
-        result
+        Err(reported)
     }
 
     /// Returns the root permissions and all selectors.
@@ -106,24 +105,37 @@ impl AclUser {
 
     /// Applies one ACL SETUSER modifier.
     pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
-        let lower = text(word).to_ascii_lowercase();
-        match (lower.as_str(), word) {
-            ("on", _) => self.is_on = true,
-            ("off", _) => self.is_on = false,
-            ("nopass", _) => (self.needs_no_password, self.passwords) = (true, Vec::new()),
-            ("resetpass", _) => (self.needs_no_password, self.passwords) = (false, Vec::new()),
-            ("sanitize-payload", _) => self.checks_payloads = true,
-            ("skip-sanitize-payload", _) => self.checks_payloads = false,
-            ("clearselectors", _) if HAS_SELECTORS.is_in(release) => self.selectors.clear(),
-            ("reset", _) => {
+        match text(word).to_ascii_lowercase().as_str() {
+            "on" => self.is_on = true,
+            "off" => self.is_on = false,
+            "nopass" => {
+                self.needs_no_password = true;
+                self.passwords.clear();
+            }
+            "resetpass" => {
+                self.needs_no_password = false;
+                self.passwords.clear();
+            }
+            "sanitize-payload" => self.checks_payloads = true,
+            "skip-sanitize-payload" => self.checks_payloads = false,
+            "clearselectors" if HAS_SELECTORS.is_in(release) => self.selectors.clear(),
+            "reset" => {
                 let checks_payloads = !DROPS_SANITIZE_FLAG.is_in(release);
                 *self = AclUser { checks_payloads, ..AclUser::new(release) };
             }
-            (_, [b'>', password @ ..]) => self.add_password(hash(password)),
-            (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
-            (_, [b'#', known @ ..]) => self.add_password(parse_hash(known)?),
-            (_, [b'!', known @ ..]) => self.remove_password(&parse_hash(known)?)?,
-            (_, [b'(', rules @ .., b')']) if HAS_SELECTORS.is_in(release) => {
+            _ => self.change_access(word, release)?,
+        }
+        Ok(())
+    }
+
+    /// Applies a modifier that changes a password, adds a selector or changes the root permissions.
+    fn change_access(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+        match word {
+            [b'>', password @ ..] => self.add_password(hash(password)),
+            [b'<', password @ ..] => self.remove_password(&hash(password))?,
+            [b'#', hex @ ..] => self.add_password(parse_hash(hex)?),
+            [b'!', hex @ ..] => self.remove_password(&parse_hash(hex)?)?,
+            [b'(', rules @ .., b')'] if HAS_SELECTORS.is_in(release) => {
                 let mut selector = AclPermissions::new(release);
                 for rule in rules.split(|&byte| byte == b' ').filter(|rule| !rule.is_empty()) {
                     selector.change(rule, release)?;
@@ -143,12 +155,11 @@ impl AclUser {
     }
 
     fn remove_password(&mut self, hash: &str) -> Result<(), &'static str> {
-        let before = self.passwords.len();
-        self.passwords.retain(|known| known != hash);
-        match self.passwords.len() < before {
-            true => Ok(()),
-            false => Err("The password you are trying to remove from the user does not exist"),
-        }
+        let Some(index) = self.passwords.iter().position(|known| known == hash) else {
+            return Err("The password you are trying to remove from the user does not exist");
+        };
+        self.passwords.remove(index);
+        Ok(())
     }
 
     pub(super) fn passwords(&self) -> &[String] {
@@ -156,15 +167,21 @@ impl AclUser {
     }
 
     pub(super) fn flags(&self, release: Release) -> Vec<&'static str> {
-        let has_all = !OMITS_ALL_FLAGS.is_in(release);
-        let flags = [(self.is_on, "on"), (!self.is_on, "off")]
-            .into_iter()
-            .chain(self.root.flags().into_iter().filter(|_| has_all))
-            .chain([
-                (self.needs_no_password, "nopass"),
-                (self.checks_payloads, "sanitize-payload"),
-            ]);
-        flags.filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
+        let mut flags = vec![if self.is_on { "on" } else { "off" }];
+        if !OMITS_ALL_FLAGS.is_in(release) {
+            for (is_set, name) in self.root.flags() {
+                if is_set {
+                    flags.push(name);
+                }
+            }
+        }
+        if self.needs_no_password {
+            flags.push("nopass");
+        }
+        if self.checks_payloads {
+            flags.push("sanitize-payload");
+        }
+        flags
     }
 
     /// Formats the user as a line of ACL LIST output.
@@ -186,11 +203,11 @@ impl AclUser {
 
 /// Validates a password hash given to ACL SETUSER.
 fn parse_hash(text: &[u8]) -> Result<String, &'static str> {
-    let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    match text.len() == 64 && text.iter().all(is_digit) {
-        true => Ok(text.iter().map(|byte| char::from(*byte)).collect()),
-        false => Err(
+    let is_lowercase_hex = text.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if text.len() != 64 || !is_lowercase_hex {
+        return Err(
             "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
-        ),
+        );
     }
+    Ok(text.iter().map(|byte| char::from(*byte)).collect())
 }
