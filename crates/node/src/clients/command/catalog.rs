@@ -24,8 +24,10 @@ const IS_RECORDED: Since = Since::redis(7, 0);
 /// Returns the recorded properties of a command, or of the subcommand in `args`. Later releases
 /// have changed some flags and categories, and give each subcommand its own.
 pub(super) fn recorded(release: Release, spec: &Spec, args: &[Vec<u8>]) -> Option<RecordedCommand> {
-    let name = IS_RECORDED.is_in(release).then(|| spec.full_name(args, release))?;
-    RecordedCommand::find(release, name)
+    if !IS_RECORDED.is_in(release) {
+        return None;
+    }
+    RecordedCommand::find(release, spec.full_name(args, release))
 }
 
 /// Returns true if a command has a flag in `release`. This is too slow for the common path.
@@ -62,16 +64,18 @@ pub(super) fn members_of(release: Release, category: &str) -> Vec<&'static str> 
         return specs.map(|spec| spec.name).collect();
     }
     let is_member = |name: &&str| {
-        RecordedCommand::find(release, name).is_some_and(|it| it.is_in_category(category))
+        RecordedCommand::find(release, name).is_some_and(|command| command.is_in_category(category))
     };
     recorded_info::names(release).filter(is_member).collect()
 }
 
 pub(super) fn count(release: Release) -> Reply {
-    Reply::Int(match IS_RECORDED.is_in(release) {
-        true => recorded_info::names(release).filter(|name| !name.contains('|')).count() as i64,
-        false => lookup::baseline().count() as i64,
-    })
+    let count = if IS_RECORDED.is_in(release) {
+        recorded_info::names(release).filter(|name| !name.contains('|')).count()
+    } else {
+        lookup::baseline().count()
+    };
+    Reply::Int(count as i64)
 }
 
 /// Describes every command, for COMMAND and for COMMAND INFO without arguments.
@@ -80,46 +84,61 @@ pub(super) fn all(release: Release) -> Reply {
     /// repeats those sessions in every run.
     static BEFORE_7: LazyLock<Vec<Reply>> =
         LazyLock::new(|| lookup::baseline().map(describe).collect());
-    Reply::Array(match IS_RECORDED.is_in(release) {
-        true => recorded_info::describe_all(release),
-        false => BEFORE_7.clone(),
-    })
+
+    if IS_RECORDED.is_in(release) {
+        return Reply::Array(recorded_info::describe_all(release));
+    }
+    Reply::Array(BEFORE_7.clone())
 }
 
 /// Implements `COMMAND INFO [name …]`.
 pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     let release = call.release();
-    let known = |name: &Vec<u8>| match IS_RECORDED.is_in(release) {
-        true => recorded_info::describe(release, &text(name)),
-        false => lookup::find_in(name, release).map(describe),
-    };
-    match &call.args[2..] {
-        [] if IS_RECORDED.is_in(release) => all(release),
-        names => Reply::Array(names.iter().map(|name| known(name).unwrap_or(Reply::Nil)).collect()),
+    let names = &call.args[2..];
+    if names.is_empty() && IS_RECORDED.is_in(release) {
+        return all(release);
+    }
+
+    let entries = names.iter().map(|name| describe_by_name(release, name).unwrap_or(Reply::Nil));
+    Reply::Array(entries.collect())
+}
+
+fn describe_by_name(release: Release, name: &[u8]) -> Option<Reply> {
+    if IS_RECORDED.is_in(release) {
+        recorded_info::describe(release, &text(name))
+    } else {
+        lookup::find_in(name, release).map(describe)
     }
 }
 
 /// Implements `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
-    let names = || recorded_info::names(call.release());
-    let wanted: Vec<&str> = match call.args {
-        [_, _] => names().collect(),
-        [_, _, keyword, _, value] if is_keyword(keyword, "filterby") => {
-            if call.is(3, "pattern") {
-                let matches_pattern =
-                    |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
-                names().filter(matches_pattern).collect()
-            } else if call.is(3, "aclcat") {
-                members_of(call.release(), &text(value).to_lowercase())
-            } else if call.is(3, "module") {
-                Vec::new()
-            } else {
-                return Err(CommandError::SYNTAX);
-            }
+    let names = match &call.args[2..] {
+        [] => recorded_info::names(call.release()).collect(),
+        [option, filter, value] if is_keyword(option, "filterby") => {
+            filtered_names(call.release(), filter, value)?
         }
         _ => return Err(CommandError::SYNTAX),
     };
-    Ok(Reply::Array(wanted.into_iter().map(Reply::bulk).collect()))
+    Ok(Reply::Array(names.into_iter().map(Reply::bulk).collect()))
+}
+
+/// Returns the command names that `FILTERBY filter value` selects.
+fn filtered_names(
+    release: Release,
+    filter: &[u8],
+    value: &[u8],
+) -> Result<Vec<&'static str>, CommandError> {
+    if is_keyword(filter, "pattern") {
+        let names = recorded_info::names(release);
+        Ok(names.filter(|name| glob::matches_ignoring_case(value, name.as_bytes())).collect())
+    } else if is_keyword(filter, "aclcat") {
+        Ok(members_of(release, &text(value).to_lowercase()))
+    } else if is_keyword(filter, "module") {
+        Ok(Vec::new())
+    } else {
+        Err(CommandError::SYNTAX)
+    }
 }
 
 /// Implements `COMMAND GETKEYSANDFLAGS`, which lists each key with its access flags.
@@ -138,21 +157,31 @@ pub(super) fn key_flags<'a>(
     spec: &Spec,
     args: &'a [Vec<u8>],
 ) -> Vec<(&'a [u8], Vec<Reply>)> {
-    let has = |from: usize, word: &str| args.iter().skip(from).any(|arg| is_keyword(arg, word));
-    let variable: &[&str] = match spec.name {
-        "set" if has(3, "get") => &["RW", "access", "update"],
-        "set" => &["OW", "update"],
-        "bitfield" if has(2, "set") || has(2, "incrby") => &["RW", "access", "update"],
-        "bitfield" => &["RO", "access"],
-        _ => &[],
+    let flags_by_key_spec = match option_dependent_key_flags(spec, args) {
+        Some(flags) => vec![flags.iter().map(|flag| Reply::Status((*flag).to_owned())).collect()],
+        None => recorded(release, spec, args).map(RecordedCommand::key_flags).unwrap_or_default(),
     };
-    let by_spec = match variable {
-        [] => recorded(release, spec, args).map(RecordedCommand::key_flags).unwrap_or_default(),
-        flags => vec![flags.iter().map(|flag| Reply::Status((*flag).to_owned())).collect()],
-    };
+
     let positions: BTreeSet<usize> = spec.key_positions(args).collect();
-    let keys = positions.into_iter().filter_map(|at| args.get(at)).enumerate();
-    // The last key spec applies to all keys but the first.
-    let flags = |nth| if nth == 0 { by_spec.first() } else { by_spec.last() };
-    keys.map(|(nth, key)| (key.as_slice(), flags(nth).cloned().unwrap_or_default())).collect()
+    let mut keys = Vec::new();
+    for position in positions {
+        let Some(key) = args.get(position) else { continue };
+        // The last key spec applies to all keys but the first.
+        let flags =
+            if keys.is_empty() { flags_by_key_spec.first() } else { flags_by_key_spec.last() };
+        keys.push((key.as_slice(), flags.cloned().unwrap_or_default()));
+    }
+    keys
+}
+
+/// Returns the access flags of a command whose options decide whether it reads or writes its key.
+fn option_dependent_key_flags(spec: &Spec, args: &[Vec<u8>]) -> Option<&'static [&'static str]> {
+    let has = |from: usize, word: &str| args.iter().skip(from).any(|arg| is_keyword(arg, word));
+    match spec.name {
+        "set" if has(3, "get") => Some(&["RW", "access", "update"]),
+        "set" => Some(&["OW", "update"]),
+        "bitfield" if has(2, "set") || has(2, "incrby") => Some(&["RW", "access", "update"]),
+        "bitfield" => Some(&["RO", "access"]),
+        _ => None,
+    }
 }

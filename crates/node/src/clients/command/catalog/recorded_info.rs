@@ -34,7 +34,7 @@ fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)>
     let letter = RECORDING.get(release);
     TABLE.lines().filter_map(move |line| {
         let (versions, rest) = line.split_once(' ')?;
-        rest.split_once(' ').filter(|_| versions.contains(letter))
+        if versions.contains(letter) { rest.split_once(' ') } else { None }
     })
 }
 
@@ -45,7 +45,7 @@ pub(super) fn names(release: Release) -> impl Iterator<Item = &'static str> {
 
 /// Returns the COMMAND INFO entry for `name`, or `None` if the command does not exist in `release`.
 pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
-    let (name, fields) = lines(release).find(|(own, _)| own.eq_ignore_ascii_case(name))?;
+    let (name, fields) = lines(release).find(|(known, _)| known.eq_ignore_ascii_case(name))?;
     Some(description(release, name, fields, &subcommands(release)))
 }
 
@@ -92,7 +92,7 @@ impl RecordedCommand {
     /// Returns true if the `nth` list of the line contains `word` after `prefix`.
     fn lists(self, nth: usize, prefix: &str, word: &str) -> bool {
         let list = self.0.split(['[', ']']).nth(2 * nth + 1).unwrap_or_default();
-        list.split(' ').any(|own| own.strip_prefix(prefix) == Some(word))
+        list.split(' ').any(|item| item.strip_prefix(prefix) == Some(word))
     }
 
     /// Returns the access flags of each key spec.
@@ -134,11 +134,13 @@ fn subcommands(release: Release) -> SubcommandLines {
 fn description(release: Release, name: &str, fields: &str, subcommands: &SubcommandLines) -> Reply {
     let mut elements = vec![Reply::bulk(name)];
     elements.extend(list(&mut fields.chars().peekable(), false));
-    let own = subcommands.get(name).into_iter().flatten();
-    let own: Vec<Reply> =
-        own.map(|(sub, fields)| description(release, sub, fields, subcommands)).collect();
-    let is_set = own.is_empty() && !LISTS_NO_SUBCOMMANDS_AS_ARRAY.is_in(release);
-    elements.push(if is_set { Reply::Set(own) } else { Reply::Array(own) });
+
+    let mut nested = Vec::new();
+    for (subcommand, fields) in subcommands.get(name).into_iter().flatten() {
+        nested.push(description(release, subcommand, fields, subcommands));
+    }
+    let is_set = nested.is_empty() && !LISTS_NO_SUBCOMMANDS_AS_ARRAY.is_in(release);
+    elements.push(if is_set { Reply::Set(nested) } else { Reply::Array(nested) });
     Reply::Array(elements)
 }
 
@@ -146,46 +148,58 @@ fn description(release: Release, name: &str, fields: &str, subcommands: &Subcomm
 fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
     let mut elements = Vec::new();
     while let Some(character) = text.next() {
-        match character {
-            ' ' => {}
+        let element = match character {
+            ' ' => continue,
             ']' => break,
-            // Top-level lists become sets. Nested lists are key specs and become maps. The
-            // exception is a key spec's `flags` list, which is also a set.
-            '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
-                elements.push(Reply::Map(list(text, true)));
+            '[' => {
+                // Top-level lists become sets. Nested lists are key specs and become maps. The
+                // exception is a key spec's `flags` list, which is also a set.
+                let is_map = is_nested && elements.last() != Some(&Reply::bulk("flags"));
+                let items = list(text, true);
+                if is_map { Reply::Map(items) } else { Reply::Set(items) }
             }
-            '[' => elements.push(Reply::Set(list(text, true))),
-            '(' => elements.push(index_key_spec(text)),
-            '"' => elements
-                .push(Reply::bulk(text.by_ref().take_while(|c| *c != '"').collect::<String>())),
-            first => {
-                let mut word = String::from(first);
-                while let Some(next) = text.next_if(|c| !matches!(c, ' ' | ']' | ';' | ')')) {
-                    word.push(next);
-                }
-                elements.push(match (word.strip_prefix('+'), word.parse()) {
-                    (Some(status), _) => Reply::Status(status.to_owned()),
-                    (None, Ok(number)) => Reply::Int(number),
-                    (None, Err(_)) => Reply::bulk(word),
-                });
-            }
-        }
+            '(' => index_key_spec(text),
+            '"' => Reply::bulk(read_until(text, '"')),
+            first => parse_word(first, text),
+        };
+        elements.push(element);
     }
     elements
 }
 
+/// Parses a `+status`, an integer or an unquoted string whose first character has been consumed.
+fn parse_word(first: char, text: &mut Peekable<Chars<'_>>) -> Reply {
+    let mut word = String::from(first);
+    while let Some(next) = text.next_if(|c| !matches!(c, ' ' | ']' | ';' | ')')) {
+        word.push(next);
+    }
+
+    if let Some(status) = word.strip_prefix('+') {
+        return Reply::Status(status.to_owned());
+    }
+    match word.parse() {
+        Ok(number) => Reply::Int(number),
+        Err(_) => Reply::bulk(word),
+    }
+}
+
+/// Returns the text before `delimiter`, and consumes both.
+fn read_until(text: &mut Peekable<Chars<'_>>, delimiter: char) -> String {
+    text.take_while(|&character| character != delimiter).collect()
+}
+
 /// Parses an index-based key spec such as `(+RO +access;1 0 1 0)`.
 fn index_key_spec(text: &mut Peekable<Chars<'_>>) -> Reply {
-    let mut part = |end: char| text.by_ref().take_while(|c| *c != end).collect::<String>();
-    let (flags, numbers) = (part(';'), part(')'));
-    let flags = list(&mut flags.chars().peekable(), true);
-    let numbers = list(&mut numbers.chars().peekable(), true);
-    let fields = |names: &[&str], values: Vec<Reply>| Reply::map(names.iter().copied().zip(values));
-    let spec = |kind: &str, spec: Reply| fields(&["type", "spec"], vec![Reply::bulk(kind), spec]);
-    let begin = fields(&["index"], numbers[..1].to_vec());
-    let find = fields(&["lastkey", "keystep", "limit"], numbers[1..].to_vec());
-    let found = vec![Reply::Set(flags), spec("index", begin), spec("range", find)];
-    fields(&["flags", "begin_search", "find_keys"], found)
+    let flags = list(&mut read_until(text, ';').chars().peekable(), true);
+    let mut numbers = list(&mut read_until(text, ')').chars().peekable(), true);
+
+    let index = Reply::map([("index", numbers.remove(0))]);
+    let range = Reply::map(["lastkey", "keystep", "limit"].into_iter().zip(numbers));
+    Reply::map([
+        ("flags", Reply::Set(flags)),
+        ("begin_search", Reply::map([("type", Reply::bulk("index")), ("spec", index)])),
+        ("find_keys", Reply::map([("type", Reply::bulk("range")), ("spec", range)])),
+    ])
 }
 
 #[cfg(test)]
