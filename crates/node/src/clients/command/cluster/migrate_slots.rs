@@ -17,27 +17,33 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if let Some(obstacle) = call.node.migration_precondition_error() {
         return refuse(obstacle);
     }
-    let mut moves: Vec<(SlotSet, PeerIx)> = Vec::new();
-    let mut at = 2;
-    while at < call.args.len() {
-        if !call.is(at, "slotsrange") {
+
+    let mut migrations: Vec<(SlotSet, PeerIx)> = Vec::new();
+    let mut index = 2;
+    while index < call.args.len() {
+        if !call.is(index, "slotsrange") {
             return Err(CommandError::SYNTAX);
         }
-        let (moved, next) = ranges(call, at + 1)?;
-        if let Some(slot) = call.node.slot_migration.exported_slot(&moved) {
+        let (slots, after_ranges) = ranges(call, index + 1)?;
+        index = after_ranges;
+
+        if let Some(slot) = call.node.slot_migration.exported_slot(&slots) {
             return refuse(format_args!("I am already migrating slot {slot}."));
         }
-        let is_taken = |slot: Slot| moves.iter().any(|(taken, _)| taken.contains(slot));
-        if moved.iter().any(is_taken) {
-            return refuse("Slot ranges in migrations overlap");
+        for (earlier, _) in &migrations {
+            if slots.iter().any(|slot| earlier.contains(slot)) {
+                return refuse("Slot ranges in migrations overlap");
+            }
         }
-        if next + 1 >= call.args.len() || !call.is(next, "node") {
+
+        if index + 1 >= call.args.len() || !call.is(index, "node") {
             return Err(CommandError::SYNTAX);
         }
-        moves.push((moved, target(call, next + 1)?));
-        at = next + 2;
+        migrations.push((slots, target(call, index + 1)?));
+        index += 2;
     }
-    call.node.export_slots(call.ctx, moves);
+
+    call.node.export_slots(call.ctx, migrations);
     Ok(Reply::ok())
 }
 
@@ -47,26 +53,21 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
     let mut all = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
     let mut owner = None;
-    let mut at = from;
-    while at < call.args.len() && number::parse(call.arg(at)).is_some() {
-        let first = slots::parse(call.arg(at))?;
-        if at + 1 >= call.args.len() {
-            return refuse("No end slot for final slot range");
-        }
-        let last = slots::parse(call.arg(at + 1))?;
-        if first > last {
-            return refuse(format_args!(
-                "Start slot number {first} is greater than end slot number {last}."
-            ));
-        }
-        for ((first, _), range_owner) in call.node.bus.slots.parts((first, last)) {
-            let Some(range_owner) = range_owner else {
-                return refuse(format_args!("Slot {first} has no node served."));
-            };
-            if *owner.get_or_insert(range_owner) != range_owner {
+    let mut index = from;
+    while index < call.args.len() && number::parse(call.arg(index)).is_some() {
+        let (first, last) = parse_range(call, index)?;
+
+        // All slots must have the same owner.
+        for ((slot, _), slot_owner) in call.node.bus.slots.parts((first, last)) {
+            if slot_owner.is_none() {
+                return refuse(format_args!("Slot {slot} has no node served."));
+            }
+            if owner.is_some() && owner != slot_owner {
                 return refuse("Requested slots span multiple shards");
             }
+            owner = slot_owner;
         }
+
         if let Some((low, high)) = runs.iter().find(|(low, high)| first <= *high && *low <= last) {
             return refuse(format_args!(
                 "Slot range {first}-{last} overlaps with previous range {low}-{high}."
@@ -74,15 +75,31 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
         }
         runs.push((first, last));
         all.insert_run(first, last);
-        at += 2;
+        index += 2;
     }
+
     match owner {
         None => refuse("No slot ranges specified"),
         Some(owner) if owner != call.node.bus.myself => {
             refuse("Slots are not served by this node.")
         }
-        Some(_) => Ok((all, at)),
+        Some(_) => Ok((all, index)),
     }
+}
+
+/// Parses the start slot at `index` and the end slot after it.
+fn parse_range(call: &CommandCall<'_, '_>, index: usize) -> Result<(Slot, Slot), CommandError> {
+    let first = slots::parse(call.arg(index))?;
+    let Some(last) = call.args.get(index + 1) else {
+        return refuse("No end slot for final slot range");
+    };
+    let last = slots::parse(last)?;
+    if first > last {
+        return refuse(format_args!(
+            "Start slot number {first} is greater than end slot number {last}."
+        ));
+    }
+    Ok((first, last))
 }
 
 fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
@@ -98,8 +115,6 @@ fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError>
 }
 
 pub(super) fn cancel(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    match call.node.cancel_jobs(call.ctx) {
-        true => Ok(Reply::ok()),
-        false => refuse("No migrations ongoing"),
-    }
+    let has_cancelled = call.node.cancel_jobs(call.ctx);
+    if has_cancelled { Ok(Reply::ok()) } else { refuse("No migrations ongoing") }
 }

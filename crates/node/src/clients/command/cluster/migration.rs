@@ -15,22 +15,21 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() < 4 {
         return Err(ARITY);
     }
+
     if call.is(2, "import") {
         let slots = ranges(&call.args[3..])?;
-        let started = call.node.import_slots(call.ctx, slots);
-        return started
-            .map(|id| Reply::bulk(id.to_string()))
-            .map_err(|why| CommandError::err(format_args!("{why}")));
+        let id = call.node.import_slots(call.ctx, slots).map_err(CommandError::err)?;
+        Ok(Reply::bulk(id.to_string()))
+    } else if call.is(2, "status") {
+        let id = parse_task_id(call)?;
+        Ok(call.node.slot_migration.migration_status(call.ctx, id.as_deref()))
+    } else if call.is(2, "cancel") {
+        let id = parse_task_id(call)?;
+        let cancelled = call.node.cancel_migrations(call.ctx, id.as_deref());
+        Ok(Reply::Int(cancelled))
+    } else {
+        Err(UNKNOWN)
     }
-    let shows = call.is(2, "status");
-    if !shows && !call.is(2, "cancel") {
-        return Err(UNKNOWN);
-    }
-    let id = parse_task_id(call)?;
-    Ok(match shows {
-        true => call.node.slot_migration.migration_status(call.ctx, id.as_deref()),
-        false => Reply::Int(call.node.cancel_migrations(call.ctx, id.as_deref())),
-    })
 }
 
 /// Parses `ID id` or `ALL`. Returns `None` for `ALL`.

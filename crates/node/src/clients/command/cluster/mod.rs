@@ -33,16 +33,17 @@ pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if matches!(&*subcommand, "addslots" | "addslotsrange" | "setslot" | "bumpepoch") {
         call.ctx.out.notice(Notice::ClaimChanged);
     }
-    if !call.ctx.out.beliefs {
-        return execute(call, &subcommand);
+
+    // Observers of the cluster state are notified of an admin command, and again if it succeeds.
+    let observed = if call.ctx.out.beliefs { admin_command(call) } else { None };
+    let Some(command) = observed else { return execute(call, &subcommand) };
+
+    call.ctx.out.view_notice(|| Notice::Ordered(command));
+    let reply = execute(call, &subcommand)?;
+    if reply.error().is_none() {
+        call.ctx.out.view_notice(|| Notice::Obeyed(command));
     }
-    let order = order(call);
-    order.into_iter().for_each(|order| call.ctx.out.view_notice(|| Notice::Ordered(order)));
-    let answer = execute(call, &subcommand);
-    let is_refused = answer.as_ref().map_or(true, |reply| reply.error().is_some());
-    let done = order.filter(|_| !is_refused);
-    done.into_iter().for_each(|order| call.ctx.out.view_notice(|| Notice::Obeyed(order)));
-    answer
+    Ok(reply)
 }
 
 fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
@@ -94,7 +95,7 @@ fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
 
 /// Converts a subcommand to an `AdminCommand` for the event log. Returns `None` if the subcommand
 /// does not change cluster state.
-fn order(call: &CommandCall<'_, '_>) -> Option<AdminCommand> {
+fn admin_command(call: &CommandCall<'_, '_>) -> Option<AdminCommand> {
     let table = &call.node.bus.table;
     AdminCommand::parse(call.args, |id| table.find_id(call.ctx.ids, id).map(|ix| table.node(ix)))
 }

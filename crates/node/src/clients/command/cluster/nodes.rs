@@ -21,25 +21,21 @@ const REPLICATE_IS_IDEMPOTENT: Since = Since::valkey(8, 0);
 
 /// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let protocol = if MEET_ERRORS_OMIT_TCP.is_in(call.release()) { "" } else { "TCP " };
-    let number = |at: usize, which: &str| {
-        let argument = call.arg(at);
-        number::parse(argument).ok_or_else(|| {
-            let argument = text(argument);
-            CommandError::err(format_args!("Invalid {protocol}{which} port specified: {argument}"))
-        })
+    let checks_ports = MEET_CHECKS_PORTS.is_in(call.release());
+    let port = parse_port(call, call.arg(3), "base")?;
+    if checks_ports && valid_port(port).is_none() {
+        return Err(CommandError::fixed("ERR Port number is out of range"));
+    }
+
+    let bus_port = match call.args.get(4) {
+        Some(argument) => parse_port(call, argument, "bus")?,
+        None => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
-    let in_range = |port: i64, error: &'static str| {
-        let is_refused = MEET_CHECKS_PORTS.is_in(call.release()) && !(1..=65_535).contains(&port);
-        if is_refused { Err(CommandError::fixed(error)) } else { Ok(port) }
-    };
-    let port = in_range(number(3, "base")?, "ERR Port number is out of range")?;
-    let cport = match call.args.len() {
-        5 => number(4, "bus")?,
-        _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
-    };
-    let cport = in_range(cport, "ERR Cluster bus port number is out of range")?;
-    let Some(to) = endpoint(&text(call.arg(2)), port, cport) else {
+    if checks_ports && valid_port(bus_port).is_none() {
+        return Err(CommandError::fixed("ERR Cluster bus port number is out of range"));
+    }
+
+    let Some(to) = endpoint(&text(call.arg(2)), port, bus_port) else {
         return Err(CommandError::err(format_args!(
             "Invalid node address specified: {}:{}",
             text(call.arg(2)),
@@ -52,9 +48,25 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Returns the endpoint if `ip` is a literal IP address and both ports are valid.
 fn endpoint(ip: &str, port: i64, cport: i64) -> Option<Endpoint> {
-    let usable = |port| u16::try_from(port).ok().filter(|&port| port != 0);
     let ip: IpAddr = ip.parse().ok()?;
-    Some(Endpoint { ip: Some(ip), port: usable(port)?, cport: usable(cport)?, pport: 0 })
+    Some(Endpoint { ip: Some(ip), port: valid_port(port)?, cport: valid_port(cport)?, pport: 0 })
+}
+
+/// Parses a port of CLUSTER MEET without checking its range. `kind` names the port in the error.
+fn parse_port(
+    call: &CommandCall<'_, '_>,
+    argument: &[u8],
+    kind: &str,
+) -> Result<i64, CommandError> {
+    number::parse(argument).ok_or_else(|| {
+        let protocol = if MEET_ERRORS_OMIT_TCP.is_in(call.release()) { "" } else { "TCP " };
+        let argument = text(argument);
+        CommandError::err(format_args!("Invalid {protocol}{kind} port specified: {argument}"))
+    })
+}
+
+fn valid_port(port: i64) -> Option<u16> {
+    u16::try_from(port).ok().filter(|&port| port != 0)
 }
 
 /// Implements `CLUSTER BUMPEPOCH` (§9.10).
@@ -76,6 +88,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if find(call, 2).is_none() && is_already_forgotten(call) {
         return Ok(Reply::ok());
     }
+
     let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
@@ -84,6 +97,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if bus.my_master() == Some(node) {
         return Err(CommandError::fixed("ERR Can't forget my master!"));
     }
+
     if bus.rules.version.has(Rule::OwnersAreNotForgotten) {
         if bus.owns_slots(node) {
             return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
@@ -95,6 +109,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
             ));
         }
     }
+
     call.node.cancel_migration_with(call.ctx, call.node.bus.table.node(node));
     let client = call.node.requester();
     call.node.with_bus(call.ctx, |bus, ctx| bus.forget(ctx, node, &client));
@@ -104,10 +119,17 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Returns true if the ID is blacklisted in a version that gossips FORGET. The gossip may arrive
 /// before a script that sends the command to every node, so those versions reply OK.
 fn is_already_forgotten(call: &mut CommandCall<'_, '_>) -> bool {
-    let (id, now) = (NodeId::from_argument(call.arg(2)), call.node.unix_now());
-    let (bus, ids) = (&mut call.node.bus, &call.ctx.ids);
-    let node = bus.blacklist.keys().copied().find(|&node| Some(ids.id(node)) == id);
-    bus.rules.version.has(Rule::ForgetTravels) && node.is_some_and(|it| bus.blacklisted(it, now))
+    if !call.node.bus.rules.version.has(Rule::ForgetTravels) {
+        return false;
+    }
+    let Some(id) = NodeId::from_argument(call.arg(2)) else { return false };
+
+    let now = call.node.unix_now();
+    let bus = &mut call.node.bus;
+    let Some(&node) = bus.blacklist.keys().find(|&&node| call.ctx.ids.id(node) == id) else {
+        return false;
+    };
+    bus.blacklisted(node, now)
 }
 
 /// Implements `CLUSTER REPLICATE id` (§9.18).
@@ -120,12 +142,14 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if bus.table.flags(master).is_replica() {
         return Err(CommandError::fixed("ERR I can only replicate a master, not a replica."));
     }
+
     let slots = bus.table.peer(bus.myself).slot_count;
     if bus.is_master() && (slots != 0 || call.node.keys.total_len() > 0) {
         return Err(CommandError::fixed(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
     }
+
     if bus.my_master() == Some(master) && REPLICATE_IS_IDEMPOTENT.is_in(call.release()) {
         return Ok(Reply::ok());
     }
@@ -149,13 +173,17 @@ pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult 
 /// Implements `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15).
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut mode = FailoverMode::Agreed;
-    for at in 2..call.args.len() {
-        mode = match mode {
-            _ if call.is(at, "takeover") => FailoverMode::Takeover,
-            _ if !call.is(at, "force") => return Err(CommandError::SYNTAX),
-            FailoverMode::Agreed => FailoverMode::Force,
-            stronger => stronger,
-        };
+    for index in 2..call.args.len() {
+        if call.is(index, "takeover") {
+            mode = FailoverMode::Takeover;
+        } else if call.is(index, "force") {
+            // TAKEOVER takes precedence, regardless of the order.
+            if mode == FailoverMode::Agreed {
+                mode = FailoverMode::Force;
+            }
+        } else {
+            return Err(CommandError::SYNTAX);
+        }
     }
     start_failover(call, mode)
 }
@@ -188,6 +216,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
         let text = format_args!("Invalid config epoch specified: {number}");
         return Err(CommandError::err(text));
     };
+
     let bus = &call.node.bus;
     if bus.table.len() > 1 {
         return Err(CommandError::fixed(
@@ -198,6 +227,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
     if bus.table.peer(bus.myself).config_epoch != Epoch(0) {
         return Err(CommandError::fixed("ERR Node config epoch is already non-zero"));
     }
+
     call.node.with_bus(call.ctx, |bus, ctx| bus.assign_epoch(ctx, epoch));
     Ok(Reply::ok())
 }

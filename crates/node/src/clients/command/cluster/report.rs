@@ -57,6 +57,7 @@ fn is_usable(call: &CommandCall<'_, '_>, replica: PeerIx) -> bool {
         && (!HIDES_EMPTY_REPLICAS.is_in(call.release()) || shards::offset(call, replica) != 0)
 }
 
+/// Describes a node for CLUSTER SLOTS: its preferred endpoint, port, ID and metadata.
 fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     let endpoint = call.ctx.ids.endpoint(call.node.bus.table.endpoint(node));
     let preferred = EndpointKind::preferred(&call.node.config);
@@ -66,49 +67,57 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     };
     let mut fields = vec![name, Reply::Int(endpoint.port.into()), Reply::bulk(id(call, node))];
     if SLOTS_HAVE_METADATA.is_in(call.release()) {
-        let mut others = Vec::new();
-        if preferred != EndpointKind::Ip {
-            others.push(("ip", Reply::bulk(endpoint.ip_text())));
-        }
-        if let Some(name) = call.node.bus.host_name(node)
-            && preferred != EndpointKind::HostName
-        {
-            others.push(("hostname", Reply::bulk(name)));
-        }
-        let zone = call.node.bus.availability_zone(node);
-        others.extend(zone.map(|zone| ("availability-zone", Reply::bulk(zone))));
-        fields.push(Reply::map(others));
+        fields.push(metadata(call, node, preferred));
     }
     Reply::Array(fields)
+}
+
+/// Returns a node's endpoints other than the preferred one, and its availability zone.
+fn metadata(call: &CommandCall<'_, '_>, node: PeerIx, preferred: EndpointKind) -> Reply {
+    let mut fields = Vec::new();
+    if preferred != EndpointKind::Ip {
+        fields.push(("ip", Reply::bulk(EndpointKind::Ip.name(call.node, call.ctx, node))));
+    }
+    if let Some(name) = call.node.bus.host_name(node)
+        && preferred != EndpointKind::HostName
+    {
+        fields.push(("hostname", Reply::bulk(name)));
+    }
+    if let Some(zone) = call.node.bus.availability_zone(node) {
+        fields.push(("availability-zone", Reply::bulk(zone)));
+    }
+    Reply::map(fields)
 }
 
 /// Implements CLUSTER LINKS (Redis 7.0). Inbound links are not tracked per peer, so each one
 /// reports the creation time of the matching outbound link.
 pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    /// The size of an empty send queue in bytes, as reported by Redis 7.2 and later.
-    const EMPTY_QUEUE: i64 = 48;
-    let queue = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
     let table = &call.node.bus.table;
-    // In a pre-formed cluster, use the process start time as the link creation time.
-    let started = call.node.process.started;
-    let link = |node, direction| {
-        Reply::map(vec![
-            ("direction", Reply::bulk(direction)),
-            ("node", Reply::bulk(id(call, node))),
-            ("create-time", Reply::Int(table.peer(node).link_ctime.max(started).0)),
-            ("events", Reply::bulk("r")),
-            ("send-buffer-allocated", Reply::Int(queue)),
-            ("send-buffer-used", Reply::Int(queue)),
-        ])
-    };
     let mut links = Vec::new();
     for &node in table.order().iter().filter(|&&node| table.link(node).is_some()) {
-        links.push(link(node, "to"));
+        links.push(describe_link(call, node, "to"));
         if !table.peer(node).data_received.is_never() {
-            links.push(link(node, "from"));
+            links.push(describe_link(call, node, "from"));
         }
     }
     Ok(Reply::Array(links))
+}
+
+fn describe_link(call: &CommandCall<'_, '_>, node: PeerIx, direction: &str) -> Reply {
+    /// The size of an empty send queue in bytes, as reported by Redis 7.2 and later.
+    const EMPTY_QUEUE: i64 = 48;
+
+    let queue_bytes = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
+    // In a pre-formed cluster, use the process start time as the link creation time.
+    let created = call.node.bus.table.peer(node).link_ctime.max(call.node.process.started);
+    Reply::map([
+        ("direction", Reply::bulk(direction)),
+        ("node", Reply::bulk(id(call, node))),
+        ("create-time", Reply::Int(created.0)),
+        ("events", Reply::bulk("r")),
+        ("send-buffer-allocated", Reply::Int(queue_bytes)),
+        ("send-buffer-used", Reply::Int(queue_bytes)),
+    ])
 }
 
 /// Implements `CLUSTER REPLICAS id` (§9.19).

@@ -30,6 +30,10 @@ const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
 /// The default time to wait for replicas when SETSLOT has no TIMEOUT option.
 const DEFAULT_TIMEOUT: Millis = Millis(2_000);
 
+const INVALID_ACTION: CommandError = CommandError::fixed(
+    "ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP",
+);
+
 /// A validated SETSLOT command.
 struct SetSlot {
     slot: Slot,
@@ -43,26 +47,41 @@ struct SetSlot {
 pub(in crate::clients::command) fn replicate_setslot_first(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
-    let node = &*call.node;
-    let must_wait = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
-        && node.bus.rules.version.has(Rule::SetslotWaitsForReplicas)
-        && call.args.len() >= 4
-        && call.is(1, "setslot")
-        && node.bus.is_master()
-        && !node.bus.table.replicas(node.bus.myself).is_empty()
-        && node.replication.online().next().is_some()
-        && !node.clients.get(call.client)?.is_acknowledged;
-    let SetSlot { until, .. } = must_wait.then(|| check(call).ok())??;
+    if !must_wait_for_replicas(call) {
+        return None;
+    }
+    // An invalid command runs immediately, and reports its error then.
+    let SetSlot { until, .. } = check(call).ok()?;
     if call.in_exec {
         return Some(crash_in_transaction(call));
     }
+
     let command = args(call.args);
     call.node.propagate_to_replicas(call.ctx, command.clone());
     call.node.replication.acks_wanted = true;
+
     let offset = call.node.replication.history.offset;
     let replicas = call.node.replication.online().count() as i64;
     let awaited = Acknowledgements { until, offset, replicas };
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
+}
+
+/// Returns true for a SETSLOT that online replicas have yet to acknowledge.
+fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
+    let bus = &call.node.bus;
+    let version = &bus.rules.version;
+    if !version.has(Rule::ReplicasKnowOpenSlots) || !version.has(Rule::SetslotWaitsForReplicas) {
+        return false;
+    }
+    if call.args.len() < 4 || !call.is(1, "setslot") {
+        return false;
+    }
+
+    let has_online_replica = bus.is_master()
+        && !bus.table.replicas(bus.myself).is_empty()
+        && call.node.replication.online().next().is_some();
+    has_online_replica
+        && call.node.clients.get(call.client).is_some_and(|client| !client.is_acknowledged)
 }
 
 /// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
@@ -97,34 +116,50 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     if let Some(obstacle) = call.node.setslot_job_conflict() {
         return Err(CommandError::err(obstacle));
     }
+
     let slot = slots::parse(call.arg(2))?;
-    if let Some(obstacle) = call.node.setslot_conflict(slot).filter(|_| bus.is_master()) {
-        return Err(CommandError::err(format_args!("{obstacle}")));
+    if let Some(obstacle) = call.node.setslot_conflict(slot)
+        && bus.is_master()
+    {
+        return Err(CommandError::err(obstacle));
     }
-    let has_options = TAKES_TIMEOUT.is_in(call.release());
-    let has = |words: usize| call.args.len() == words || has_options && call.args.len() > words;
-    let is_mine = bus.slots.owner(slot) == Some(bus.myself);
-    let (action, words) = if call.is(3, "migrating") && has(5) {
-        if bus.is_master() && !is_mine {
+
+    // Every action except STABLE is followed by a node ID.
+    let required_args = if call.is(3, "stable") { 4 } else { 5 };
+    let has_options = call.args.len() > required_args && TAKES_TIMEOUT.is_in(call.release());
+    if call.args.len() != required_args && !has_options {
+        return Err(INVALID_ACTION);
+    }
+
+    let action = parse_action(call, slot)?;
+    let until = time_limit(call, required_args)?;
+    Ok(SetSlot { slot, action, until })
+}
+
+/// Parses the action of SETSLOT, and checks that it is possible for `slot`.
+fn parse_action(call: &CommandCall<'_, '_>, slot: Slot) -> Result<SlotAction, CommandError> {
+    let bus = &call.node.bus;
+    let is_owner = bus.slots.owner(slot) == Some(bus.myself);
+
+    if call.is(3, "migrating") {
+        if bus.is_master() && !is_owner {
             return Err(CommandError::err(format_args!("I'm not the owner of hash slot {slot}")));
         }
-        (SlotAction::MigrateTo(other_side(call)?), 5)
-    } else if call.is(3, "importing") && has(5) {
-        if is_mine {
-            let text = format_args!("I'm already the owner of hash slot {slot}");
-            return Err(CommandError::err(text));
+        Ok(SlotAction::MigrateTo(other_side(call)?))
+    } else if call.is(3, "importing") {
+        if is_owner {
+            return Err(CommandError::err(format_args!(
+                "I'm already the owner of hash slot {slot}"
+            )));
         }
-        (SlotAction::ImportFrom(other_side(call)?), 5)
-    } else if call.is(3, "stable") && has(4) {
-        (SlotAction::Close, 4)
-    } else if call.is(3, "node") && has(5) {
-        (SlotAction::AssignTo(new_owner(call, slot)?), 5)
+        Ok(SlotAction::ImportFrom(other_side(call)?))
+    } else if call.is(3, "stable") {
+        Ok(SlotAction::Close)
+    } else if call.is(3, "node") {
+        Ok(SlotAction::AssignTo(new_owner(call, slot)?))
     } else {
-        return Err(CommandError::fixed(
-            "ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP",
-        ));
-    };
-    Ok(SetSlot { slot, action, until: time_limit(call, words)? })
+        Err(INVALID_ACTION)
+    }
 }
 
 /// Parses the TIMEOUT option from the arguments starting at `first`. Like Valkey, this ignores any
@@ -170,10 +205,9 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
     {
         return Err(CommandError::fixed("ERR Can't move a slot while most masters are silent"));
     }
-    if to == bus.myself {
-        return Ok(to);
-    }
-    if bus.slots.owner(slot) == Some(bus.myself) && call.node.keys.total_in_slot(slot) > 0 {
+
+    let gives_slot_away = to != bus.myself && bus.slots.owner(slot) == Some(bus.myself);
+    if gives_slot_away && call.node.keys.total_in_slot(slot) > 0 {
         return Err(CommandError::err(format_args!(
             "Can't assign hashslot {slot} to a different node while I still hold keys for this \
              hash slot."

@@ -26,27 +26,32 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
 /// Within a shard, the node that created the shard comes first.
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
-    let table = &bus.table;
     if !bus.rules.version.has_shards() {
-        let masters = table.order().iter().filter(|&&node| !table.flags(node).is_replica());
-        let with_replicas = |&master: &PeerIx| {
-            std::iter::once(master).chain(table.replicas(master).iter().copied()).collect()
-        };
-        return masters.map(with_replicas).collect();
+        return members_by_master(call);
     }
-    let founder = |node: PeerIx| bus.shard_founder(node);
+
     let mut shards: Vec<Vec<PeerIx>> = Vec::new();
-    for &node in table.order() {
-        if table.flags(node).any(Flags::HANDSHAKE) || !bus.is_listed_in_shard(node) {
+    for &node in bus.table.order() {
+        if bus.table.flags(node).any(Flags::HANDSHAKE) || !bus.is_listed_in_shard(node) {
             continue;
         }
-        match shards.iter_mut().find(|nodes| founder(nodes[0]) == founder(node)) {
-            Some(nodes) if founder(node) == table.node(node) => nodes.insert(0, node),
-            Some(nodes) => nodes.push(node),
+
+        let founder = bus.shard_founder(node);
+        let is_founder = founder == bus.table.node(node);
+        match shards.iter_mut().find(|shard| bus.shard_founder(shard[0]) == founder) {
+            Some(shard) if is_founder => shard.insert(0, node),
+            Some(shard) => shard.push(node),
             None => shards.push(vec![node]),
         }
     }
     shards
+}
+
+/// Groups each master with its replicas, for versions without shard IDs.
+fn members_by_master(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
+    let table = &call.node.bus.table;
+    let masters = table.order().iter().filter(|&&node| !table.flags(node).is_replica());
+    masters.map(|&master| [&[master], table.replicas(master)].concat()).collect()
 }
 
 /// Returns the node whose slots are shown for a shard. After a failover, Redis 7.2 picks the failed
@@ -63,53 +68,64 @@ fn slot_holder(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerIx> {
 }
 
 fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
-    let (holder, first) = (slot_holder(call, nodes), nodes[0]);
+    let holder = slot_holder(call, nodes);
     let runs = call.node.bus.slots.runs().filter(|(.., owner)| Some(*owner) == holder);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
-    let nodes = nodes.iter().map(|&node| member(call, node)).collect();
-    let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(nodes))];
+    let members = nodes.iter().map(|&node| member(call, node)).collect();
+
+    let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(members))];
     if SHOWS_SHARD_ID.is_in(call.release()) {
-        fields.push(("id", Reply::bulk(shard_id(call, first))));
+        fields.push(("id", Reply::bulk(shard_id(call, nodes[0]))));
     }
     Reply::map(fields)
 }
 
+/// Describes one node of a shard.
 fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     let table = &call.node.bus.table;
     let endpoint = call.ctx.ids.endpoint(table.endpoint(node));
-    let (flags, offset) = (table.flags(node), offset(call, node));
-    let health = match flags {
-        _ if flags.any(Flags::FAIL) => "fail",
-        _ if flags.is_replica() && offset == 0 => "loading",
-        _ => "online",
+    let flags = table.flags(node);
+    let offset = offset(call, node);
+    let health = if flags.any(Flags::FAIL) {
+        "fail"
+    } else if flags.is_replica() && offset == 0 {
+        "loading"
+    } else {
+        "online"
     };
     let preferred = EndpointKind::preferred(&call.node.config).name(call.node, call.ctx, node);
+
     let mut fields = vec![
         ("id", Reply::bulk(id(call, node))),
         ("port", Reply::Int(endpoint.port.into())),
         ("ip", Reply::bulk(endpoint.ip_text())),
         ("endpoint", Reply::bulk(preferred)),
     ];
-    fields.extend(call.node.bus.host_name(node).map(|name| ("hostname", Reply::bulk(name))));
+    if let Some(name) = call.node.bus.host_name(node) {
+        fields.push(("hostname", Reply::bulk(name)));
+    }
     fields.extend([
         ("role", Reply::bulk(if flags.is_replica() { "replica" } else { "master" })),
         ("replication-offset", Reply::Int(offset as i64)),
         ("health", Reply::bulk(health)),
     ]);
-    let zone = call.node.bus.availability_zone(node);
-    fields.extend(zone.map(|zone| ("availability-zone", Reply::bulk(zone))));
+    if let Some(zone) = call.node.bus.availability_zone(node) {
+        fields.push(("availability-zone", Reply::bulk(zone)));
+    }
     Reply::map(fields)
 }
 
 /// Returns a node's replication offset. For a peer, this is the offset it last announced on the
 /// bus.
 pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
-    let (bus, replication) = (&call.node.bus, &call.node.replication);
-    match node == bus.myself {
-        false => bus.table.peer(node).repl_offset,
-        true if bus.is_master() => replication.history.offset,
-        true => replication.processed_offset(),
+    let bus = &call.node.bus;
+    if node != bus.myself {
+        bus.table.peer(node).repl_offset
+    } else if bus.is_master() {
+        call.node.replication.history.offset
+    } else {
+        call.node.replication.processed_offset()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::clients::command::cluster::slots;
-use crate::clients::command::error::{CommandResult, integer};
+use crate::clients::command::error::{CommandResult, integer, keyword};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -21,7 +21,8 @@ pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
-    let (first, last) = (slots::parse(call.arg(3))?, slots::parse(call.arg(4))?);
+    let first = slots::parse(call.arg(3))?;
+    let last = slots::parse(call.arg(4))?;
     if first > last {
         return Err(CommandError::err(format_args!(
             "Start slot number {first} is greater than end slot number {last}"
@@ -32,17 +33,19 @@ fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
-    let metric = metrics(call).into_iter().find(|metric| call.is(3, metric));
-    let unknown = CommandError::fixed("ERR Unrecognized sort metric for ORDERBY.");
-    let metric = metric.ok_or(unknown)?;
-    let order = SlotOrder::read(call)?;
-    let value = |slot: &Slot| value(call, *slot, metric);
+    let Some(metric) = metrics(call).into_iter().find(|metric| call.is(3, metric)) else {
+        return Err(CommandError::fixed("ERR Unrecognized sort metric for ORDERBY."));
+    };
+    let order = SlotOrder::parse(call)?;
+
     let mut slots = shard_slots(call);
-    match order.ascending {
-        true => slots.sort_by_key(value),
-        false => slots.sort_by_key(|slot| Reverse(value(slot))),
+    if order.ascending {
+        slots.sort_by_key(|&slot| value(call, slot, metric));
+    } else {
+        slots.sort_by_key(|&slot| Reverse(value(call, slot, metric)));
     }
-    Ok(Reply::Array(slots.into_iter().take(order.limit).map(|slot| describe(call, slot)).collect()))
+    slots.truncate(order.limit);
+    Ok(Reply::Array(slots.into_iter().map(|slot| describe(call, slot)).collect()))
 }
 
 /// The LIMIT and ASC/DESC options of ORDERBY.
@@ -52,33 +55,43 @@ struct SlotOrder {
 }
 
 impl SlotOrder {
-    fn read(call: &CommandCall<'_, '_>) -> Result<SlotOrder, CommandError> {
-        let (mut limit, mut ascending) = (None, None);
-        let mut at = 4;
-        while at < call.args.len() {
-            let is_duplicate;
-            if call.is(at, "limit") && at + 1 < call.args.len() {
-                let count = integer(call.arg(at + 1)).ok();
-                let count = count.filter(|count| (1..=i64::from(SLOTS)).contains(count));
-                let count = count.ok_or(CommandError::fixed(
-                    "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).",
-                ))?;
-                is_duplicate = limit.replace(count as usize).is_some();
-                at += 1;
-            } else if call.is(at, "asc") || call.is(at, "desc") {
-                is_duplicate = ascending.replace(call.is(at, "asc")).is_some();
-            } else {
-                return Err(CommandError::SYNTAX);
+    /// Parses the options after `ORDERBY metric`.
+    fn parse(call: &CommandCall<'_, '_>) -> Result<SlotOrder, CommandError> {
+        const DUPLICATE: CommandError =
+            CommandError::fixed("ERR Multiple filters of the same type are disallowed.");
+
+        let mut limit = None;
+        let mut ascending = None;
+        let mut words = call.args[4..].iter();
+        while let Some(option) = words.next() {
+            match keyword(option).as_str() {
+                "limit" => {
+                    let count = Self::parse_limit(words.next().ok_or(CommandError::SYNTAX)?)?;
+                    if limit.is_some() {
+                        return Err(DUPLICATE);
+                    }
+                    limit = Some(count);
+                }
+                "asc" | "desc" if ascending.is_some() => return Err(DUPLICATE),
+                "asc" => ascending = Some(true),
+                "desc" => ascending = Some(false),
+                _ => return Err(CommandError::SYNTAX),
             }
-            if is_duplicate {
-                return Err(CommandError::fixed(
-                    "ERR Multiple filters of the same type are disallowed.",
-                ));
-            }
-            at += 1;
         }
-        let limit = limit.unwrap_or(usize::from(SLOTS));
-        Ok(SlotOrder { limit, ascending: ascending.unwrap_or(false) })
+
+        Ok(SlotOrder {
+            limit: limit.unwrap_or(usize::from(SLOTS)),
+            ascending: ascending.unwrap_or(false),
+        })
+    }
+
+    fn parse_limit(argument: &[u8]) -> Result<usize, CommandError> {
+        match integer(argument) {
+            Ok(count) if (1..=i64::from(SLOTS)).contains(&count) => Ok(count as usize),
+            _ => Err(CommandError::fixed(
+                "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).",
+            )),
+        }
     }
 }
 

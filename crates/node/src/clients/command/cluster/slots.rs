@@ -40,15 +40,20 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.node.bus.is_master() && call.node.config.replica_read_only {
         return Err(CommandError::fixed("READONLY You can't write against a read only replica."));
     }
+
     let selected = call.node.keys.selected();
-    for number in call.node.keys.databases().map(|(number, _)| number).collect::<Vec<_>>() {
+    let databases: Vec<u32> = call.node.keys.databases().map(|(number, _)| number).collect();
+    for number in databases {
         call.node.select_database(number);
         let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
         for key in keys {
             call.db().delete(&key);
-            match number == selected {
-                true => call.db().propagate_instead([b"DEL".as_slice(), &key]),
-                false => call.node.propagate(call.ctx, vec![b"DEL".to_vec(), key]),
+            // A rewritten command is propagated in the client's database, so deletions from the
+            // other databases have to be propagated now.
+            if number == selected {
+                call.db().propagate_instead([b"DEL".as_slice(), &key]);
+            } else {
+                call.node.propagate(call.ctx, vec![b"DEL".to_vec(), key]);
             }
         }
     }
@@ -69,7 +74,9 @@ pub(super) fn listed(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotS
         let Err(conflict) = take(call, &mut slots, parse(argument)?, assigned) else { continue };
         // An invalid number later in the list takes precedence.
         if PARSES_ALL_SLOTS_FIRST.is_in(call.release()) {
-            arguments.try_for_each(|argument| parse(argument).map(drop))?;
+            for later in arguments {
+                parse(later)?;
+            }
         }
         return Err(conflict);
     }
@@ -112,10 +119,10 @@ fn take(
 /// releases allow such changes.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
-    match !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
-        true => Err(CommandError::fixed("ERR Please use this command only with masters.")),
-        false => Ok(()),
+    if !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
+        return Err(CommandError::fixed("ERR Please use this command only with masters."));
     }
+    Ok(())
 }
 
 /// Implements CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8).
@@ -151,7 +158,8 @@ pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER GETKEYSINSLOT slot count` (§9.14).
 pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (number, count) = (call.integer(2)?, call.integer(3)?);
+    let number = call.integer(2)?;
+    let count = call.integer(3)?;
     let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
         return Err(CommandError::fixed("ERR Invalid slot or number of keys"));
     };
@@ -169,7 +177,8 @@ pub(crate) fn clusterscan(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Parses the first and the last slot of a range.
 pub(super) fn parse_range(bounds: &[Vec<u8>]) -> Result<(Slot, Slot), CommandError> {
-    let (first, last) = (parse(&bounds[0])?, parse(&bounds[1])?);
+    let first = parse(&bounds[0])?;
+    let last = parse(&bounds[1])?;
     if first > last {
         return Err(CommandError::err(format_args!(
             "start slot number {first} is greater than end slot number {last}"
