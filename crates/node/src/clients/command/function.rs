@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, script};
 use sim_store::keys::library::{Libraries, Library};
 use sim_store::keys::rdb;
@@ -85,29 +85,23 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() > 4 {
         return Err(call.subcommand_syntax_error());
     }
-    let is_policy = |word: &str| call.args.len() == 4 && call.is(3, word);
-    let (flushes, replaces) = (is_policy("flush"), is_policy("replace"));
-    if call.args.len() == 4 && !flushes && !replaces && !is_policy("append") {
-        let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
-        return Err(CommandError::err(text));
-    }
-    let (payload, loader) = (call.arg(2), call.node.config.rdb_loader());
-    let accepts = |version| loader.accepts(version);
-    let codes = call.decode(|limit| rdb::restore_libraries_within(payload, accepts, limit))?;
-    let codes = codes.map_err(|why| {
-        CommandError::fixed(match why {
-            rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",
-            rdb::RestoreError::Value => "ERR given type is not a function",
-        })
-    })?;
-    let mut libraries = match flushes {
-        true => Libraries::default(),
-        false => Libraries::clone(&call.node.keys.libraries),
+    let policy = match call.args.get(3) {
+        Some(word) => RestorePolicy::parse(word)?,
+        None => RestorePolicy::Append,
+    };
+    let codes = decode_libraries(call, call.arg(2))?;
+
+    // Modify a copy, so that an error leaves the loaded libraries unchanged.
+    let mut libraries = match policy {
+        RestorePolicy::Flush => Libraries::default(),
+        RestorePolicy::Append | RestorePolicy::Replace => {
+            Libraries::clone(&call.node.keys.libraries)
+        }
     };
     for code in codes {
         call.reserve(code.len() as u64)?;
         let (name, library) = script::load_library(call, &code)?;
-        if !replaces && libraries.0.contains_key(&name) {
+        if policy != RestorePolicy::Replace && libraries.0.contains_key(&name) {
             return Err(CommandError::err(format_args!("Library {name} already exists")));
         }
         libraries.insert(name, library).map_err(|taken| duplicate_function(&taken))?;
@@ -116,27 +110,69 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Implements `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
-fn list(call: &CommandCall<'_, '_>) -> CommandResult {
-    let (mut pattern, mut with_code) = (None, false);
-    let mut at = 2;
-    while at < call.args.len() {
-        if !with_code && call.is(at, "withcode") {
-            with_code = true;
-            at += 1;
-        } else if pattern.is_none() && call.is(at, "libraryname") {
-            let given = call.args.get(at + 1);
-            pattern = Some(given.ok_or(CommandError::err("library name argument was not given"))?);
-            at += 2;
-        } else {
-            let unknown = format_args!("Unknown argument {}", text(call.arg(at))).to_string();
-            return Err(CommandError::err(unknown));
+/// The treatment of existing libraries in FUNCTION RESTORE.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RestorePolicy {
+    Flush,
+    Append,
+    Replace,
+}
+
+impl RestorePolicy {
+    fn parse(word: &[u8]) -> Result<RestorePolicy, CommandError> {
+        match keyword(word).as_str() {
+            "flush" => Ok(RestorePolicy::Flush),
+            "append" => Ok(RestorePolicy::Append),
+            "replace" => Ok(RestorePolicy::Replace),
+            _ => Err(CommandError::err(
+                "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
+            )),
         }
     }
-    let is_wanted =
-        |name: &str| pattern.is_none_or(|pattern| glob::matches(pattern, name.as_bytes()));
-    let libraries = call.node.keys.libraries.0.iter().filter(|(name, _)| is_wanted(name));
-    Ok(Reply::Array(libraries.map(|(name, library)| describe(name, library, with_code)).collect()))
+}
+
+/// Returns the source code of each library in a FUNCTION DUMP payload.
+fn decode_libraries(
+    call: &mut CommandCall<'_, '_>,
+    payload: &[u8],
+) -> Result<Vec<Vec<u8>>, CommandError> {
+    let loader = call.node.config.rdb_loader();
+    let decoded = call.decode(|limit| {
+        rdb::restore_libraries_within(payload, |version| loader.accepts(version), limit)
+    })?;
+    decoded.map_err(|error| {
+        CommandError::fixed(match error {
+            rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",
+            rdb::RestoreError::Value => "ERR given type is not a function",
+        })
+    })
+}
+
+/// Implements `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
+fn list(call: &CommandCall<'_, '_>) -> CommandResult {
+    let mut pattern = None;
+    let mut with_code = false;
+    let mut words = call.args[2..].iter();
+    while let Some(option) = words.next() {
+        match keyword(option).as_str() {
+            "withcode" if !with_code => with_code = true,
+            "libraryname" if pattern.is_none() => {
+                let Some(value) = words.next() else {
+                    return Err(CommandError::err("library name argument was not given"));
+                };
+                pattern = Some(value);
+            }
+            _ => return Err(CommandError::err(format_args!("Unknown argument {}", text(option)))),
+        }
+    }
+
+    let mut libraries = Vec::new();
+    for (name, library) in &call.node.keys.libraries.0 {
+        if pattern.is_none_or(|pattern| glob::matches(pattern, name.as_bytes())) {
+            libraries.push(describe(name, library, with_code));
+        }
+    }
+    Ok(Reply::Array(libraries))
 }
 
 fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
@@ -150,13 +186,16 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
         ])
     });
     let functions = Reply::Array(functions.collect());
-    let fields = [
+
+    let mut fields = vec![
         ("library_name", Reply::bulk(name)),
         ("engine", Reply::bulk("LUA")),
         ("functions", functions),
     ];
-    let code = with_code.then(|| ("library_code", Reply::bulk(&*library.code)));
-    Reply::map(fields.into_iter().chain(code))
+    if with_code {
+        fields.push(("library_code", Reply::bulk(&*library.code)));
+    }
+    Reply::map(fields)
 }
 
 fn stats(libraries: &Libraries, running: Reply) -> Reply {

@@ -84,6 +84,13 @@ impl ScriptCache {
         }
     }
 
+    /// Moves an evictable script to the end of the eviction order.
+    fn mark_used(&mut self, digest: &str) {
+        if let Some(digest) = self.untrack(digest) {
+            self.evictable.push_back(digest);
+        }
+    }
+
     /// Removes a script from the eviction order, and returns its digest if it was there.
     fn untrack(&mut self, digest: &str) -> Option<String> {
         let at = self.evictable.iter().rposition(|other| other == digest)?;
@@ -150,6 +157,7 @@ pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> ControlResult {
     run_eval(call, digest, None)
 }
 
+/// Runs the script with this SHA1 digest. `text` is the source for EVAL, and `None` for EVALSHA.
 fn run_eval(
     call: &mut CommandCall<'_, '_>,
     digest: String,
@@ -160,25 +168,29 @@ fn run_eval(
         return Err(unknown(call.release()));
     }
     let keys = key_count(call, integer(call.arg(2))?)?;
-    let known = call.node.clients.scripts.texts.get(&digest).cloned();
-    let is_new = known.is_none();
-    let text = known.or(text).ok_or_else(|| unknown(call.release()))?;
+
+    let cached = call.node.clients.scripts.texts.get(&digest).cloned();
+    let is_cached = cached.is_some();
+    let text = cached.or(text).ok_or_else(|| unknown(call.release()))?;
     let mut flags = shebang::read(&text, call.release())?;
-    if is_new {
+    if is_cached {
+        call.node.clients.scripts.mark_used(&digest);
+    } else {
         compile(call, &text)?;
         call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
         if EVICTS_EVAL_SCRIPTS.is_in(call.release()) {
             call.node.clients.scripts.track(&digest);
         }
-    } else if let Some(digest) = call.node.clients.scripts.untrack(&digest) {
-        call.node.clients.scripts.evictable.push_back(digest);
     }
-    if flags.are_declared && !flags.no_writes && call.spec.name.ends_with("_ro") {
+
+    let is_read_only = call.spec.name.ends_with("_ro");
+    let declares_writes = flags.are_declared && !flags.no_writes;
+    if is_read_only && declares_writes {
         return Err(CommandError::err(
             "Can not execute a script with write flag using *_ro command.",
         ));
     }
-    flags.no_writes |= call.spec.name.ends_with("_ro");
+    flags.no_writes |= is_read_only;
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
 }
 
@@ -201,18 +213,21 @@ pub(super) fn declared_flags(
     args: &[Vec<u8>],
 ) -> Option<shebang::ScriptFlags> {
     let argument = args.get(1)?;
-    let of_text = |text: &[u8]| shebang::read(text, node.config.version.release()).ok();
-    let name = || String::from_utf8_lossy(argument);
+    let release = node.config.version.release();
     let flags = match spec.name.trim_end_matches("_ro") {
-        "eval" => of_text(argument),
+        "eval" => shebang::read(argument, release).ok()?,
         "evalsha" => {
-            let texts = &node.clients.scripts.texts;
-            texts.get(&name().to_ascii_lowercase()).and_then(|text| of_text(text))
+            let digest = String::from_utf8_lossy(argument).to_ascii_lowercase();
+            let script = node.clients.scripts.texts.get(&digest)?;
+            shebang::read(script, release).ok()?
         }
-        "fcall" => node.keys.libraries.find(&name()).map(|(_, it)| shebang::of_function(it)),
-        _ => None,
+        "fcall" => {
+            let (_, function) = node.keys.libraries.find(&String::from_utf8_lossy(argument))?;
+            shebang::of_function(function)
+        }
+        _ => return None,
     };
-    flags.filter(|flags| flags.are_declared)
+    flags.are_declared.then_some(flags)
 }
 
 fn unknown(release: Release) -> CommandError {
@@ -222,9 +237,9 @@ fn unknown(release: Release) -> CommandError {
 /// Checks that a script fits into the script cache, and that its syntax is valid.
 fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandError> {
     call.reserve(text.footprint())?;
-    let compile_error =
-        |error| CommandError::err(format_args!("Error compiling script (new function): {error}"));
-    check(shebang::strip(text, call.release())).map_err(compile_error)
+    check(shebang::strip(text, call.release())).map_err(|error| {
+        CommandError::err(format_args!("Error compiling script (new function): {error}"))
+    })
 }
 
 pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -276,8 +291,10 @@ fn exists(call: &CommandCall<'_, '_>) -> Reply {
 }
 
 fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.args.len() > 3 || call.args.len() == 3 && !call.is(2, "sync") && !call.is(2, "async") {
-        return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
+    match call.args.len() {
+        2 => {}
+        3 if call.is(2, "sync") || call.is(2, "async") => {}
+        _ => return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option")),
     }
     call.node.clients.scripts.texts.clear();
     call.node.clients.scripts.evictable.clear();

@@ -41,17 +41,13 @@ pub(super) fn begin(
 ) -> CommandOutcome {
     /// Ten years, which is longer than any simulation.
     const FOR_EVER: Span = Span::secs(10 * 365 * 86_400);
+
+    // The server is unresponsive until the time limit has passed.
     let limit = busy_threshold(call.node);
-    let takes = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
-    call.ctx.out.effects.push(Effect::Sleep(takes));
-    let (lua, name, end) = SLOW_SCRIPT_TEXT.get(call.release());
-    let text = format_args!(
-        "{lua} script detected: still in execution after {limit} milliseconds. You can try killing the \
-         script using the {} command. Script {name} is: {}{end}",
-        if request.is_function { "FUNCTION KILL" } else { "SCRIPT KILL" },
-        request.digest
-    );
-    call.node.log(call.ctx, Level::Warning, text);
+    let stall = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
+    call.ctx.out.effects.push(Effect::Sleep(stall));
+    log_slow_script(call, request, limit);
+
     call.node.clients.scripts.busy = Some(Box::new(BusyScript {
         client: call.client,
         command: call.args.to_vec(),
@@ -61,6 +57,17 @@ pub(super) fn begin(
         kill_reply,
     }));
     CommandOutcome::Blocked(Block::Script)
+}
+
+fn log_slow_script(call: &mut CommandCall<'_, '_>, request: &ScriptRequest, limit: i64) {
+    let (prefix, label, full_stop) = SLOW_SCRIPT_TEXT.get(call.release());
+    let kill = if request.is_function { "FUNCTION KILL" } else { "SCRIPT KILL" };
+    let digest = &request.digest;
+    let text = format_args!(
+        "{prefix} script detected: still in execution after {limit} milliseconds. You can try \
+         killing the script using the {kill} command. Script {label} is: {digest}{full_stop}"
+    );
+    call.node.log(call.ctx, Level::Warning, text);
 }
 
 /// Returns the time in milliseconds after which other clients get BUSY errors.
@@ -88,12 +95,16 @@ pub(in super::super) fn refusal(
         }
         _ => false,
     };
+    if is_allowed {
+        return None;
+    }
+
     let server = node.config.version.product();
     let kind = if busy.function.is_some() { "FUNCTION" } else { "SCRIPT" };
     let text = format_args!(
         "BUSY {server} is busy running a script. You can only call {kind} KILL or SHUTDOWN NOSAVE."
     );
-    (!is_allowed).then(|| CommandError::coded(text))
+    Some(CommandError::coded(text))
 }
 
 /// Implements SCRIPT KILL and FUNCTION KILL.
@@ -108,12 +119,16 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
              wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
         ));
     }
+
     let kind = if busy.function.is_some() { "FUNCTION" } else { "SCRIPT" };
-    let (level, text) = match LUA_IS_A_MODULE.is_in(call.release()) {
-        true => (Level::Notice, format!("<module> Script killed by user with {kind} KILL.")),
-        false => (Level::Warning, "Lua script killed by user with SCRIPT KILL.".to_owned()),
-    };
-    call.node.log(call.ctx, level, format_args!("{text}"));
+    if LUA_IS_A_MODULE.is_in(call.release()) {
+        let text = format_args!("<module> Script killed by user with {kind} KILL.");
+        call.node.log(call.ctx, Level::Notice, text);
+    } else {
+        let text = format_args!("Lua script killed by user with SCRIPT KILL.");
+        call.node.log(call.ctx, Level::Warning, text);
+    }
+
     let is_waiting =
         call.node.clients.get(busy.client).is_some_and(|client| client.block.is_some());
     if is_waiting {

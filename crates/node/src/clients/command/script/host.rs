@@ -71,31 +71,37 @@ const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
 pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> ControlResult {
     let release = call.release();
     check_flags(call, request)?;
-    let random = Cell::new(match KEEPS_RANDOM_STATE.is_in(release) {
-        true => ScriptRandom(call.node.clients.scripts.random),
-        false => ScriptRandom::seeded(0),
+
+    let random = Cell::new(if KEEPS_RANDOM_STATE.is_in(release) {
+        ScriptRandom(call.node.clients.scripts.random)
+    } else {
+        ScriptRandom::seeded(0)
     });
     let (keys, arguments) = call.args[3..].split_at(request.keys);
     let mode = if request.is_function { ScriptMode::Function } else { ScriptMode::Script };
     let script = ScriptCall { keys, arguments, ..request.call(mode, release) };
-    let outer = propagate::begin(call.node);
-    let changes = call.node.server.storage.dirty;
-    let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, request, keys);
-    host.node.clients.scripts.is_running = true;
+
+    // The script's writes are replicated as one transaction.
+    let outer_transaction = propagate::begin(call.node);
+    let dirty_before = call.node.server.storage.dirty;
+    call.node.clients.scripts.is_running = true;
+    let mut host = NodeHost::new(call.node, call.ctx, call.client, request, keys);
     let (reply, ending) = engine::run(script, &mut host, &random);
-    let memory = host.finish(ending);
+    let memory_result = host.finish(ending);
+
+    // Clean up even if the script has run out of memory.
     call.node.clients.scripts.is_running = false;
     call.node.clients.scripts.random = random.get().0;
     call.node.clients.scripts.is_unreplicated = false;
-    if outer == propagate::MultiState::No {
+    if outer_transaction == propagate::MultiState::No {
         propagate::end(call.node, call.ctx);
     }
-    memory?;
+    memory_result?;
+
     // EXEC must return all its replies at once, so inside a transaction the script is killed
     // instead of blocking.
     if ending == ScriptEnding::Endless && !call.in_exec {
-        let has_written = call.node.server.storage.dirty != changes;
+        let has_written = call.node.server.storage.dirty != dirty_before;
         return Ok(busy::begin(call, request, has_written, reply));
     }
     Ok(CommandOutcome::Reply(reply))
@@ -107,8 +113,7 @@ pub(super) fn functions_of(
     request: &ScriptRequest,
 ) -> Result<Vec<LibraryFunction>, CommandError> {
     let library = request.call(ScriptMode::Library, call.release());
-    let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, request, &[]);
+    let mut host = NodeHost::new(call.node, call.ctx, call.client, request, &[]);
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = engine::functions_of(library, &mut host, &random);
     host.finish(ending)?;
@@ -186,22 +191,18 @@ impl ScriptHost for NodeHost<'_, '_> {
             self.ctx.out.unmodelled.note(&error);
             return Ok(error.into());
         }
+
         self.check_allowed(spec, &command)?;
         let slot = self.admit(spec, &command)?;
-        let args = Arc::new(command);
-        let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
-        let charged = self.ctx.out.memory.work();
-        let reply = match call(self.node, self.client, spec, &args, slot, true, self.ctx) {
-            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply,
-            CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
-            // Commands never block inside a script.
-            CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => Reply::NilArray,
-        };
+        let reply = self.execute(spec, command, slot);
+
+        // Older releases track the keys that the script declares, not the keys that it reads.
         if spec.flags.any(CommandFlags::READONLY) && !TRACKS_SCRIPT_CALLS.is_in(release) {
             self.node.clients.note_reads(self.client, self.declared_keys.iter());
         }
-        self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
-        if let Some(error) = reply.error().filter(|_| !COUNTS_ERRORS_ONCE.is_in(release)) {
+        if !COUNTS_ERRORS_ONCE.is_in(release)
+            && let Some(error) = reply.error()
+        {
             self.node.server.stats.count_error(error);
         }
         Ok(reply)
@@ -230,18 +231,17 @@ impl ScriptHost for NodeHost<'_, '_> {
         let api = ACL_CHECK_API.get(release);
         let spec = lookup::find_in(&command[0], release)
             .ok_or_else(|| format!("Invalid command passed to {api}.acl_check_cmd()"))?;
-        match spec.accepts_argc(command.len()) {
-            true => Ok(acl::allows(self.node, self.client, spec, command)),
-            false if ACL_CHECK_CHECKS_ARITY.is_in(release) => {
-                Err(format!("Wrong number of args for {api}.acl_check_cmd()"))
-            }
-            // The ACL check relies on the arity, so the missing arguments count as empty.
-            false => {
-                let mut padded = command.clone();
-                padded.resize(command.len().max(spec.arity.unsigned_abs() as usize), Vec::new());
-                Ok(acl::allows(self.node, self.client, spec, &padded))
-            }
+        if spec.accepts_argc(command.len()) {
+            return Ok(acl::allows(self.node, self.client, spec, command));
         }
+        if ACL_CHECK_CHECKS_ARITY.is_in(release) {
+            return Err(format!("Wrong number of args for {api}.acl_check_cmd()"));
+        }
+
+        // The ACL check relies on the arity, so the missing arguments count as empty.
+        let mut padded = command.clone();
+        padded.resize(command.len().max(spec.arity.unsigned_abs() as usize), Vec::new());
+        Ok(acl::allows(self.node, self.client, spec, &padded))
     }
 
     fn log(&mut self, level: Level, text: &[u8]) {
@@ -275,6 +275,22 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         }
     }
 
+    /// Executes a command that has passed all checks, and charges its work to the script.
+    fn execute(&mut self, spec: &'static Spec, command: Args, slot: Option<Slot>) -> Reply {
+        let args = Arc::new(command);
+        let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
+        let work_before = self.ctx.out.memory.work();
+        let outcome = call(self.node, self.client, spec, &args, slot, true, self.ctx);
+        self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(work_before);
+
+        match outcome {
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply,
+            CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
+            // Commands never block inside a script.
+            CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => Reply::NilArray,
+        }
+    }
+
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
     fn finish(self, ending: ScriptEnding) -> Result<(), CommandError> {
         self.ctx.out.memory.script_heap = 0;
@@ -294,11 +310,12 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
+
         if unknown::has_unknown_subcommand(spec, command, release) {
-            return Err(match NAMES_UNKNOWN_SUBCOMMAND.is_in(release) {
-                true => format!("-{}", unknown::subcommand(command, release).as_str()),
-                false => UNKNOWN_COMMAND.get(release).to_owned(),
-            });
+            if NAMES_UNKNOWN_SUBCOMMAND.is_in(release) {
+                return Err(format!("-{}", unknown::subcommand(command, release).as_str()));
+            }
+            return Err(UNKNOWN_COMMAND.get(release).to_owned());
         }
         if unknown::check_arity(spec, command, release).is_err() {
             return Err(WRONG_ARITY.get(release).to_owned());
@@ -356,17 +373,19 @@ impl<'a, 'c> NodeHost<'a, 'c> {
 
     /// Refuses a write if the script or the node is read-only.
     fn check_write(&self, spec: &Spec) -> Result<(), String> {
-        let may_write = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
-        let refusal = match spec.flags {
-            traits if self.request.flags.no_writes && traits.any(may_write) => {
-                "Write commands are not allowed from read-only scripts."
-            }
-            traits if !traits.any(CommandFlags::WRITE) => return Ok(()),
-            _ if self.node.refuses_writes() => READ_ONLY,
-            _ if self.node.lacks_good_replicas() => NO_REPLICAS,
-            _ => return Ok(()),
-        };
-        Err(refusal.to_owned())
+        let may_write = spec.flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE);
+        if may_write && self.request.flags.no_writes {
+            return Err("Write commands are not allowed from read-only scripts.".to_owned());
+        }
+
+        let writes = spec.flags.any(CommandFlags::WRITE);
+        if writes && self.node.refuses_writes() {
+            return Err(READ_ONLY.to_owned());
+        }
+        if writes && self.node.lacks_good_replicas() {
+            return Err(NO_REPLICAS.to_owned());
+        }
+        Ok(())
     }
 
     /// Enforces `maxmemory`. A script that has started to write may finish, to stay atomic.
@@ -384,6 +403,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         let client_flags = client_flags.unwrap_or_default();
         let slot = redirect::check(self.node, self.client, client_flags, spec, command, self.ctx)
             .map_err(|redirect| self.refusal(spec, redirect))?;
+
         let flags = self.request.flags;
         if flags.are_declared && !flags.crosses_slots && slot.is_some() {
             if self.slot.is_some_and(|first| Some(first) != slot) {
@@ -396,8 +416,10 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         Ok(slot)
     }
 
+    /// Returns the error that a script gets in place of a redirect, in the release's wording.
     fn refusal(&self, spec: &Spec, redirect: Redirect) -> String {
-        let (release, name) = (self.node.config.version.release(), spec.name);
+        let release = self.node.config.version.release();
+        let name = spec.name;
         if SLOT_ERRORS_OMIT_SUBJECT.is_in(release) {
             return match redirect {
                 Redirect::Down => {
@@ -409,6 +431,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
                 _ => "Attempted to access a non local key in a cluster node".to_owned(),
             };
         }
+
         let script = SUBJECT.get(release);
         let is_exact = DETAILED_SLOT_ERRORS.is_in(release);
         match redirect {

@@ -11,6 +11,8 @@ use sim_store::text::split_args::split_args;
 const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
                         least one character long";
 
+const INVALID_METADATA: CommandError = CommandError::fixed("ERR Invalid library metadata");
+
 /// Implements `FCALL function numkeys [key …] [argument …]`.
 pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let libraries = Arc::clone(&call.node.keys.libraries);
@@ -21,11 +23,13 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let keys =
         integer(call.arg(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
     let keys = super::key_count(call, keys)?;
+
     let flags = shebang::of_function(function);
     if call.spec.name.ends_with("_ro") && !flags.no_writes {
         let text = "Can not execute a script with write flag using *_ro command.";
         return Err(CommandError::err(text));
     }
+
     let request = ScriptRequest {
         text: Arc::clone(&library.code),
         digest: function.name.clone(),
@@ -61,22 +65,24 @@ fn name_of(code: &[u8]) -> Result<String, CommandError> {
     if !code.starts_with(b"#!") {
         return Err(CommandError::err("Missing library metadata"));
     }
-    let end = code.iter().position(|byte| *byte == b'\n');
-    let line = text(&code[..end.ok_or(CommandError::err("Invalid library metadata"))?]);
-    let words = split_args(line.as_bytes());
-    let words = words.ok_or(CommandError::err("Invalid library metadata"))?;
+    let newline = code.iter().position(|byte| *byte == b'\n').ok_or(INVALID_METADATA)?;
+    let line = text(&code[..newline]);
+    let words = split_args(line.as_bytes()).ok_or(INVALID_METADATA)?;
     let words: Vec<String> = words.iter().map(|word| text(word).into_owned()).collect();
     let engine = words.first().map_or("", |word| &word[2..]);
+
     let mut name = None;
     for word in &words[1..] {
         let Some(given) = word.strip_prefix("name=") else {
             return Err(CommandError::err(format_args!("Invalid metadata value given: {word}")));
         };
-        if name.replace(given.to_owned()).is_some() {
+        if name.is_some() {
             let text = "Invalid metadata value, name argument was given multiple times";
             return Err(CommandError::err(text));
         }
+        name = Some(given.to_owned());
     }
+
     let name = name.ok_or(CommandError::err("Library name was not given"))?;
     if !is_name(&name) {
         return Err(CommandError::fixed(BAD_NAME));

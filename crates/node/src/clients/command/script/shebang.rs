@@ -38,47 +38,55 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
 
 /// Parses the shebang line. Returns the default flags if there is none.
 pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
-    let mut flags = ScriptFlags::default();
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
-        return Ok(flags);
+        return Ok(ScriptFlags::default());
     }
-    let end = script.iter().position(|byte| *byte == b'\n');
-    let line = text(&script[..end.ok_or(CommandError::fixed("ERR Invalid script shebang"))?]);
+    let Some(newline) = script.iter().position(|byte| *byte == b'\n') else {
+        return Err(CommandError::fixed("ERR Invalid script shebang"));
+    };
+
+    let line = text(&script[..newline]);
     let mut words = line.split_ascii_whitespace();
     let engine = words.next().unwrap_or_default();
     if !engine.eq_ignore_ascii_case("#!lua") {
-        return Err(match HAS_PLUGGABLE_ENGINES.is_in(release) {
-            true => CommandError::err(format_args!(
-                "Could not find scripting engine '{}'",
-                &engine[2..]
-            )),
-            false => {
-                CommandError::err(format_args!("Unexpected engine in script shebang: {engine}"))
-            }
-        });
+        return Err(unknown_engine(engine, release));
     }
-    flags.are_declared = true;
+
+    let mut flags = ScriptFlags { are_declared: true, ..ScriptFlags::default() };
     for word in words {
         let Some(names) = word.strip_prefix("flags=") else {
             return Err(CommandError::err(format_args!("Unknown lua shebang option: {word}")));
         };
         for name in names.split(',') {
-            match name {
-                "no-writes" => flags.no_writes = true,
-                "allow-cross-slot-keys" => flags.crosses_slots = true,
-                "allow-stale" => flags.allows_stale = true,
-                "no-cluster" => flags.no_cluster = true,
-                "allow-oom" => flags.allows_oom = true,
-                "" => {}
-                _ => {
-                    let text =
-                        format_args!("Unexpected flag in script shebang: {name}").to_string();
-                    return Err(CommandError::err(text));
-                }
-            }
+            set_flag(&mut flags, name)?;
         }
     }
     Ok(flags)
+}
+
+/// Returns the error for an engine other than Lua. `engine` includes the `#!`.
+fn unknown_engine(engine: &str, release: Release) -> CommandError {
+    if HAS_PLUGGABLE_ENGINES.is_in(release) {
+        CommandError::err(format_args!("Could not find scripting engine '{}'", &engine[2..]))
+    } else {
+        CommandError::err(format_args!("Unexpected engine in script shebang: {engine}"))
+    }
+}
+
+fn set_flag(flags: &mut ScriptFlags, name: &str) -> Result<(), CommandError> {
+    match name {
+        "no-writes" => flags.no_writes = true,
+        "allow-cross-slot-keys" => flags.crosses_slots = true,
+        "allow-stale" => flags.allows_stale = true,
+        "no-cluster" => flags.no_cluster = true,
+        "allow-oom" => flags.allows_oom = true,
+        "" => {}
+        _ => {
+            let text = format_args!("Unexpected flag in script shebang: {name}");
+            return Err(CommandError::err(text));
+        }
+    }
+    Ok(())
 }
 
 /// Strips the shebang but keeps its newline, so that line numbers in errors stay correct.
@@ -88,4 +96,32 @@ pub(super) fn strip(script: &[u8], release: Release) -> &[u8] {
     }
     let end = script.iter().position(|byte| *byte == b'\n').unwrap_or(script.len());
     &script[end..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REDIS_7: Release = Release::Redis(7, 0, 0);
+
+    #[test]
+    fn flags_are_read_since_redis_7() {
+        let script = b"#!lua flags=no-writes,allow-oom\nreturn 1";
+        let flags = read(script, REDIS_7).unwrap();
+        assert!(flags.are_declared && flags.no_writes && flags.allows_oom);
+        assert!(!flags.allows_stale);
+        assert_eq!(read(script, Release::Redis(6, 2, 3)).unwrap(), ScriptFlags::default());
+    }
+
+    #[test]
+    fn invalid_shebangs_are_rejected() {
+        for (script, error) in [
+            ("#!lua", "ERR Invalid script shebang"),
+            ("#!js\n", "ERR Unexpected engine in script shebang: #!js"),
+            ("#!lua x\n", "ERR Unknown lua shebang option: x"),
+            ("#!lua flags=x\n", "ERR Unexpected flag in script shebang: x"),
+        ] {
+            assert_eq!(read(script.as_bytes(), REDIS_7).unwrap_err().as_str(), error);
+        }
+    }
 }
