@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::Node;
-use crate::clients::client::{Block, Client};
+use crate::clients::client::{Block, Clients};
 use crate::clients::command::DenialReason;
 use crate::clients::info::memory;
 use sim_store::rules::Since;
@@ -172,73 +172,86 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
 /// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
 /// release.
 pub(super) fn add(node: &Node, section: &str) -> String {
-    let release = node.config.version.release();
-    let mut text = String::new();
-    let mut write = |anchor: &str| {
-        for (_, _, names) in
-            FIELDS.iter().filter(|(since, at, _)| *at == anchor && since.is_in(release))
-        {
-            for name in *names {
-                let _ = write!(text, "{name}:{}\r\n", value(node, name));
-            }
-        }
-        std::mem::take(&mut text)
-    };
-    let mut whole = String::new();
+    let renames_fields = RENAMES_SERVER_FIELDS.is_in(node.config.version.release());
+    let mut out = String::new();
     for line in section.split_inclusive("\r\n") {
         let name = line.split(':').next().unwrap_or_default();
-        whole.push_str(&write(name));
-        match RENAMES_SERVER_FIELDS.is_in(node.config.version.release()) {
-            true if name == "atomicvar_api" => {}
-            true if name == "redis_mode" => {
-                whole.push_str(&line.replace("redis_mode", "server_mode"))
-            }
-            _ => whole.push_str(line),
+        write_fields_at(&mut out, node, name);
+        match name {
+            "atomicvar_api" if renames_fields => {}
+            "redis_mode" if renames_fields => out += &line.replace("redis_mode", "server_mode"),
+            _ => out += line,
         }
     }
-    let first = section.split(':').next().unwrap_or_default();
-    whole + &write(&format!("{first}$"))
+
+    let first_field = section.split(':').next().unwrap_or_default();
+    let end_anchor = format!("{first_field}$");
+    write_fields_at(&mut out, node, &end_anchor);
+    out
+}
+
+/// Writes the [`FIELDS`] that the node's release has at `anchor`.
+fn write_fields_at(out: &mut String, node: &Node, anchor: &str) {
+    let release = node.config.version.release();
+    for (since, position, names) in FIELDS {
+        if *position == anchor && since.is_in(release) {
+            for name in *names {
+                let _ = write!(out, "{name}:{}\r\n", value(node, name));
+            }
+        }
+    }
 }
 
 /// Returns the value of a field. Fields that are not simulated are zero.
 fn value(node: &Node, name: &str) -> String {
+    match name {
+        "server_name" => "valkey".to_owned(),
+        "valkey_version" => node.config.version.to_string(),
+        "valkey_release_stage" => "ga".to_owned(),
+        "availability_zone" => node.config.get("availability-zone").unwrap_or_default(),
+        "listener0" => format!("name=tcp,bind={},port={}", node.process.ip, node.config.port),
+        "monotonic_clock" => "POSIX clock_gettime".to_owned(),
+        "used_memory_vm_total_human" => memory::human(2 * memory::INTERPRETER as u64),
+        "paused_reason" | "paused_actions" => "none".to_owned(),
+        _ => numeric_value(node, name).to_string(),
+    }
+}
+
+fn numeric_value(node: &Node, name: &str) -> usize {
     let clients = &node.clients;
-    let count = |is: fn(&Client) -> bool| clients.iter().filter(|(_, client)| is(client)).count();
-    let number = match name {
-        "server_name" => return "valkey".to_owned(),
-        "valkey_version" => return node.config.version.to_string(),
-        "valkey_release_stage" => return "ga".to_owned(),
-        "availability_zone" => {
-            return node.config.get(name.replace('_', "-").as_str()).unwrap_or_default();
-        }
-        "listener0" => {
-            return format!("name=tcp,bind={},port={}", node.process.ip, node.config.port);
-        }
-        "monotonic_clock" => return "POSIX clock_gettime".to_owned(),
+    match name {
         "used_memory_peak_time" => node.process.started.0 as usize / 1_000,
         "used_memory_vm_eval" | "used_memory_vm_functions" => memory::INTERPRETER,
         "used_memory_vm_total" => 2 * memory::INTERPRETER,
-        "used_memory_vm_total_human" => return memory::human(2 * memory::INTERPRETER as u64),
-        "paused_reason" | "paused_actions" => return "none".to_owned(),
         "clients_hz" => node.config.hz as usize,
-        "pubsub_clients" => count(Client::is_subscribed),
-        "watching_clients" => count(|client| !client.watched.is_empty()),
+        "pubsub_clients" => clients.iter().filter(|(_, client)| client.is_subscribed()).count(),
+        "watching_clients" => {
+            clients.iter().filter(|(_, client)| !client.watched.is_empty()).count()
+        }
         "evicted_scripts" => clients.scripts.evicted as usize,
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
         "total_blocking_keys" => clients.blocking_key_count(),
-        "total_blocking_keys_on_nokey" => {
-            let blocks = clients.iter().filter_map(|(_, client)| client.block.as_ref());
-            let readers = blocks.filter(|it| matches!(it, Block::Stream(it) if it.group.is_some()));
-            readers.flat_map(Block::keys).collect::<BTreeSet<_>>().len()
-        }
+        "total_blocking_keys_on_nokey" => count_group_reader_keys(clients),
         "acl_access_denied_auth" => clients.acl.denials(DenialReason::Auth),
         "acl_access_denied_cmd" => clients.acl.denials(DenialReason::Command),
         "acl_access_denied_key" => clients.acl.denials(DenialReason::Key),
         "acl_access_denied_channel" => clients.acl.denials(DenialReason::Channel),
         _ => 0,
-    };
-    number.to_string()
+    }
+}
+
+/// Returns the number of distinct keys on which an XREADGROUP is blocked.
+fn count_group_reader_keys(clients: &Clients) -> usize {
+    let mut keys = BTreeSet::new();
+    for (_, client) in clients.iter() {
+        if let Some(Block::Stream(request)) = &client.block
+            && request.group.is_some()
+        {
+            keys.extend(&request.keys);
+        }
+    }
+    keys.len()
 }
 
 #[cfg(test)]

@@ -33,10 +33,13 @@ fn two_decimals(dividend: u64, divisor: u64) -> String {
 
 /// Writes the Redis 6.2 fields. The `fields` module adds the fields of later releases.
 pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    let (limit, used) = (node.config.maxmemory, node.used_memory());
-    let (peak, resident) = (used + PEAK_EXCESS, used + RESIDENT_EXCESS);
+    let limit = node.config.maxmemory;
+    let used = node.used_memory();
+    let peak = used + PEAK_EXCESS;
+    let resident = used + RESIDENT_EXCESS;
     let scripts = node.clients.scripts.count();
     let count_first = LISTS_SCRIPT_COUNT_FIRST.is_in(node.config.version.release());
+
     lines!(out,
         "used_memory": used,
         "used_memory_human": human(used),
@@ -57,6 +60,8 @@ pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result 
         "used_memory_lua": INTERPRETER,
         "used_memory_lua_human": human(INTERPRETER as u64),
     )?;
+
+    // Redis 7.0 moved the number of scripts in front of their memory use.
     if count_first {
         write!(out, "number_of_cached_scripts:{scripts}\r\n")?;
     }
@@ -67,6 +72,7 @@ pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result 
     if !count_first {
         write!(out, "number_of_cached_scripts:{scripts}\r\n")?;
     }
+
     lines!(out,
         "maxmemory": limit,
         "maxmemory_human": human(limit),

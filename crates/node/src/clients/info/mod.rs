@@ -20,32 +20,60 @@ use sim_store::text::written;
 
 type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
-/// An INFO section: its first release, title, writer function and whether it is shown by default.
-struct Section(Since, &'static str, InfoWriter, bool);
+struct Section {
+    since: Since,
+    title: &'static str,
+    write_fields: InfoWriter,
+    /// True if INFO without arguments shows the section.
+    is_default: bool,
+}
+
+impl Section {
+    const fn by_default(since: Since, title: &'static str, write_fields: InfoWriter) -> Section {
+        Section { since, title, write_fields, is_default: true }
+    }
+
+    const fn on_request(since: Since, title: &'static str, write_fields: InfoWriter) -> Section {
+        Section { since, title, write_fields, is_default: false }
+    }
+
+    /// Writes the title and the fields that the node's release has.
+    fn write(&self, out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
+        let separator = if out.is_empty() { "" } else { "\r\n" };
+        write!(out, "{separator}# {}\r\n", self.title)?;
+        if !HAS_LATER_FIELDS.is_in(node.config.version.release()) {
+            return (self.write_fields)(out, node, ctx);
+        }
+
+        let mut base_fields = String::new();
+        (self.write_fields)(&mut base_fields, node, ctx)?;
+        out.write_str(&fields::add(node, &base_fields))
+    }
+}
 
 const OLD: Since = Since::redis(6, 2);
 
 /// The INFO sections, in output order.
 const SECTIONS: [Section; 19] = [
-    Section(OLD, "Server", server, true),
-    Section(Since::valkey(9, 1), "TLS", sections::tls, false),
-    Section(OLD, "Clients", clients, true),
-    Section(OLD, "Memory", memory::memory, true),
-    Section(OLD, "Persistence", persistence, true),
-    Section(Since::redis(8, 0), "Threads", sections::threads, true),
-    Section(OLD, "Stats", stats, true),
-    Section(OLD, "Replication", replication, true),
-    Section(OLD, "CPU", cpu, true),
-    Section(Since::redis(8, 6), "Hotkeys", nothing, true),
-    Section(OLD, "Modules", sections::modules, true),
-    Section(OLD, "Commandstats", commands, false),
-    Section(OLD, "Errorstats", errors, true),
-    Section(Since::redis(7, 0), "Latencystats", sections::latency, false),
-    Section(OLD, "Cluster", cluster, true),
-    Section(Since::valkey(9, 1), "Cluster Info", sections::cluster_info, false),
-    Section(Since::valkey(9, 1), "Scripting Engines", sections::engines, false),
-    Section(OLD, "Keyspace", keyspace, true),
-    Section(Since::redis(8, 0), "Keysizes", sections::key_sizes, true),
+    Section::by_default(OLD, "Server", server),
+    Section::on_request(Since::valkey(9, 1), "TLS", sections::tls),
+    Section::by_default(OLD, "Clients", clients),
+    Section::by_default(OLD, "Memory", memory::memory),
+    Section::by_default(OLD, "Persistence", persistence),
+    Section::by_default(Since::redis(8, 0), "Threads", sections::threads),
+    Section::by_default(OLD, "Stats", stats),
+    Section::by_default(OLD, "Replication", replication),
+    Section::by_default(OLD, "CPU", cpu),
+    Section::by_default(Since::redis(8, 6), "Hotkeys", nothing),
+    Section::by_default(OLD, "Modules", sections::modules),
+    Section::on_request(OLD, "Commandstats", commands),
+    Section::by_default(OLD, "Errorstats", errors),
+    Section::on_request(Since::redis(7, 0), "Latencystats", sections::latency),
+    Section::by_default(OLD, "Cluster", cluster),
+    Section::on_request(Since::valkey(9, 1), "Cluster Info", sections::cluster_info),
+    Section::on_request(Since::valkey(9, 1), "Scripting Engines", sections::engines),
+    Section::by_default(OLD, "Keyspace", keyspace),
+    Section::by_default(Since::redis(8, 0), "Keysizes", sections::key_sizes),
 ];
 
 /// Returns the INFO output for one section, or for `default`, `all` or `everything`.
@@ -57,23 +85,18 @@ pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
 /// Returns the INFO output for several sections. Since Redis 7.0, INFO accepts more than one
 /// section name.
 pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
-    let is = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
-    let (all, default) = (is("all") || is("everything"), is("default"));
+    let is_named = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
+    let wants_all = is_named("all") || is_named("everything");
+    let wants_default = is_named("default");
     let release = node.config.version.release();
+
     written(|out| {
-        for Section(since, title, write_section, shown) in SECTIONS {
-            let wanted = all || (default && shown) || is(section_argument(title));
-            if !wanted || !since.is_in(release) {
-                continue;
-            }
-            let separator = if out.is_empty() { "" } else { "\r\n" };
-            write!(out, "{separator}# {title}\r\n")?;
-            if !HAS_LATER_FIELDS.is_in(release) {
-                write_section(out, node, ctx)?;
-            } else {
-                let mut lines = String::new();
-                write_section(&mut lines, node, ctx)?;
-                out.push_str(&fields::add(node, &lines));
+        for section in &SECTIONS {
+            let is_wanted = wants_all
+                || (wants_default && section.is_default)
+                || is_named(section_argument(section.title));
+            if is_wanted && section.since.is_in(release) {
+                section.write(out, node, ctx)?;
             }
         }
         Ok(())
@@ -152,35 +175,36 @@ fn clients(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
 
 fn persistence(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     let storage = &node.server.storage;
-    let passed = |since: Option<i64>| since.map(|since| ctx.now.secs() - since);
-    let seconds = |span: Option<i64>| span.unwrap_or(-1);
-    write!(
-        out,
-        "loading:{}\r\ncurrent_cow_size:0\r\ncurrent_cow_size_age:0\r\n",
-        u8::from(node.is_loading())
-    )?;
-    write!(out, "current_fork_perc:0.00\r\ncurrent_save_keys_processed:0\r\n")?;
-    write!(out, "current_save_keys_total:0\r\n")?;
-    write!(out, "rdb_changes_since_last_save:{}\r\n", storage.dirty)?;
-    write!(out, "rdb_bgsave_in_progress:{}\r\n", u8::from(storage.is_saving()))?;
-    write!(out, "rdb_last_save_time:{}\r\n", storage.last_save)?;
-    write!(out, "rdb_last_bgsave_status:ok\r\n")?;
-    write!(out, "rdb_last_bgsave_time_sec:{}\r\n", seconds(storage.last_duration))?;
-    write!(out, "rdb_current_bgsave_time_sec:{}\r\n", seconds(passed(storage.saving_since())))?;
-    write!(out, "rdb_last_cow_size:0\r\n")?;
-    let rewrite = passed(storage.running(ChildTask::Rewrite));
+    let now = ctx.now.secs();
+    let save_seconds = storage.saving_since().map(|start| now - start);
+    let rewrite_seconds = storage.running(ChildTask::Rewrite).map(|start| now - start);
+
     lines!(out,
+        "loading": u8::from(node.is_loading()),
+        "current_cow_size": 0,
+        "current_cow_size_age": 0,
+        "current_fork_perc": "0.00",
+        "current_save_keys_processed": 0,
+        "current_save_keys_total": 0,
+        "rdb_changes_since_last_save": storage.dirty,
+        "rdb_bgsave_in_progress": u8::from(storage.is_saving()),
+        "rdb_last_save_time": storage.last_save,
+        "rdb_last_bgsave_status": "ok",
+        "rdb_last_bgsave_time_sec": storage.last_duration.unwrap_or(-1),
+        "rdb_current_bgsave_time_sec": save_seconds.unwrap_or(-1),
+        "rdb_last_cow_size": 0,
         "aof_enabled": u8::from(node.config.appendonly),
-        "aof_rewrite_in_progress": u8::from(rewrite.is_some()),
+        "aof_rewrite_in_progress": u8::from(rewrite_seconds.is_some()),
         "aof_rewrite_scheduled": u8::from(storage.rewrite_scheduled),
-        "aof_last_rewrite_time_sec": seconds(storage.last_rewrite_duration),
-        "aof_current_rewrite_time_sec": seconds(rewrite),
+        "aof_last_rewrite_time_sec": storage.last_rewrite_duration.unwrap_or(-1),
+        "aof_current_rewrite_time_sec": rewrite_seconds.unwrap_or(-1),
         "aof_last_bgrewrite_status": "ok",
         "aof_last_write_status": "ok",
         "aof_last_cow_size": 0,
         "module_fork_in_progress": 0,
         "module_fork_last_cow_size": 0,
     )?;
+
     if node.config.appendonly {
         let size = &storage.append_only_size;
         write!(out, "aof_current_size:{}\r\naof_base_size:{}\r\n", size.current, size.base)?;
@@ -188,6 +212,7 @@ fn persistence(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
         write!(out, "aof_buffer_length:0\r\naof_rewrite_buffer_length:0\r\n")?;
         write!(out, "aof_pending_bio_fsync:0\r\naof_delayed_fsync:0\r\n")?;
     }
+
     match &node.loading {
         Some(loading) => out.write_str(&loading.info(ctx.now.secs())),
         None => Ok(()),
@@ -195,40 +220,46 @@ fn persistence(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
 }
 
 fn stats(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    // `percentage` multiplies by 100, so this divisor converts bytes to kilobytes.
+    const KILOBYTE_DIVISOR: u64 = 100 * 1_024;
+
     let stats = &node.server.stats;
-    let subscriptions = &node.clients.subscriptions;
-    write!(out, "total_connections_received:{}\r\n", stats.connections)?;
-    write!(out, "total_commands_processed:{}\r\n", stats.commands)?;
-    let [commands, input, output] = stats.traffic.rates();
-    write!(out, "instantaneous_ops_per_sec:{commands}\r\n")?;
-    write!(out, "total_net_input_bytes:{}\r\n", stats.traffic.input)?;
-    write!(out, "total_net_output_bytes:{}\r\n", stats.traffic.output)?;
-    write!(out, "instantaneous_input_kbps:{}\r\n", percentage(input, 102_400))?;
-    write!(out, "instantaneous_output_kbps:{}\r\n", percentage(output, 102_400))?;
-    write!(out, "rejected_connections:{}\r\n", stats.refused_connections)?;
-    write!(out, "sync_full:{}\r\n", stats.sync_full)?;
-    write!(out, "sync_partial_ok:{}\r\n", stats.sync_partial)?;
-    write!(out, "sync_partial_err:{}\r\n", stats.sync_refused)?;
-    write!(out, "expired_keys:{}\r\n", stats.expired)?;
-    write!(out, "expired_stale_perc:{}\r\n", percentage(stats.stale, 1_000_000))?;
-    write!(out, "expired_time_cap_reached_count:0\r\n")?;
-    write!(out, "expire_cycle_cpu_milliseconds:0\r\nevicted_keys:0\r\n")?;
-    write!(out, "keyspace_hits:{}\r\nkeyspace_misses:{}\r\n", stats.hits, stats.misses)?;
-    write!(out, "pubsub_channels:{}\r\n", subscriptions.channels.len())?;
-    write!(out, "pubsub_patterns:{}\r\n", subscriptions.patterns.len())?;
-    write!(out, "latest_fork_usec:0\r\ntotal_forks:{}\r\n", stats.forks)?;
-    write!(out, "migrate_cached_sockets:0\r\nslave_expires_tracked_keys:0\r\n")?;
-    write!(out, "active_defrag_hits:0\r\nactive_defrag_misses:0\r\n")?;
-    write!(out, "active_defrag_key_hits:0\r\nactive_defrag_key_misses:0\r\n")?;
+    let [command_rate, input_rate, output_rate] = stats.traffic.rates();
     lines!(out,
+        "total_connections_received": stats.connections,
+        "total_commands_processed": stats.commands,
+        "instantaneous_ops_per_sec": command_rate,
+        "total_net_input_bytes": stats.traffic.input,
+        "total_net_output_bytes": stats.traffic.output,
+        "instantaneous_input_kbps": percentage(input_rate, KILOBYTE_DIVISOR),
+        "instantaneous_output_kbps": percentage(output_rate, KILOBYTE_DIVISOR),
+        "rejected_connections": stats.refused_connections,
+        "sync_full": stats.sync_full,
+        "sync_partial_ok": stats.sync_partial,
+        "sync_partial_err": stats.sync_refused,
+        "expired_keys": stats.expired,
+        "expired_stale_perc": percentage(stats.stale, 1_000_000),
+        "expired_time_cap_reached_count": 0,
+        "expire_cycle_cpu_milliseconds": 0,
+        "evicted_keys": 0,
+        "keyspace_hits": stats.hits,
+        "keyspace_misses": stats.misses,
+        "pubsub_channels": node.clients.subscriptions.channels.len(),
+        "pubsub_patterns": node.clients.subscriptions.patterns.len(),
+        "latest_fork_usec": 0,
+        "total_forks": stats.forks,
+        "migrate_cached_sockets": 0,
+        "slave_expires_tracked_keys": 0,
+        "active_defrag_hits": 0,
+        "active_defrag_misses": 0,
+        "active_defrag_key_hits": 0,
+        "active_defrag_key_misses": 0,
         "tracking_total_keys": node.clients.tracked.reader_counts().count(),
         "tracking_total_items": node.clients.tracked.reader_counts().sum::<usize>(),
         "tracking_total_prefixes": node.clients.tracked_prefixes(),
         "unexpected_error_replies": 0,
-    )?;
-    write!(out, "total_error_replies:{}\r\n", stats.errors.values().sum::<u64>())?;
-    write!(out, "dump_payload_sanitizations:0\r\n")?;
-    lines!(out,
+        "total_error_replies": stats.errors.values().sum::<u64>(),
+        "dump_payload_sanitizations": 0,
         "total_reads_processed": stats.commands,
         "total_writes_processed": stats.commands,
         "io_threaded_reads_processed": 0,
@@ -261,11 +292,10 @@ fn commands(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
 }
 
 fn errors(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    node.server
-        .stats
-        .errors
-        .iter()
-        .try_for_each(|(code, count)| write!(out, "errorstat_{code}:count={count}\r\n"))
+    for (code, count) in &node.server.stats.errors {
+        write!(out, "errorstat_{code}:count={count}\r\n")?;
+    }
+    Ok(())
 }
 
 fn cluster(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {

@@ -32,7 +32,8 @@ pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 
 /// Writes the Threads section, with a single I/O thread.
 pub(super) fn threads(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    let (clients, commands) = (node.connected_clients(), node.server.stats.commands);
+    let clients = node.connected_clients();
+    let commands = node.server.stats.commands;
     write!(out, "io_thread_0:clients={clients},reads={commands},writes={commands}\r\n")
 }
 
@@ -51,10 +52,12 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 /// Writes the Latencystats section. Commands take no virtual time, so every percentile is reported
 /// as one nanosecond, the smallest possible value.
 pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    let called = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
-    called.map(|(name, _)| name).into_iter().try_for_each(|name| {
-        write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")
-    })
+    for (name, stats) in node.server.stats.of_commands() {
+        if stats.calls > 0 {
+            write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes the same fields as CLUSTER INFO (§10.1).
@@ -81,6 +84,8 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
     /// One bucket for each power of two below 2^63, plus one for empty strings.
     const BUCKETS: usize = 64;
+
+    // One histogram per type, in the order of `KINDS`.
     let mut counts = [[0_u64; BUCKETS]; KINDS.len()];
     for (_, entry) in keys.unordered() {
         let (kind, size) = match &entry.value {
@@ -91,11 +96,14 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
             Value::Hash(hash) => (4, hash.fields.len()),
             Value::Stream(_) => continue,
         };
-        counts[kind][size.checked_ilog2().map_or(0, |power| power as usize + 1)] += 1;
+        let bucket = size.checked_ilog2().map_or(0, |power| power as usize + 1);
+        counts[kind][bucket] += 1;
     }
+
     for (name, counts) in KINDS.iter().zip(counts) {
         let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
-        let texts: Vec<String> = used.map(|(at, count)| format!("{}={count}", lower(at))).collect();
+        let texts: Vec<String> =
+            used.map(|(bucket, count)| format!("{}={count}", lower_bound(bucket))).collect();
         if !texts.is_empty() {
             write!(out, "db{database}_distrib_{name}:{}\r\n", texts.join(","))?;
         }
@@ -104,6 +112,6 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
 }
 
 /// Returns the lower bound of a bucket.
-const fn lower(bucket: usize) -> u64 {
+const fn lower_bound(bucket: usize) -> u64 {
     if bucket == 0 { 0 } else { 1 << (bucket - 1) }
 }
