@@ -1,11 +1,11 @@
 //! The filters of CLIENT KILL and CLIENT LIST.
 
-use crate::clients::client::Client;
 use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{integer, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::LinkId;
 use sim_store::rules::Since;
+use sim_store::rules::version::Release;
 use sim_store::text::number;
 
 const CHECKS_IDS: Since = Since::redis(7, 0);
@@ -14,6 +14,9 @@ const HAS_MAXAGE: Since = Since::redis(7, 4).and_valkey(8, 0);
 pub(super) const SHARES_FILTERS: Since = Since::valkey(8, 1);
 /// Valkey 9.0 added negated filters, and filters for most fields of CLIENT LIST.
 const HAS_FIELD_FILTERS: Since = Since::valkey(9, 0);
+
+const FLAG_LETTERS: &[u8] = b"ABEIMNOPRSTUbcdeirtux";
+const CAPABILITY_LETTERS: &[u8] = b"r";
 
 /// A condition on a connection.
 #[derive(Debug)]
@@ -40,24 +43,29 @@ enum ClientCriterion<'a> {
 
 impl ClientCriterion<'_> {
     fn holds(&self, line: &ClientLine<'_>) -> bool {
-        let has = |field: fn(&Client) -> &Option<Vec<u8>>, wanted: &[u8]| {
-            line.client.is_some_and(|client| field(client).as_deref() == Some(wanted))
-        };
+        // A replication link has no client state.
+        let client = line.client;
+        let name = client.and_then(|client| client.name.as_deref());
+        let library_name = client.and_then(|client| client.library_name.as_deref());
+        let library_version = client.and_then(|client| client.library_version.as_deref());
+
         match *self {
             Self::Ids(ref ids) => ids.contains(&line.registration.id),
             Self::Kind(kind) => line.kind == kind,
             Self::Address(address) => line.address.as_bytes() == address,
             Self::LocalAddress(address) => line.local_address.as_bytes() == address,
-            Self::Ip(ip) => line.address.rsplit_once(':').is_some_and(|it| it.0.as_bytes() == ip),
+            Self::Ip(ip) => {
+                line.address.rsplit_once(':').is_some_and(|(host, _)| host.as_bytes() == ip)
+            }
             Self::User(user) => line.belongs_to(user),
-            Self::Name(name) => has(|client| &client.name, name),
-            Self::LibraryName(name) => has(|client| &client.library_name, name),
-            Self::LibraryVersion(version) => has(|client| &client.library_version, version),
+            Self::Name(wanted) => name == Some(wanted),
+            Self::LibraryName(wanted) => library_name == Some(wanted),
+            Self::LibraryVersion(wanted) => library_version == Some(wanted),
             Self::Flags(flags) => flags.iter().all(|flag| line.flags().as_bytes().contains(flag)),
             Self::Capabilities(capabilities) => {
-                capabilities.is_empty() || line.client.is_some_and(|it| it.follows_redirects)
+                capabilities.is_empty() || client.is_some_and(|client| client.follows_redirects)
             }
-            Self::Database(number) => number == line.client.map_or(0, |it| it.database.into()),
+            Self::Database(number) => number == client.map_or(0, |client| client.database.into()),
             Self::ConnectedBy(time) => line.registration.since <= time,
             Self::IdleSince(time) => line.last_seen <= time,
         }
@@ -85,36 +93,51 @@ impl<'a> ClientFilter<'a> {
         call: &CommandCall<'a, '_>,
         skips_caller: bool,
     ) -> Result<ClientFilter<'a>, CommandError> {
-        let release = call.release();
         let mut filter = ClientFilter { options: Vec::new(), skips_caller };
-        let mut rest = &call.args[2..];
-        while let [option, after @ ..] = rest {
-            let option = keyword(option);
-            let name = option.strip_prefix("not-").filter(|_| HAS_FIELD_FILTERS.is_in(release));
-            if matches!(name, Some("skipme" | "maxage" | "idle")) {
-                return Err(CommandError::SYNTAX);
-            }
-            let name = name.unwrap_or(&option);
-            let Some(value) = after.first() else { return Err(CommandError::SYNTAX) };
-            let takes_list = name == "id" && SHARES_FILTERS.is_in(release);
-            let numbers = || after.iter().take_while(|word| number::parse(word).is_some()).count();
-            let (values, next) = after.split_at(if takes_list { numbers() } else { 1 });
-            rest = next;
-            let criterion = match (name, keyword(value).as_str()) {
-                ("skipme", choice @ ("yes" | "no")) => {
-                    filter.skips_caller = choice == "yes";
-                    continue;
-                }
-                ("id", _) if !CHECKS_IDS.is_in(release) => match integer(value)? {
-                    0 => continue,
-                    id => ClientCriterion::Ids(vec![id as u64]),
-                },
-                ("id", _) => ClientCriterion::Ids(ids(values)?),
-                _ => criterion(call, &option, name, value)?,
-            };
-            filter.add(option, criterion, takes_list);
+        let mut remaining = &call.args[2..];
+        while let [option, values @ ..] = remaining {
+            let consumed = filter.parse_option(call, keyword(option), values)?;
+            remaining = &values[consumed..];
         }
         Ok(filter)
+    }
+
+    /// Parses and adds one option. Returns the number of `values` that belong to it.
+    fn parse_option(
+        &mut self,
+        call: &CommandCall<'_, '_>,
+        option: String,
+        values: &'a [Vec<u8>],
+    ) -> Result<usize, CommandError> {
+        let release = call.release();
+        let name = strip_negation(&option, release)?;
+        let value = values.first().ok_or(CommandError::SYNTAX)?;
+
+        // A list of IDs extends to the first argument that is not a number.
+        let takes_list = name == "id" && SHARES_FILTERS.is_in(release);
+        let consumed = if takes_list {
+            values.iter().take_while(|word| number::parse(word).is_some()).count()
+        } else {
+            1
+        };
+
+        let criterion = match name {
+            "skipme" => {
+                self.skips_caller = parse_yes_or_no(value)?;
+                return Ok(consumed);
+            }
+            "id" if CHECKS_IDS.is_in(release) => {
+                ClientCriterion::Ids(parse_ids(&values[..consumed])?)
+            }
+            // Older releases accept any integer, and zero means no filter.
+            "id" => match integer(value)? {
+                0 => return Ok(consumed),
+                id => ClientCriterion::Ids(vec![id as u64]),
+            },
+            _ => criterion(call, &option, name, value)?,
+        };
+        self.add(option, criterion, takes_list);
+        Ok(consumed)
     }
 
     /// Adds an option. It replaces an earlier one of the same name, unless it is a list of IDs.
@@ -129,15 +152,45 @@ impl<'a> ClientFilter<'a> {
     }
 
     pub(super) fn matches(&self, line: &ClientLine<'_>, caller: LinkId) -> bool {
-        !(self.skips_caller && line.link == caller)
-            && self.options.iter().all(|(option, it)| it.holds(line) != option.starts_with("not-"))
+        if self.skips_caller && line.link == caller {
+            return false;
+        }
+        self.options.iter().all(|(option, criterion)| {
+            let is_negated = option.starts_with("not-");
+            criterion.holds(line) != is_negated
+        })
     }
 }
 
-fn ids(words: &[Vec<u8>]) -> Result<Vec<u64>, CommandError> {
-    let id = |word: &Vec<u8>| number::parse(word).filter(|&id| id > 0).map(|id| id as u64);
-    let ids: Option<Vec<u64>> = words.iter().map(id).collect();
-    ids.ok_or(CommandError::fixed("ERR client-id should be greater than 0"))
+/// Removes the `not-` from an option in the releases that have negated filters.
+fn strip_negation(option: &str, release: Release) -> Result<&str, CommandError> {
+    if !HAS_FIELD_FILTERS.is_in(release) {
+        return Ok(option);
+    }
+    match option.strip_prefix("not-") {
+        Some("skipme" | "maxage" | "idle") => Err(CommandError::SYNTAX),
+        Some(name) => Ok(name),
+        None => Ok(option),
+    }
+}
+
+fn parse_yes_or_no(value: &[u8]) -> Result<bool, CommandError> {
+    match keyword(value).as_str() {
+        "yes" => Ok(true),
+        "no" => Ok(false),
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+fn parse_ids(words: &[Vec<u8>]) -> Result<Vec<u64>, CommandError> {
+    let mut ids = Vec::new();
+    for word in words {
+        match number::parse(word) {
+            Some(id) if id > 0 => ids.push(id as u64),
+            _ => return Err(CommandError::fixed("ERR client-id should be greater than 0")),
+        }
+    }
+    Ok(ids)
 }
 
 /// Parses a filter with one value. `name` is `option` without its `not-`.
@@ -148,47 +201,79 @@ fn criterion<'a>(
     value: &'a [u8],
 ) -> Result<ClientCriterion<'a>, CommandError> {
     let release = call.release();
-    let number = |subject: &str| {
-        let error =
-            || CommandError::err(format_args!("{subject} is not an integer or out of range"));
-        number::parse(value).ok_or_else(error)
-    };
-    let ago = || match number(name)? {
-        seconds @ 1.. => Ok(call.ctx.now.secs().saturating_sub(seconds)),
-        _ => Err(CommandError::err(format_args!("{name} should be greater than 0"))),
-    };
-    let letters = |known: &[u8]| {
-        let filter = if name == option { "provided".to_owned() } else { option.to_uppercase() };
-        let unknown = format!("Unknown {name} found in the {filter} filter: {}", text(value));
-        let are_known = value.iter().all(|letter| known.contains(letter));
-        if are_known { Ok(value) } else { Err(CommandError::err(unknown)) }
-    };
     Ok(match name {
         "type" => ClientCriterion::Kind(PeerKind::parse(value, release)?),
         "addr" => ClientCriterion::Address(value),
         "laddr" => ClientCriterion::LocalAddress(value),
         "user" if call.node.clients.acl.has(value) => ClientCriterion::User(value),
         "user" => return Err(CommandError::err(format_args!("No such user '{}'", text(value)))),
-        "maxage" if HAS_MAXAGE.is_in(release) => ClientCriterion::ConnectedBy(ago()?),
+        "maxage" if HAS_MAXAGE.is_in(release) => {
+            ClientCriterion::ConnectedBy(parse_seconds_ago(call, name, value)?)
+        }
+
+        // The remaining filters were added in Valkey 9.0.
         _ if !HAS_FIELD_FILTERS.is_in(release) => return Err(CommandError::SYNTAX),
-        "idle" => ClientCriterion::IdleSince(ago()?),
+        "idle" => ClientCriterion::IdleSince(parse_seconds_ago(call, name, value)?),
         "ip" => ClientCriterion::Ip(value),
         "name" => ClientCriterion::Name(value),
         "lib-name" => ClientCriterion::LibraryName(value),
         "lib-ver" => ClientCriterion::LibraryVersion(value),
-        "flags" => ClientCriterion::Flags(letters(b"ABEIMNOPRSTUbcdeirtux")?),
-        "capa" => ClientCriterion::Capabilities(letters(b"r")?),
-        "db" => {
-            let (option, last) =
-                (option.to_uppercase(), i64::from(call.node.config.databases()) - 1);
-            match number(&option)? {
-                database if (0..=last).contains(&database) => ClientCriterion::Database(database),
-                _ => {
-                    let text = format_args!("{option} number should be between 0 and {last}");
-                    return Err(CommandError::err(text));
-                }
-            }
+        "flags" => ClientCriterion::Flags(parse_letters(option, name, value, FLAG_LETTERS)?),
+        "capa" => {
+            ClientCriterion::Capabilities(parse_letters(option, name, value, CAPABILITY_LETTERS)?)
         }
+        "db" => ClientCriterion::Database(parse_database(call, option, value)?),
         _ => return Err(CommandError::SYNTAX),
     })
+}
+
+fn parse_integer(name: &str, value: &[u8]) -> Result<i64, CommandError> {
+    number::parse(value)
+        .ok_or_else(|| CommandError::err(format_args!("{name} is not an integer or out of range")))
+}
+
+/// Parses a positive number of seconds, and returns the Unix time that long ago.
+fn parse_seconds_ago(
+    call: &CommandCall<'_, '_>,
+    name: &str,
+    value: &[u8],
+) -> Result<i64, CommandError> {
+    let seconds = parse_integer(name, value)?;
+    if seconds <= 0 {
+        return Err(CommandError::err(format_args!("{name} should be greater than 0")));
+    }
+    Ok(call.ctx.now.secs().saturating_sub(seconds))
+}
+
+/// Returns `value` if it consists of `known` letters only.
+fn parse_letters<'a>(
+    option: &str,
+    name: &str,
+    value: &'a [u8],
+    known: &[u8],
+) -> Result<&'a [u8], CommandError> {
+    if value.iter().all(|letter| known.contains(letter)) {
+        return Ok(value);
+    }
+
+    let is_negated = name != option;
+    let filter = if is_negated { option.to_uppercase() } else { "provided".to_owned() };
+    let value = text(value);
+    Err(CommandError::err(format_args!("Unknown {name} found in the {filter} filter: {value}")))
+}
+
+fn parse_database(
+    call: &CommandCall<'_, '_>,
+    option: &str,
+    value: &[u8],
+) -> Result<i64, CommandError> {
+    let option = option.to_uppercase();
+    let database = parse_integer(&option, value)?;
+    let last = i64::from(call.node.config.databases()) - 1;
+    if !(0..=last).contains(&database) {
+        return Err(CommandError::err(format_args!(
+            "{option} number should be between 0 and {last}"
+        )));
+    }
+    Ok(database)
 }

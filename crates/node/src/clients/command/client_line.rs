@@ -1,14 +1,14 @@
 //! Formatting of CLIENT LIST lines.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 use crate::clients::client::{Client, Registration};
-use crate::clients::command::error::{is_keyword, text};
+use crate::clients::command::error::{keyword, text};
 use crate::clients::command::{CommandError, DEFAULT_USER};
 use crate::effect::LinkId;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::text::written as text_of;
+use sim_store::text::written;
 
 const ACCEPTS_PRIMARY: Since = Since::valkey(8, 0);
 const SHOWS_CAPABILITIES: Since = Since::valkey(8, 0);
@@ -33,20 +33,14 @@ pub(crate) enum PeerKind {
 
 impl PeerKind {
     pub(super) fn parse(word: &[u8], release: Release) -> Result<PeerKind, CommandError> {
-        if ACCEPTS_PRIMARY.is_in(release) && is_keyword(word, "primary") {
-            return Ok(PeerKind::Master);
+        match keyword(word).as_str() {
+            "normal" => Ok(PeerKind::Normal),
+            "slave" | "replica" => Ok(PeerKind::Replica),
+            "pubsub" => Ok(PeerKind::Pubsub),
+            "master" => Ok(PeerKind::Master),
+            "primary" if ACCEPTS_PRIMARY.is_in(release) => Ok(PeerKind::Master),
+            _ => Err(CommandError::err(format_args!("Unknown client type '{}'", text(word)))),
         }
-        let kinds = [
-            ("normal", PeerKind::Normal),
-            ("slave", PeerKind::Replica),
-            ("replica", PeerKind::Replica),
-            ("pubsub", PeerKind::Pubsub),
-            ("master", PeerKind::Master),
-        ];
-        let known = kinds.iter().find(|(name, _)| is_keyword(word, name));
-        known
-            .map(|(_, kind)| *kind)
-            .ok_or_else(|| CommandError::err(format_args!("Unknown client type '{}'", text(word))))
     }
 }
 
@@ -78,95 +72,121 @@ impl ClientLine<'_> {
         self.has_user() && own.unwrap_or(DEFAULT_USER) == user
     }
 
+    /// Returns the letters of the `flags` field, or `N` if no flag is set.
     pub(super) fn flags(&self) -> String {
-        let client = self.client;
-        let is = |what: fn(&Client) -> bool| client.is_some_and(what);
-        let tracking = client.and_then(|client| client.tracking.as_ref());
-        let flags: String = [
+        let default_state = Client::default();
+        let client = self.client.unwrap_or(&default_state);
+        let tracking = client.tracking.as_ref();
+        let letters = [
             (self.kind == PeerKind::Replica, 'S'),
             (self.kind == PeerKind::Master, 'M'),
-            (is(|client| client.monitors), 'O'),
-            (is(Client::is_subscribed), 'P'),
+            (client.monitors, 'O'),
+            (client.is_subscribed(), 'P'),
             (self.queued.is_some(), 'x'),
             (self.is_blocked, 'b'),
             (tracking.is_some(), 't'),
             (tracking.is_some_and(|tracking| tracking.is_broken), 'R'),
             (tracking.is_some_and(|tracking| tracking.prefixes.is_some()), 'B'),
-            (is(|client| client.touched), 'd'),
-            (is(|client| client.readonly), 'r'),
-            (is(|client| client.no_evict), 'e'),
-            (is(|client| client.no_touch), 'T'),
-        ]
-        .iter()
-        .filter(|(set, _)| *set)
-        .map(|(_, flag)| *flag)
-        .collect();
+            (client.touched, 'd'),
+            (client.readonly, 'r'),
+            (client.no_evict, 'e'),
+            (client.no_touch, 'T'),
+        ];
+
+        let flags: String =
+            letters.iter().filter(|(is_set, _)| *is_set).map(|(_, letter)| letter).collect();
         if flags.is_empty() { "N".to_owned() } else { flags }
     }
 
     /// Formats the line, including only the fields that exist in `release`. Byte counts are always
     /// zero.
     pub(super) fn describe(&self, now: i64, release: Release) -> String {
-        let has = |since: Since| since.is_in(release);
-        let Registration { id, since, last_command } = self.registration;
-        let client = self.client;
-        let shown = |name: Option<&Vec<u8>>| text(name.map_or(b"", Vec::as_slice)).into_owned();
-        let count = |of: fn(&Client) -> usize| client.map_or(0, of);
-        text_of(|out| {
-            write!(out, "id={id} addr={} laddr={} fd=8", self.address, self.local_address)?;
-            write!(out, " name={}", shown(client.and_then(|client| client.name.as_ref())))?;
-            write!(out, " age={} idle={}", now - since, now - self.last_seen)?;
-            write!(out, " flags={}", self.flags())?;
-            if has(SHOWS_CAPABILITIES) {
-                let redirected = client.is_some_and(|client| client.follows_redirects);
-                write!(out, " capa={}", if redirected { "r" } else { "" })?;
-            }
-            write!(out, " db={}", client.map_or(0, |client| client.database))?;
-            write!(out, " sub={}", count(|client| client.channels.len()))?;
-            write!(out, " psub={}", count(|client| client.patterns.len()))?;
-            if has(SHOWS_SHARD_CHANNELS) {
-                write!(out, " ssub={}", count(|client| client.shard_channels.len()))?;
-            }
-            write!(out, " multi={}", self.queued.map_or(-1, |queued| queued as i64))?;
-            if has(SHOWS_WATCHED_KEYS) {
-                write!(out, " watch={}", count(|client| client.watched.len()))?;
-            }
-            out.push_str(" qbuf=0 qbuf-free=0 argv-mem=0");
-            if has(SHOWS_BUFFER_SIZES) {
-                out.push_str(" multi-mem=0 rbs=0 rbp=0");
-            }
-            out.push_str(" obl=0 oll=0 omem=0");
-            if has(SHOWS_SHARED_OUTPUT) {
-                out.push_str(" omem-shared=0 omem-unshared=0");
-            }
-            let tracking = client.and_then(|client| client.tracking.as_ref());
-            let redirect = tracking.map_or(-1, |it| it.redirect.unwrap_or_default() as i64);
-            let user = match client.and_then(|client| client.user.as_ref()) {
-                Some(user) => text(user).into_owned(),
-                None if self.has_user() => "default".to_owned(),
-                None => "(superuser)".to_owned(),
-            };
-            write!(out, " tot-mem=0 events=r cmd={last_command} user={user} redir={redirect}")?;
-            if has(SHOWS_PROTOCOL) {
-                let is_resp3 = client.is_some_and(|client| client.speaks_resp3);
-                out.push_str(if is_resp3 { " resp=3" } else { " resp=2" });
-            }
-            if has(SHOWS_LIBRARY) {
-                let name = shown(client.and_then(|client| client.library_name.as_ref()));
-                let version = shown(client.and_then(|client| client.library_version.as_ref()));
-                write!(out, " lib-name={name} lib-ver={version}")?;
-            }
-            if has(SHOWS_IO_THREAD) {
-                out.push_str(" io-thread=0");
-            }
-            if has(SHOWS_TRAFFIC) {
-                out.push_str(" tot-net-in=0 tot-net-out=0 tot-cmds=0");
-            }
-            if has(SHOWS_PIPELINING) {
-                out.push_str(" read-events=0 avg-pipeline-len-sum=0 avg-pipeline-len-cnt=0");
-            }
-            out.push('\n');
-            Ok(())
+        // A replication link has no client state, and is shown with the default values.
+        let default_state = Client::default();
+        let client = self.client.unwrap_or(&default_state);
+        written(|out| {
+            self.write_identity(out, client, now)?;
+            self.write_state(out, client, release)?;
+            Self::write_buffers(out, release);
+            self.write_session(out, client, release)?;
+            Self::write_statistics(out, release);
+            writeln!(out)
         })
+    }
+
+    fn write_identity(&self, out: &mut String, client: &Client, now: i64) -> fmt::Result {
+        let Registration { id, since, .. } = self.registration;
+        write!(out, "id={id} addr={} laddr={} fd=8", self.address, self.local_address)?;
+        write!(out, " name={}", text(client.name.as_deref().unwrap_or_default()))?;
+        write!(out, " age={} idle={}", now - since, now - self.last_seen)
+    }
+
+    /// Writes the flags, the database, the subscriptions and the transaction state.
+    fn write_state(&self, out: &mut String, client: &Client, release: Release) -> fmt::Result {
+        write!(out, " flags={}", self.flags())?;
+        if SHOWS_CAPABILITIES.is_in(release) {
+            write!(out, " capa={}", if client.follows_redirects { "r" } else { "" })?;
+        }
+        write!(out, " db={}", client.database)?;
+
+        write!(out, " sub={} psub={}", client.channels.len(), client.patterns.len())?;
+        if SHOWS_SHARD_CHANNELS.is_in(release) {
+            write!(out, " ssub={}", client.shard_channels.len())?;
+        }
+
+        write!(out, " multi={}", self.queued.map_or(-1, |queued| queued as i64))?;
+        if SHOWS_WATCHED_KEYS.is_in(release) {
+            write!(out, " watch={}", client.watched.len())?;
+        }
+        Ok(())
+    }
+
+    fn write_buffers(out: &mut String, release: Release) {
+        out.push_str(" qbuf=0 qbuf-free=0 argv-mem=0");
+        if SHOWS_BUFFER_SIZES.is_in(release) {
+            out.push_str(" multi-mem=0 rbs=0 rbp=0");
+        }
+        out.push_str(" obl=0 oll=0 omem=0");
+        if SHOWS_SHARED_OUTPUT.is_in(release) {
+            out.push_str(" omem-shared=0 omem-unshared=0");
+        }
+        out.push_str(" tot-mem=0");
+    }
+
+    /// Writes the last command, the user, the tracking redirect, the protocol and the library.
+    fn write_session(&self, out: &mut String, client: &Client, release: Release) -> fmt::Result {
+        let command = self.registration.last_command;
+        let user = match &client.user {
+            Some(user) => text(user),
+            None if self.has_user() => "default".into(),
+            None => "(superuser)".into(),
+        };
+        let redirect = match &client.tracking {
+            Some(tracking) => tracking.redirect.unwrap_or(0) as i64,
+            None => -1,
+        };
+        write!(out, " events=r cmd={command} user={user} redir={redirect}")?;
+
+        if SHOWS_PROTOCOL.is_in(release) {
+            out.push_str(if client.speaks_resp3 { " resp=3" } else { " resp=2" });
+        }
+        if SHOWS_LIBRARY.is_in(release) {
+            let name = text(client.library_name.as_deref().unwrap_or_default());
+            let version = text(client.library_version.as_deref().unwrap_or_default());
+            write!(out, " lib-name={name} lib-ver={version}")?;
+        }
+        Ok(())
+    }
+
+    fn write_statistics(out: &mut String, release: Release) {
+        if SHOWS_IO_THREAD.is_in(release) {
+            out.push_str(" io-thread=0");
+        }
+        if SHOWS_TRAFFIC.is_in(release) {
+            out.push_str(" tot-net-in=0 tot-net-out=0 tot-cmds=0");
+        }
+        if SHOWS_PIPELINING.is_in(release) {
+            out.push_str(" read-events=0 avg-pipeline-len-sum=0 avg-pipeline-len-cnt=0");
+        }
     }
 }

@@ -80,17 +80,21 @@ pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
 
 /// Implements CLIENT LIST. Redis accepts only one filter, TYPE or ID.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
-    match call.args {
-        [_, _] => Ok(describe_all(call, |_| true)),
-        _ if SHARES_FILTERS.is_in(call.release()) => {
-            let filter = ClientFilter::parse(call, false)?;
-            Ok(describe_all(call, |line| filter.matches(line, call.client)))
-        }
-        [_, _, keyword, kind] if is_keyword(keyword, "type") => {
+    let options = &call.args[2..];
+    if options.is_empty() {
+        return Ok(describe_all(call, |_| true));
+    }
+    if SHARES_FILTERS.is_in(call.release()) {
+        let filter = ClientFilter::parse(call, false)?;
+        return Ok(describe_all(call, |line| filter.matches(line, call.client)));
+    }
+
+    match options {
+        [keyword, kind] if is_keyword(keyword, "type") => {
             let kind = PeerKind::parse(kind, call.release())?;
             Ok(describe_all(call, |line| line.kind == kind))
         }
-        [_, _, keyword, ids @ ..] if is_keyword(keyword, "id") && !ids.is_empty() => {
+        [keyword, ids @ ..] if is_keyword(keyword, "id") && !ids.is_empty() => {
             let ids: Vec<i64> = ids
                 .iter()
                 .map(|id| integer(id).map_err(|_| CommandError::err("Invalid client ID")))
@@ -103,36 +107,66 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements both forms of CLIENT KILL: a single address, or a list of filters.
 pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let filter = match call.args {
-        [_, _] => return Err(CommandError::SYNTAX),
-        [_, _, address] => ClientFilter::of_address(address),
+    let options = &call.args[2..];
+    let filter = match options {
+        [] => return Err(CommandError::SYNTAX),
+        [address] => ClientFilter::of_address(address),
         _ => ClientFilter::parse(call, true)?,
     };
-    let mut targets = Vec::new();
-    for line in lines(call.node) {
-        if filter.matches(&line, call.client) {
-            targets.push((line.link, line.kind, line.client.is_some()));
+    let targets: Vec<KillTarget> = lines(call.node)
+        .iter()
+        .filter(|line| filter.matches(line, call.client))
+        .map(KillTarget::new)
+        .collect();
+
+    // The caller's connection stays open until it has received the reply.
+    let mut kills_caller = false;
+    for target in &targets {
+        if target.link == call.client {
+            kills_caller = true;
+        } else {
+            target.close(call);
         }
     }
-    for &(link, kind, is_client) in targets.iter().filter(|(link, ..)| *link != call.client) {
-        match kind {
-            PeerKind::Master => call.node.drop_master(call.ctx),
-            _ if is_client => {
-                call.node.clients.remove(link);
-                call.node.replica_gone(call.ctx, link);
-                call.ctx.out.effects.push(Effect::CloseClient(link));
-            }
-            _ => call.node.drop_replica(call.ctx, link),
-        }
-    }
-    let reply = match (call.args.len(), targets.is_empty()) {
-        (3, true) => CommandError::err("No such client").into(),
-        (3, false) => Reply::ok(),
-        _ => Reply::Int(targets.len() as i64),
+
+    let uses_filters = options.len() > 1;
+    let reply = if uses_filters {
+        Reply::Int(targets.len() as i64)
+    } else if targets.is_empty() {
+        CommandError::err("No such client").into()
+    } else {
+        Reply::ok()
     };
-    match targets.iter().any(|(link, ..)| *link == call.client) {
-        true => Ok(CommandOutcome::ReplyAndClose(reply)),
-        false => Ok(CommandOutcome::Reply(reply)),
+    if kills_caller {
+        Ok(CommandOutcome::ReplyAndClose(reply))
+    } else {
+        Ok(CommandOutcome::Reply(reply))
+    }
+}
+
+/// A connection that CLIENT KILL has selected.
+struct KillTarget {
+    link: LinkId,
+    kind: PeerKind,
+    /// False for a replication link.
+    is_client: bool,
+}
+
+impl KillTarget {
+    fn new(line: &ClientLine<'_>) -> KillTarget {
+        KillTarget { link: line.link, kind: line.kind, is_client: line.client.is_some() }
+    }
+
+    fn close(&self, call: &mut CommandCall<'_, '_>) {
+        if self.kind == PeerKind::Master {
+            call.node.drop_master(call.ctx);
+        } else if self.is_client {
+            call.node.clients.remove(self.link);
+            call.node.replica_gone(call.ctx, self.link);
+            call.ctx.out.effects.push(Effect::CloseClient(self.link));
+        } else {
+            call.node.drop_replica(call.ctx, self.link);
+        }
     }
 }
 

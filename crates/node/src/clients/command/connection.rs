@@ -46,44 +46,73 @@ const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
 
 /// Implements `HELLO [2|3 [AUTH user password] [SETNAME name]]`.
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
-    if let Some(version) = call.args.get(1) {
-        let version = integer(version).map_err(|_| {
-            CommandError::fixed("ERR Protocol version is not an integer or out of range")
-        })?;
-        if version != 2 && version != 3 {
-            return Err(CommandError::fixed("NOPROTO unsupported protocol version"));
-        }
-        uses_resp3 = version == 3;
-    }
-    let (mut name, mut login) = (None, None);
-    let mut at = 2;
-    while at < call.args.len() {
-        if call.is(at, "setname") && at + 1 < call.args.len() {
-            check_name(call, at + 1)?;
-            name = Some(at + 1);
-            at += 2;
-        } else if call.is(at, "auth") && at + 2 < call.args.len() {
-            login = Some(at + 1);
-            at += 3;
-        } else {
-            return Err(CommandError::err(format_args!(
-                "Syntax error in HELLO option '{}'",
-                text(call.arg(at))
-            )));
-        }
-    }
-    if let Some(at) = login {
-        acl::log_in(call, call.arg(at), call.arg(at + 1))?;
+    let uses_resp3 = match call.args.get(1) {
+        Some(version) => parse_protocol_version(version)? == 3,
+        None => state(call.node, call.client, call.ctx).speaks_resp3,
+    };
+    let options = HelloOptions::parse(call.args.get(2..).unwrap_or_default())?;
+
+    if let Some((user, password)) = options.credentials {
+        acl::log_in(call, user, password)?;
     }
     let is_authenticated = state(call.node, call.client, call.ctx).user.is_some();
     if !is_authenticated && !call.node.clients.acl.is_open() {
         return Err(CommandError::fixed(NOT_AUTHENTICATED_YET.get(call.release())));
     }
-    if let Some(at) = name {
-        set_name(call, at)?;
+
+    if let Some(name) = options.name {
+        set_name(call, name)?;
     }
     state(call.node, call.client, call.ctx).speaks_resp3 = uses_resp3;
+    Ok(hello_reply(call, uses_resp3))
+}
+
+fn parse_protocol_version(argument: &[u8]) -> Result<i64, CommandError> {
+    match integer(argument) {
+        Ok(version @ (2 | 3)) => Ok(version),
+        Ok(_) => Err(CommandError::fixed("NOPROTO unsupported protocol version")),
+        Err(_) => {
+            Err(CommandError::fixed("ERR Protocol version is not an integer or out of range"))
+        }
+    }
+}
+
+#[derive(Default)]
+struct HelloOptions<'a> {
+    name: Option<&'a [u8]>,
+    /// The user name and the password.
+    credentials: Option<(&'a [u8], &'a [u8])>,
+}
+
+impl<'a> HelloOptions<'a> {
+    /// Parses the arguments after the protocol version.
+    fn parse(mut words: &'a [Vec<u8>]) -> Result<HelloOptions<'a>, CommandError> {
+        let mut options = HelloOptions::default();
+        while let [option, values @ ..] = words {
+            match values {
+                [name, remaining @ ..] if is_keyword(option, "setname") => {
+                    check_name(name)?;
+                    options.name = Some(name);
+                    words = remaining;
+                }
+                [user, password, remaining @ ..] if is_keyword(option, "auth") => {
+                    options.credentials = Some((user, password));
+                    words = remaining;
+                }
+                _ => {
+                    return Err(CommandError::err(format_args!(
+                        "Syntax error in HELLO option '{}'",
+                        text(option)
+                    )));
+                }
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// Describes the server and the connection.
+fn hello_reply(call: &mut CommandCall<'_, '_>, uses_resp3: bool) -> Reply {
     let role = if call.node.replication.master.is_some() { "replica" } else { "master" };
     let id = state(call.node, call.client, call.ctx).registration.id;
     let version = call.node.config.version;
@@ -98,7 +127,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     ];
     let zone = call.node.config.kept.get("availability-zone").filter(|zone| !zone.is_empty());
     let zone = zone.map(|zone| ("availability_zone", Reply::bulk(zone)));
-    Ok(Reply::map(fields.into_iter().chain(zone)))
+    Reply::map(fields.into_iter().chain(zone))
 }
 
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -107,6 +136,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if let Some(client) = call.node.clients.get(call.client).cloned() {
         call.node.clients.subscriptions.remove_client(call.client, &client);
     }
+
     let user = call.node.clients.initial_user();
     let client = state(call.node, call.client, call.ctx);
     *client = Client {
@@ -147,6 +177,7 @@ pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
     }
 }
 
+/// Executes a CLIENT subcommand that sends exactly one reply.
 fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     let words = call.args.len();
     match (subcommand, words) {
@@ -157,7 +188,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
             let name = &state(call.node, call.client, call.ctx).name;
             Ok(name.as_ref().map_or(Reply::Nil, Reply::bulk))
         }
-        ("setname", 3) => set_name(call, 2),
+        ("setname", 3) => set_name(call, call.arg(2)),
         ("setinfo", 4) => set_info(call),
         ("no-evict", 3) => {
             let on = on_or_off(call)?;
@@ -193,26 +224,26 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
     }
 }
 
-fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError> {
-    match call.arg(at).iter().all(u8::is_ascii_graphic) {
-        true => Ok(()),
-        false => Err(CommandError::fixed(
+fn check_name(name: &[u8]) -> Result<(), CommandError> {
+    if !name.iter().all(u8::is_ascii_graphic) {
+        return Err(CommandError::fixed(
             "ERR Client names cannot contain spaces, newlines or special characters.",
-        )),
+        ));
     }
+    Ok(())
 }
 
-fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
-    check_name(call, at)?;
-    let name = call.arg(at);
-    state(call.node, call.client, call.ctx).name =
-        Some(name.to_vec()).filter(|name| !name.is_empty());
+fn set_name(call: &mut CommandCall<'_, '_>, name: &[u8]) -> CommandResult {
+    check_name(name)?;
+    let client = state(call.node, call.client, call.ctx);
+    client.name = if name.is_empty() { None } else { Some(name.to_vec()) };
     Ok(Reply::ok())
 }
 
 /// Implements `CLIENT SETINFO LIB-NAME|LIB-VER value`.
 fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (option, value) = (text(call.arg(2)).into_owned(), call.arg(3));
+    let option = text(call.arg(2));
+    let value = call.arg(3);
     let is_name = call.is(2, "lib-name");
     if !is_name && !call.is(2, "lib-ver") {
         return Err(CommandError::err(format_args!("Unrecognized option '{option}'")));
@@ -229,9 +260,9 @@ fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
-    match call {
-        _ if call.is(2, "on") => Ok(true),
-        _ if call.is(2, "off") => Ok(false),
+    match keyword(call.arg(2)).as_str() {
+        "on" => Ok(true),
+        "off" => Ok(false),
         _ => Err(CommandError::SYNTAX),
     }
 }
@@ -246,44 +277,43 @@ fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
 
 /// Implements `CLIENT REPLY ON|OFF|SKIP`.
 fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (on, off, skip) = (call.is(2, "on"), call.is(2, "off"), call.is(2, "skip"));
+    let mode = keyword(call.arg(2));
     let client = state(call.node, call.client, call.ctx);
-    if on {
-        client.replies = ReplyMode::On;
-        return Ok(CommandOutcome::Reply(Reply::ok()));
-    } else if off {
-        client.replies = ReplyMode::Off;
-    } else if !skip {
-        return Err(CommandError::SYNTAX);
-    } else if client.replies != ReplyMode::Off {
-        client.replies = ReplyMode::SkipNext;
+    match mode.as_str() {
+        "on" => {
+            client.replies = ReplyMode::On;
+            return Ok(CommandOutcome::Reply(Reply::ok()));
+        }
+        "off" => client.replies = ReplyMode::Off,
+        "skip" if client.replies == ReplyMode::Off => {}
+        "skip" => client.replies = ReplyMode::SkipNext,
+        _ => return Err(CommandError::SYNTAX),
     }
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
 /// Implements `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
 fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let error = match call.args.get(3).filter(|_| call.args.len() == 4) {
-        None => false,
-        Some(how) if is_keyword(how, "timeout") => false,
-        Some(how) if is_keyword(how, "error") => true,
-        Some(_) => {
+    let with_error = match &call.args[3..] {
+        [reason] if is_keyword(reason, "timeout") => false,
+        [reason] if is_keyword(reason, "error") => true,
+        [_] => {
             return Err(CommandError::fixed(
                 "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
             ));
         }
+        _ => false,
     };
     let id = call.integer(2)?;
-    let waiting = call.node.clients.iter().find(|(_, client)| {
-        client.registration.id as i64 == id
-            && client
-                .block
-                .as_ref()
-                .is_some_and(|it| !matches!(it, Block::Paused(_) | Block::Shutdown))
-    });
-    let Some((link, client)) = waiting else { return Ok(Reply::Int(0)) };
+
+    let target = call.node.clients.iter().find(|(_, client)| client.registration.id as i64 == id);
+    let Some((link, client)) = target else { return Ok(Reply::Int(0)) };
+    if matches!(client.block, None | Some(Block::Paused(_) | Block::Shutdown)) {
+        return Ok(Reply::Int(0));
+    }
+
     let reply = match &client.block {
-        _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
+        _ if with_error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
         Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => Reply::NilArray,
         Some(Block::WaitAof(awaited, is_local)) => call.node.aof_wait_reply(awaited, *is_local),
         Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),

@@ -1,9 +1,7 @@
 //! CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
-use std::collections::BTreeSet;
-
 use crate::Node;
-use crate::clients::command::error::{CommandResult, keyword, text};
+use crate::clients::command::error::{CommandResult, integer, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, Spec, script, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use crate::effect::LinkId;
@@ -16,9 +14,10 @@ pub(super) const TRACKS_SCRIPT_CALLS: Since = Since::redis(7, 2);
 /// Remembers the keys of a read-only command.
 pub(super) fn note_reads(node: &mut Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) {
     let release = node.config.version.release();
-    let is_skipped = match TRACKS_SCRIPT_CALLS.is_in(release) {
-        true => script::is_script_command(spec),
-        false => node.clients.scripts.is_running,
+    let is_skipped = if TRACKS_SCRIPT_CALLS.is_in(release) {
+        script::is_script_command(spec)
+    } else {
+        node.clients.scripts.is_running
     };
     if !is_skipped {
         node.clients.note_reads(client, spec.key_positions_in(args, release).map(|at| &args[at]));
@@ -27,79 +26,108 @@ pub(super) fn note_reads(node: &mut Node, client: LinkId, spec: &Spec, args: &[V
 
 /// Implements CLIENT TRACKING.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut options = read(call)?;
+    let options = TrackingOptions::parse(call)?;
     if call.is(2, "off") {
-        if state(call.node, call.client, call.ctx).tracking.take().is_some() {
+        let previous = state(call.node, call.client, call.ctx).tracking.take();
+        if previous.is_some() {
             call.node.clients.tracked.clients -= 1;
         }
         return Ok(Reply::ok());
     }
-    let before = state(call.node, call.client, call.ctx).tracking.take();
-    let is_new = before.is_none();
-    let checked = check(&mut options, before.as_ref());
-    state(call.node, call.client, call.ctx).tracking = match checked {
-        Ok(()) => Some(options),
-        Err(_) => before,
-    };
-    checked?;
-    call.node.clients.tracked.clients += usize::from(is_new);
+    if !call.is(2, "on") {
+        return Err(CommandError::SYNTAX);
+    }
+
+    let mut tracking = options.into_tracking()?;
+    let client = state(call.node, call.client, call.ctx);
+    if let Some(current) = &client.tracking {
+        check_same_mode(&tracking, current)?;
+        merge_prefixes(&mut tracking, current)?;
+    } else if let Some(prefixes) = &mut tracking.prefixes
+        && prefixes.is_empty()
+    {
+        // BCAST without a prefix covers all keys.
+        prefixes.insert(Vec::new());
+    }
+
+    let previous = client.tracking.replace(tracking);
+    if previous.is_none() {
+        call.node.clients.tracked.clients += 1;
+    }
     Ok(Reply::ok())
 }
 
-fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
-    let mut options = ClientTracking::default();
-    let (mut prefixes, mut is_broadcast) = (Vec::new(), false);
-    let (mut is_in, mut is_out) = (false, false);
-    let mut at = 3;
-    while at < call.args.len() {
-        let has_more = at + 1 < call.args.len();
-        match keyword(call.arg(at)).as_str() {
-            "redirect" if has_more => {
-                let id = call.integer(at + 1)?;
-                let exists =
-                    call.node.clients.iter().any(|(_, client)| client.registration.id as i64 == id);
-                if !exists {
-                    return Err(CommandError::err(
-                        "The client ID you want redirect to does not exist",
-                    ));
+/// The options of CLIENT TRACKING, which may still contradict each other.
+#[derive(Default)]
+struct TrackingOptions {
+    redirect: Option<u64>,
+    prefixes: Vec<Vec<u8>>,
+    broadcast: bool,
+    opt_in: bool,
+    opt_out: bool,
+    no_loop: bool,
+}
+
+impl TrackingOptions {
+    /// Parses the arguments after `CLIENT TRACKING ON|OFF`.
+    fn parse(call: &CommandCall<'_, '_>) -> Result<TrackingOptions, CommandError> {
+        let mut options = TrackingOptions::default();
+        let mut words = call.args[3..].iter();
+        while let Some(option) = words.next() {
+            match keyword(option).as_str() {
+                "redirect" => {
+                    let id = words.next().ok_or(CommandError::SYNTAX)?;
+                    options.redirect = Some(parse_redirect_target(call.node, id)?);
                 }
-                options.redirect = Some(id as u64);
-                at += 1;
+                "prefix" => {
+                    let prefix = words.next().ok_or(CommandError::SYNTAX)?;
+                    options.prefixes.push(prefix.clone());
+                }
+                "bcast" => options.broadcast = true,
+                "optin" => options.opt_in = true,
+                "optout" => options.opt_out = true,
+                "noloop" => options.no_loop = true,
+                _ => return Err(CommandError::SYNTAX),
             }
-            "prefix" if has_more => {
-                prefixes.push(call.arg(at + 1).to_vec());
-                at += 1;
-            }
-            "bcast" => is_broadcast = true,
-            "optin" => is_in = true,
-            "optout" => is_out = true,
-            "noloop" => options.no_loop = true,
-            _ => return Err(CommandError::SYNTAX),
         }
-        at += 1;
+        Ok(options)
     }
-    if !call.is(2, "on") && !call.is(2, "off") {
-        return Err(CommandError::SYNTAX);
+
+    /// Checks that the options are consistent, and converts them to a client's tracking state.
+    fn into_tracking(self) -> Result<ClientTracking, CommandError> {
+        if !self.broadcast && !self.prefixes.is_empty() {
+            return Err(CommandError::err("PREFIX option requires BCAST mode to be enabled"));
+        }
+        if self.broadcast && (self.opt_in || self.opt_out) {
+            return Err(CommandError::err("OPTIN and OPTOUT are not compatible with BCAST"));
+        }
+        if self.opt_in && self.opt_out {
+            return Err(CommandError::err("You can't specify both OPTIN mode and OPTOUT mode"));
+        }
+        check_prefixes(&self.prefixes)?;
+
+        let mut tracking = ClientTracking {
+            redirect: self.redirect,
+            no_loop: self.no_loop,
+            ..ClientTracking::default()
+        };
+        if self.broadcast {
+            tracking.prefixes = Some(self.prefixes.into_iter().collect());
+        } else if self.opt_in {
+            tracking.reads = TrackedReads::OptIn;
+        } else if self.opt_out {
+            tracking.reads = TrackedReads::OptOut;
+        }
+        Ok(tracking)
     }
-    let wrong = match () {
-        () if call.is(2, "off") => return Ok(options),
-        () if !is_broadcast && !prefixes.is_empty() => {
-            "PREFIX option requires BCAST mode to be enabled"
-        }
-        () if is_broadcast && (is_in || is_out) => "OPTIN and OPTOUT are not compatible with BCAST",
-        () if is_in && is_out => "You can't specify both OPTIN mode and OPTOUT mode",
-        () => {
-            options.reads = match (is_in, is_out) {
-                (true, _) => TrackedReads::OptIn,
-                (_, true) => TrackedReads::OptOut,
-                _ => TrackedReads::All,
-            };
-            check_prefixes(&prefixes)?;
-            options.prefixes = is_broadcast.then(|| prefixes.into_iter().collect());
-            return Ok(options);
-        }
-    };
-    Err(CommandError::err(wrong))
+}
+
+fn parse_redirect_target(node: &Node, argument: &[u8]) -> Result<u64, CommandError> {
+    let id = integer(argument)? as u64;
+    if !node.clients.iter().any(|(_, client)| client.registration.id == id) {
+        return Err(CommandError::err("The client ID you want redirect to does not exist"));
+    }
+    Ok(id)
 }
 
 fn overlap(one: &[u8], other: &[u8]) -> bool {
@@ -120,70 +148,70 @@ fn check_prefixes(prefixes: &[Vec<u8>]) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Checks that the new tracking options are compatible with the client's current options, and
-/// merges the two sets of prefixes.
-fn check(
-    options: &mut ClientTracking,
-    before: Option<&ClientTracking>,
-) -> Result<(), CommandError> {
-    let Some(before) = before else {
-        if let Some(prefixes) = options.prefixes.as_mut().filter(|prefixes| prefixes.is_empty()) {
-            prefixes.insert(Vec::new());
-        }
-        return Ok(());
-    };
-    if options.prefixes.is_some() != before.prefixes.is_some() {
+/// Checks that new tracking options do not switch the mode of a client that is already tracking.
+fn check_same_mode(new: &ClientTracking, current: &ClientTracking) -> Result<(), CommandError> {
+    if new.prefixes.is_some() != current.prefixes.is_some() {
         return Err(CommandError::err(
             "You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it \
              with a different mode.",
         ));
     }
-    if options.reads != before.reads && ![options.reads, before.reads].contains(&TrackedReads::All)
-    {
+
+    let switches_opt_mode = matches!(
+        (current.reads, new.reads),
+        (TrackedReads::OptIn, TrackedReads::OptOut) | (TrackedReads::OptOut, TrackedReads::OptIn)
+    );
+    if switches_opt_mode {
         return Err(CommandError::err(
             "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it \
              with a different mode.",
         ));
     }
-    if let (Some(own), Some(known)) = (&mut options.prefixes, &before.prefixes) {
-        for prefix in own.iter() {
-            if let Some(other) =
-                known.iter().find(|other| *other != prefix && overlap(prefix, other))
-            {
-                return Err(CommandError::err(format_args!(
-                    "Prefix '{}' overlaps with an existing prefix '{}'. Prefixes for a single client must not overlap.",
-                    text(prefix),
-                    text(other)
-                )));
-            }
+    Ok(())
+}
+
+/// Adds a client's current BCAST prefixes to its new ones, unless they overlap.
+fn merge_prefixes(new: &mut ClientTracking, current: &ClientTracking) -> Result<(), CommandError> {
+    let Some(prefixes) = &mut new.prefixes else { return Ok(()) };
+    let Some(existing) = &current.prefixes else { return Ok(()) };
+
+    for prefix in prefixes.iter() {
+        let conflict = existing.iter().find(|other| *other != prefix && overlap(prefix, other));
+        if let Some(other) = conflict {
+            return Err(CommandError::err(format_args!(
+                "Prefix '{}' overlaps with an existing prefix '{}'. Prefixes for a single client \
+                 must not overlap.",
+                text(prefix),
+                text(other)
+            )));
         }
-        own.extend(known.iter().cloned());
     }
+    prefixes.extend(existing.iter().cloned());
     Ok(())
 }
 
 /// Implements `CLIENT CACHING YES|NO`, which applies to the next command only.
 pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let is_yes = call.is(2, "yes");
-    let is_known = is_yes || call.is(2, "no");
+    let choice = keyword(call.arg(2));
     let tracking = state(call.node, call.client, call.ctx).tracking.as_mut();
     let Some(tracking) = tracking.filter(|tracking| tracking.reads != TrackedReads::All) else {
         return Err(CommandError::err(
             "CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ));
     };
-    match (is_yes, tracking.reads) {
-        _ if !is_known => Err(CommandError::SYNTAX),
-        (true, TrackedReads::OptOut) => Err(CommandError::err(
+
+    match (choice.as_str(), tracking.reads) {
+        ("yes", TrackedReads::OptOut) => Err(CommandError::err(
             "CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
         )),
-        (false, TrackedReads::OptIn) => Err(CommandError::err(
+        ("no", TrackedReads::OptIn) => Err(CommandError::err(
             "CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.",
         )),
-        _ => {
+        ("yes" | "no", _) => {
             tracking.caching = true;
             Ok(Reply::ok())
         }
+        _ => Err(CommandError::SYNTAX),
     }
 }
 
@@ -195,26 +223,33 @@ pub(super) fn redirection(call: &mut CommandCall<'_, '_>) -> Reply {
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> Reply {
     let redirect = redirection(call);
     let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();
-    let mut flags = vec![if tracking.is_some() { "on" } else { "off" }];
-    let mut prefixes = BTreeSet::new();
-    if let Some(tracking) = tracking {
-        let (optin, optout) = (TrackedReads::OptIn, TrackedReads::OptOut);
-        let named = [
-            (tracking.prefixes.is_some(), "bcast"),
-            (tracking.reads == optin, "optin"),
-            (tracking.reads == optin && tracking.caching, "caching-yes"),
-            (tracking.reads == optout, "optout"),
-            (tracking.reads == optout && tracking.caching, "caching-no"),
-            (tracking.no_loop, "noloop"),
-            (tracking.is_broken, "broken_redirect"),
-        ];
-        flags.extend(named.iter().filter(|(is_set, _)| *is_set).map(|(_, name)| *name));
-        prefixes = tracking.prefixes.clone().unwrap_or_default();
-    }
-    let fields = [
+    let flags = tracking.map_or_else(|| vec!["off"], flag_names);
+    let prefixes = tracking.and_then(|tracking| tracking.prefixes.as_ref());
+    Reply::map([
         ("flags", Reply::Set(flags.iter().map(Reply::bulk).collect())),
         ("redirect", redirect),
-        ("prefixes", Reply::Array(prefixes.iter().map(Reply::bulk).collect())),
-    ];
-    Reply::map(fields)
+        ("prefixes", Reply::Array(prefixes.into_iter().flatten().map(Reply::bulk).collect())),
+    ])
+}
+
+/// Returns the flags that CLIENT TRACKINGINFO lists for a tracking client.
+fn flag_names(tracking: &ClientTracking) -> Vec<&'static str> {
+    let mut flags = vec!["on"];
+    if tracking.prefixes.is_some() {
+        flags.push("bcast");
+    }
+    match tracking.reads {
+        TrackedReads::All => {}
+        TrackedReads::OptIn if tracking.caching => flags.extend(["optin", "caching-yes"]),
+        TrackedReads::OptIn => flags.push("optin"),
+        TrackedReads::OptOut if tracking.caching => flags.extend(["optout", "caching-no"]),
+        TrackedReads::OptOut => flags.push("optout"),
+    }
+    if tracking.no_loop {
+        flags.push("noloop");
+    }
+    if tracking.is_broken {
+        flags.push("broken_redirect");
+    }
+    flags
 }
