@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::Node;
 use crate::clients::command::{CommandOutcome, Spec};
 use crate::clients::traffic::reply_bytes;
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::effect::{Effect, LinkId};
 use crate::wire::replication::command_bytes;
 use sim_store::resp::{Args, args};
 use sim_store::resp3::Reply;
@@ -25,6 +25,13 @@ pub struct SlotTraffic {
 
 /// Counters for each slot with traffic. Empty unless `cluster-slot-stats-enabled` is set.
 pub type SlotTraffics = BTreeMap<Slot, SlotTraffic>;
+
+/// The resources that a command has used, apart from its replies.
+pub(super) struct CommandCost {
+    pub(super) duration: Span,
+    /// The number of bytes added to the replication stream.
+    pub(super) replicated_bytes: u64,
+}
 
 impl Node {
     /// Adds the size of an executed or queued command to its slot's input counter.
@@ -63,15 +70,16 @@ impl Node {
     /// counters.
     pub(super) fn count_slot_output(
         &mut self,
-        ctx: &Ctx<'_>,
-        (spec, slot): (&Spec, Slot),
+        spec: &Spec,
+        slot: Slot,
         outcome: &CommandOutcome,
-        since: usize,
-        (took, written): (Span, u64),
+        effects: &[Effect],
+        cost: CommandCost,
     ) {
         if !self.config.counts_slots() {
             return;
         }
+
         let mut output = match outcome {
             CommandOutcome::Reply(Reply::Array(replies)) if spec.name == "exec" => {
                 transaction_bytes(replies)
@@ -83,18 +91,17 @@ impl Node {
             CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => 0,
         };
         if spec.name == "spublish" {
-            output += ctx.out.effects[since..]
-                .iter()
-                .map(|effect| match effect {
-                    Effect::Frame(_, message) => reply_bytes(&message.reply),
-                    _ => 0,
-                })
-                .sum::<u64>();
+            for effect in effects {
+                if let Effect::Frame(_, message) = effect {
+                    output += reply_bytes(&message.reply);
+                }
+            }
         }
+
         let replicas = self.replication.replicas.len() as u64;
         let traffic = self.clients.slot_traffic.entry(slot).or_default();
-        traffic.output += output + written * replicas;
-        traffic.micros += took.as_micros();
+        traffic.output += output + cost.replicated_bytes * replicas;
+        traffic.micros += cost.duration.as_micros();
     }
 
     /// Drops the counters of slots that this shard no longer owns.

@@ -5,7 +5,7 @@
 //! unblocks the client with an error within about a second (§11.13).
 
 use crate::Node;
-use crate::clients::client::{Block, Client};
+use crate::clients::client::Block;
 use crate::clients::command::wait::end_wait;
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, Spec, acl, lookup, propagate, tracking,
@@ -50,14 +50,17 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[inline]
 pub(super) fn serve_group_readers(node: &mut Node, ctx: &mut Ctx<'_>) {
     // Serving a reader is a write, which has to wait for the end of a pause.
-    if node.clients.any_blocked_on_keys() && node.clients.effective_pause().is_none() {
-        let (now, release) = (ctx.now.millis(), node.config.version.release());
-        node.signal_group_readers(|keys, request, at| {
-            keys.get(&request.keys[at]).is_none()
-                || stream::is_claim_due(keys, request, at, now, release)
-        });
-        serve(node, ctx);
+    if !node.clients.any_blocked_on_keys() || node.clients.effective_pause().is_some() {
+        return;
     }
+
+    let now = ctx.now.millis();
+    let release = node.config.version.release();
+    node.signal_group_readers(|keys, request, index| {
+        keys.get(&request.keys[index]).is_none()
+            || stream::is_claim_due(keys, request, index, now, release)
+    });
+    serve(node, ctx);
 }
 
 impl Node {
@@ -68,16 +71,22 @@ impl Node {
     ) {
         let mut ready = Vec::new();
         for (_, client) in self.clients.iter() {
-            if let Some(Block::Stream(request @ StreamReadRequest { group: Some(_), .. })) =
-                &client.block
-            {
-                let keys = self.keys.database(client.database);
-                let is_selected = |at: &usize| keys.is_none_or(|keys| select(keys, request, *at));
-                let selected = (0..request.keys.len()).filter(is_selected);
-                ready.extend(selected.map(|at| request.keys[at].clone()));
+            let Some(Block::Stream(request)) = &client.block else { continue };
+            if request.group.is_none() {
+                continue;
+            }
+
+            let database = self.keys.database(client.database);
+            for (index, key) in request.keys.iter().enumerate() {
+                if database.is_none_or(|database| select(database, request, index)) {
+                    ready.push(key.clone());
+                }
             }
         }
-        ready.iter().for_each(|key| self.clients.signal_ready(key));
+
+        for key in &ready {
+            self.clients.signal_ready(key);
+        }
     }
 }
 
@@ -90,7 +99,9 @@ fn check_again(
     ctx: &mut Ctx<'_>,
 ) -> Result<(), CommandError> {
     let Some(state) = node.clients.get(client) else { return Ok(()) };
-    let (flags, Some(args)) = (state.flags(), state.blocked_command.clone()) else { return Ok(()) };
+    let Some(args) = state.blocked_command.clone() else { return Ok(()) };
+    let flags = state.flags();
+
     acl::check(node, client, spec, &args, ctx)?;
     redirect::check(node, client, flags, spec, &args, ctx)
         .map_err(|redirect| CommandError::coded(redirect.text(node, ctx)))?;
@@ -114,14 +125,17 @@ fn wakes(block: &Block, value: Option<&Value>) -> bool {
 /// Resumes the command of a blocked client, if `key` now has data for it.
 fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     let Some(state) = node.clients.get(client) else { return };
-    let spec = lookup::find(state.registration.last_command.as_bytes());
-    let (Some(block), Some(spec)) = (state.block.clone(), spec) else { return };
-    if stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release())
-        && wakes(&block, node.keys.get(key).map(|entry| &entry.value))
-        && let Err(error) = check_again(node, client, spec, ctx)
-    {
-        return end_wait(node, client, error.into(), ctx);
+    let Some(block) = state.block.clone() else { return };
+    let Some(spec) = lookup::find(state.registration.last_command.as_bytes()) else { return };
+
+    // Some releases execute the whole command again, including its ACL and routing checks.
+    let is_retried = stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release())
+        && wakes(&block, node.keys.get(key).map(|entry| &entry.value));
+    if is_retried && let Err(error) = check_again(node, client, spec, ctx) {
+        end_wait(node, client, error.into(), ctx);
+        return;
     }
+
     let mut call = CommandCall {
         node,
         ctx,
@@ -143,14 +157,15 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         | Block::Shutdown
         | Block::Script => return,
     };
-    let instead = call.rewritten;
+
+    let writes = call.rewritten;
     match served {
-        Ok(None) if instead.is_empty() => {}
+        Ok(None) if writes.is_empty() => {}
         // A reader that keeps waiting may have recreated its consumer.
-        Ok(None) => propagate::atomically(node, ctx, None, instead),
+        Ok(None) => propagate::atomically(node, ctx, None, writes),
         Ok(Some(reply)) => {
-            let is_write = !instead.is_empty();
-            propagate::atomically(node, ctx, None, instead);
+            let is_write = !writes.is_empty();
+            propagate::atomically(node, ctx, None, writes);
             if is_write && ctx.out.writes {
                 super::observed::note_write(node, client, ctx);
             }
@@ -188,16 +203,17 @@ pub(crate) fn redirect_clients(node: &mut Node, ctx: &mut Ctx<'_>, clients: Vec<
 /// Returns the clients to check on this tick, newest first. Each client is checked about once per
 /// second.
 fn next_cron_batch(node: &mut Node) -> Vec<LinkId> {
-    let number = |(link, client): (LinkId, &Client)| (client.registration.id, link);
-    let mut clients: Vec<(u64, LinkId)> = node.clients.iter().map(number).collect();
+    let mut clients: Vec<(u64, LinkId)> =
+        node.clients.iter().map(|(link, client)| (client.registration.id, link)).collect();
     clients.sort_unstable();
     clients.reverse();
-    let count =
-        MIN_CLIENTS_PER_TICK.max(clients.len() / node.config.hz.max(1) as usize).min(clients.len());
-    let last = node.clients.cron_cursor;
-    let start = clients.iter().position(|(id, _)| *id < last).unwrap_or(0);
+
+    // Continue after the last client of the previous batch, wrapping around at the end.
+    let start = clients.iter().position(|(id, _)| *id < node.clients.cron_cursor).unwrap_or(0);
     clients.rotate_left(start);
-    clients.truncate(count);
+    let per_tick = clients.len() / node.config.hz.max(1) as usize;
+    clients.truncate(per_tick.max(MIN_CLIENTS_PER_TICK));
+
     node.clients.cron_cursor = clients.last().map_or(0, |(id, _)| *id);
     clients.into_iter().map(|(_, link)| link).collect()
 }

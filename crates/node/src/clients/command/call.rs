@@ -114,6 +114,7 @@ impl Node {
         {
             self.notify(ctx, EventClass::KEY_MISS, "keymiss", &key);
         }
+
         let found = if expired { None } else { self.keys.get(key) };
         let stats = &mut self.server.stats;
         match found {
@@ -134,14 +135,16 @@ impl Node {
         if self.keys.has_expired_fields(now) {
             self.expire_fields(ctx);
         }
+
         if self.keys.expiring() == 0 {
             return false;
         }
         let key = key.into();
-        let deadline = self.keys.get(key).and_then(|entry| entry.expires);
-        if deadline.is_none_or(|deadline| now <= deadline) {
+        let has_expired = self.keys.get(key).is_some_and(|entry| entry.has_expired(now));
+        if !has_expired {
             return false;
         }
+
         if self.replication.master.is_none() && !self.clients.is_paused(now) {
             self.expire(ctx, &key);
         }
@@ -154,14 +157,18 @@ impl Node {
         if self.replication.master.is_some() || self.clients.is_paused(now) {
             return;
         }
+
         while let Some((key, fields)) = self.keys.take_expired_fields(now) {
             if !fields.is_empty() {
                 let fields: Vec<&[u8]> = fields.iter().map(Vec::as_slice).collect();
                 let class = hash_expiry::expiry_class(self.config.version.release());
                 self.notify_fields(ctx, class, "hexpired", &key, &fields);
             }
+
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
-                fields.iter().for_each(|field| _ = hash.remove(field));
+                for field in &fields {
+                    hash.remove(field);
+                }
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
                     ctx.out.keys.changed(&self.keys, &key, WriteOrigin::Client);
@@ -169,6 +176,8 @@ impl Node {
                 }
             }
             self.keys.note_field_deadline(&key);
+
+            // Replicas do not expire fields themselves, so the deletion is propagated.
             if !fields.is_empty() {
                 self.clients.touch(&key);
                 let words = [b"HDEL".to_vec(), key];

@@ -1,7 +1,7 @@
 //! The CONFIG command, and the effects of changing a directive at run time.
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::stats::ServerCounters;
 use crate::config::{ChangeError, Config};
@@ -22,19 +22,19 @@ const SMALLEST_BACKLOG: u64 = 16 << 10;
 /// Implements `CONFIG GET|SET|RESETSTAT|REWRITE`.
 pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let takes_several = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
-    let takes = |count: usize, least: usize| count == least || count > least && takes_several;
-    match call.args {
-        [_, _] if call.is(1, "help") => Ok(call.help()),
-        [_, _, patterns @ ..] if call.is(1, "get") && takes(patterns.len(), 1) => {
-            Ok(get(call, patterns))
-        }
-        [_, _, pairs @ ..] if call.is(1, "set") && takes(pairs.len(), 2) => set(call, pairs),
-        [_, _] if call.is(1, "resetstat") => {
+    let arguments = &call.args[2..];
+    match (keyword(call.arg(1)).as_str(), arguments.len()) {
+        ("help", 0) => Ok(call.help()),
+        ("get", 1) => Ok(get(call, arguments)),
+        ("get", 2..) if takes_several => Ok(get(call, arguments)),
+        ("set", 2) => set(call, arguments),
+        ("set", 3..) if takes_several => set(call, arguments),
+        ("resetstat", 0) => {
             call.node.server.stats = ServerCounters::since(call.now());
             call.node.clients.slot_traffic.clear();
             Ok(Reply::ok())
         }
-        [_, _] if call.is(1, "rewrite") => {
+        ("rewrite", 0) => {
             call.node.config.lines = call.node.config.rewritten();
             call.node.server.config_file = call.node.config.clone();
             let done = format_args!("CONFIG REWRITE executed with success.");
@@ -45,32 +45,43 @@ pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
+/// Implements `CONFIG GET pattern [pattern …]`. Each matching directive is listed once.
 fn get(call: &CommandCall<'_, '_>, patterns: &[Vec<u8>]) -> Reply {
-    let is_rewritten = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
-    let (mut seen, mut reply) = (Vec::new(), Vec::new());
+    let is_since_7 = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
+    let mut seen = Vec::new();
+    let mut reply = Vec::new();
     for pattern in patterns {
         for (name, value) in call.node.config.matching(pattern) {
             // Redis 6.2 lists this directive under only one of its names.
             let is_shadowed = name == "replicaof"
-                && !is_rewritten
+                && !is_since_7
                 && glob::matches_ignoring_case(pattern, b"slaveof");
             if is_shadowed || seen.contains(&name) {
                 continue;
             }
             seen.push(name);
-            // Cluster mode does not use the `replicaof` setting, but CONFIG GET still reports the
-            // current master (A.5).
-            let master =
-                call.node.replication.master.filter(|_| matches!(name, "slaveof" | "replicaof"));
-            let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));
-            let is_reset = name == "databases" && call.node.config.resets_databases();
-            let value = if is_reset { "1".to_owned() } else { value };
-            let is_echoed = is_rewritten && pattern.eq_ignore_ascii_case(name.as_bytes());
-            let name = if is_echoed { pattern } else { name.as_bytes() };
-            reply.extend([Reply::bulk(name), Reply::bulk(value)]);
+
+            // Since Redis 7.0, an exact name is returned in the client's own capitalisation.
+            let is_echoed = is_since_7 && pattern.eq_ignore_ascii_case(name.as_bytes());
+            reply.push(Reply::bulk(if is_echoed { pattern } else { name.as_bytes() }));
+            reply.push(Reply::bulk(overridden_value(call.node, name).unwrap_or(value)));
         }
     }
     Reply::Map(reply)
+}
+
+/// Returns the value that CONFIG GET reports instead of the configured one, if any.
+fn overridden_value(node: &Node, name: &str) -> Option<String> {
+    match name {
+        // Cluster mode does not use the `replicaof` setting, but CONFIG GET still reports the
+        // current master (A.5).
+        "slaveof" | "replicaof" => {
+            let master = node.replication.master?;
+            Some(format!("{} {}", master.ip_text(), master.port))
+        }
+        "databases" if node.config.resets_databases() => Some("1".to_owned()),
+        _ => None,
+    }
 }
 
 fn set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
@@ -78,6 +89,7 @@ fn set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
     let (pairs, []) = words.as_chunks::<2>() else { return Err(CommandError::SYNTAX) };
     let settings: Vec<(&str, &str)> =
         pairs.iter().map(|[name, value]| (&**name, &**value)).collect();
+
     let changed = call.node.config.changed(&settings).map_err(|error| refusal(call, error))?;
     call.node.reconfigure(call.ctx, changed);
     if settings.iter().any(|(name, _)| name.eq_ignore_ascii_case("requirepass")) {
@@ -87,29 +99,35 @@ fn set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
     Ok(Reply::ok())
 }
 
+/// Returns the error of a failed CONFIG SET. Redis 7.0 changed the wording.
 fn refusal(call: &CommandCall<'_, '_>, error: ChangeError<'_>) -> CommandError {
-    let is_rewritten = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
-    let failed = |name| format!("CONFIG SET failed (possibly related to argument '{name}')");
-    CommandError::err(match error {
+    let has_new_wording = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
+    let message = match error {
         ChangeError::NotModelled(name) => {
             return CommandError::not_modelled(&format!("config set {name}"));
         }
-        ChangeError::Unknown(name) if is_rewritten => {
+        ChangeError::Unknown(name) if has_new_wording => {
             format!("Unknown option or number of arguments for CONFIG SET - '{name}'")
         }
         ChangeError::Unknown(name) => format!("Unsupported CONFIG parameter: {name}"),
-        ChangeError::NoSuchDirectory if is_rewritten => {
-            failed("dir") + " - No such file or directory"
+        ChangeError::NoSuchDirectory if has_new_wording => {
+            failure_prefix("dir") + " - No such file or directory"
         }
         ChangeError::NoSuchDirectory => "Changing directory: No such file or directory".to_owned(),
         ChangeError::Rejected { name, value, reason } => {
             let reason = reason.map(|reason| format!(" - {reason}")).unwrap_or_default();
-            match is_rewritten {
-                true => failed(name) + &reason,
-                false => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
+            if has_new_wording {
+                failure_prefix(name) + &reason
+            } else {
+                format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}")
             }
         }
-    })
+    };
+    CommandError::err(message)
+}
+
+fn failure_prefix(name: &str) -> String {
+    format!("CONFIG SET failed (possibly related to argument '{name}')")
 }
 
 impl Node {
@@ -118,17 +136,20 @@ impl Node {
         let old = std::mem::replace(&mut self.config, changed);
         self.bus.note_reconfigured();
         let release = old.version.release();
+
         if self.config.repl_backlog_size != old.repl_backlog_size {
             // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
             self.config.repl_backlog_size = self.config.repl_backlog_size.max(SMALLEST_BACKLOG);
         }
         let size = self.config.repl_backlog_size;
         if size != old.repl_backlog_size {
-            match RESIZE_KEEPS_BACKLOG.is_in(release) {
-                true => self.replication.history.set_backlog_size(size),
-                false => self.replication.history.resize(size),
+            if RESIZE_KEEPS_BACKLOG.is_in(release) {
+                self.replication.history.set_backlog_size(size);
+            } else {
+                self.replication.history.resize(size);
             }
         }
+
         if self.config.maxmemory == 0 {
             self.clients.memory_limit = None;
         }
@@ -137,6 +158,7 @@ impl Node {
         }
         self.raise_open_files(ctx);
         self.count_good_replicas();
+
         match (old.appendonly, self.config.appendonly) {
             (false, true) => self.start_append_only(ctx),
             (true, false) => self.stop_append_only(ctx),

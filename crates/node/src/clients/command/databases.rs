@@ -30,9 +30,10 @@ impl Node {
 
     /// Returns a database index, or an error if this node has no such database.
     pub(crate) fn check_database(&self, number: i32) -> Result<u32, CommandError> {
-        let number = u32::try_from(number).ok();
-        let exists = |number: &u32| *number == 0 || *number < self.config.databases();
-        number.filter(exists).ok_or(CommandError::NO_SUCH_DATABASE)
+        match u32::try_from(number) {
+            Ok(number) if number == 0 || number < self.config.databases() => Ok(number),
+            _ => Err(CommandError::NO_SUCH_DATABASE),
+        }
     }
 }
 
@@ -59,10 +60,13 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
     }
     let target = call.node.check_database(error::database(call.arg(2))?)?;
-    let (key, source) = (call.arg(1), call.node.keys.selected());
+    let source = call.node.keys.selected();
     if source == target {
         return Err(CommandError::SAME_OBJECT);
     }
+
+    // The key must exist in the source database, but not in the target.
+    let key = call.arg(1);
     if !call.db().exists(key) {
         return Ok(Reply::Int(0));
     }
@@ -72,10 +76,12 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if is_taken {
         return Ok(Reply::Int(0));
     }
+
     let Some(entry) = call.db().remove(key.into()) else { return Ok(Reply::Int(0)) };
     call.node.clients.touch(key);
     call.node.select_database(target);
     call.db().recreate(key.into(), entry, &[]);
+
     for (database, event) in [(source, "move_from"), (target, "move_to")] {
         call.node.select_database(database);
         call.node.notify(call.ctx, EventClass::GENERIC, event, key);
@@ -89,33 +95,38 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
     }
-    let number = |at, which| {
-        error::database(call.arg(at))
-            .map_err(|_| CommandError::err(format_args!("invalid {which} DB index")))
-    };
-    let (one, other) = (number(1, "first")?, number(2, "second")?);
-    let (one, other) = (call.node.check_database(one)?, call.node.check_database(other)?);
+    let first =
+        error::database(call.arg(1)).map_err(|_| CommandError::err("invalid first DB index"))?;
+    let second =
+        error::database(call.arg(2)).map_err(|_| CommandError::err("invalid second DB index"))?;
+    let first = call.node.check_database(first)?;
+    let second = call.node.check_database(second)?;
+
     call.add_dirty(1);
-    if one == other {
+    if first == second {
         return Ok(Reply::ok());
     }
-    // A watched key counts as modified if it exists before or after the swap.
+
+    // A key counts as modified if it exists before or after the swap, so watchers and observers
+    // are notified twice.
     let node = &mut *call.node;
-    let touch_both = |node: &mut Node| {
-        for number in [one, other] {
-            let selected = node.select_database(number);
-            node.touch_watched_keys_of_selected();
-            node.select_database(selected);
-        }
-    };
-    touch_both(node);
-    let is_swapped = |database| database == one || database == other;
-    call.ctx.out.keys.all_changed(&node.keys, is_swapped);
-    node.keys.swap_databases(one, other);
-    call.ctx.out.keys.all_changed(&node.keys, is_swapped);
-    touch_both(node);
+    let swapped = [first, second];
+    touch_watched_keys_in(node, &swapped);
+    call.ctx.out.keys.all_changed(&node.keys, |database| swapped.contains(&database));
+    node.keys.swap_databases(first, second);
+    call.ctx.out.keys.all_changed(&node.keys, |database| swapped.contains(&database));
+    touch_watched_keys_in(node, &swapped);
+
     node.clients.signal_all_ready();
     node.clients.memory_limit = None;
     call.ctx.out.memory.note_bulk_change();
     Ok(Reply::ok())
+}
+
+fn touch_watched_keys_in(node: &mut Node, databases: &[u32]) {
+    for &number in databases {
+        let selected = node.select_database(number);
+        node.touch_watched_keys_of_selected();
+        node.select_database(selected);
+    }
 }

@@ -15,9 +15,15 @@ use sim_store::slot::{Slot, SlotSet};
 impl CommandCall<'_, '_> {
     #[inline]
     pub(super) fn db(&mut self) -> Db<'_> {
-        let (now, release) = (self.now(), self.release());
-        let (name, events) = (self.spec.name, self.node.config.keyspace_events);
-        Db { name, args: self.args, slot: self.slot, now, release, events, server: self }
+        Db {
+            name: self.spec.name,
+            args: self.args,
+            slot: self.slot,
+            now: self.now(),
+            release: self.release(),
+            events: self.node.config.keyspace_events,
+            server: self,
+        }
     }
 
     /// Reports to observers that this command has written or removed a key.
@@ -131,7 +137,8 @@ impl DbHost for CommandCall<'_, '_> {
 
     fn stream_settings(&self) -> StreamSettings {
         let number = |name: &str| self.node.config.kept.get(name)?.parse::<u64>().ok();
-        let size = |name: &str| number(name).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let size =
+            |name: &str| number(name).map(|size| usize::try_from(size).unwrap_or(usize::MAX));
         let default = StreamSettings::default();
         StreamSettings {
             node_entries: size("stream-node-max-entries").unwrap_or(default.node_entries),

@@ -70,15 +70,14 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements `DEBUG PROTOCOL type`, which returns a sample reply of the given type.
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
-    let numbers = || (0..3).map(Reply::Int);
     let reply = match keyword(call.arg(2)).as_str() {
         "string" => Reply::bulk("Hello World"),
         "integer" => Reply::Int(12_345),
         "double" if SHORTENS_DOUBLE.is_in(call.release()) => Reply::Double("3.141".to_owned()),
         "double" => Reply::Double("3.1415926535900001".to_owned()),
         "null" => Reply::Nil,
-        "array" => Reply::Array(numbers().collect()),
-        "set" => Reply::Set(numbers().collect()),
+        "array" => Reply::Array((0..3).map(Reply::Int).collect()),
+        "set" => Reply::Set((0..3).map(Reply::Int).collect()),
         "map" => Reply::Map((0..3).flat_map(|n| [Reply::Int(n), Reply::Boolean(n == 1)]).collect()),
         "true" => Reply::Boolean(true),
         "false" => Reply::Boolean(false),
@@ -87,10 +86,12 @@ fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         "push" if uses_resp3 => {
             let push = Reply::Push(vec![Reply::bulk("server-cpu-usage"), Reply::Int(42)]);
             let reply = Reply::bulk("Some real reply following the push reply");
-            return CommandOutcome::Replies(match REPLY_PRECEDES_PUSH.is_in(call.release()) {
-                true => vec![reply, push],
-                false => vec![push, reply],
-            });
+            let replies = if REPLY_PRECEDES_PUSH.is_in(call.release()) {
+                vec![reply, push]
+            } else {
+                vec![push, reply]
+            };
+            return CommandOutcome::Replies(replies);
         }
         "push" => CommandError::err("RESP2 is not supported by this command").into(),
         _ => CommandError::err(
@@ -102,6 +103,16 @@ fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     CommandOutcome::Reply(reply)
 }
 
+/// Returns true if a real server has this DEBUG subcommand, but the simulator does not.
+fn is_not_modelled(call: &CommandCall<'_, '_>, subcommand: &str) -> bool {
+    if NOT_MODELLED.contains(&subcommand) {
+        return true;
+    }
+    HAS_LATER_SUBCOMMANDS.is_in(call.release())
+        && LATER_NOT_MODELLED.split(' ').any(|name| name == subcommand)
+}
+
+/// Executes a DEBUG subcommand that returns exactly one reply.
 fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     match (subcommand, call.args.len()) {
         ("help", 2) => Ok(call.help()),
@@ -146,12 +157,8 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
         }
         ("reload", _) => reload(call),
         ("loadaof", _) => load_append_only_file(call),
-        (known, _)
-            if NOT_MODELLED.contains(&known)
-                || HAS_LATER_SUBCOMMANDS.is_in(call.release())
-                    && LATER_NOT_MODELLED.split(' ').any(|name| name == known) =>
-        {
-            Err(CommandError::not_modelled(&format!("debug {known}")))
+        _ if is_not_modelled(call, subcommand) => {
+            Err(CommandError::not_modelled(&format!("debug {subcommand}")))
         }
         _ => Err(call.subcommand_syntax_error()),
     }
@@ -173,11 +180,13 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
             }
         }
     }
-    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
+
+    let CommandCall { node, ctx, .. } = call;
     if saves {
         node.save(ctx);
     }
-    if !node.load_file(ctx) {
+    let is_loaded = node.load_file(ctx);
+    if !is_loaded {
         return Err(CommandError::fixed("ERR Error trying to load the RDB dump"));
     }
     node.log(ctx, Level::Warning, format_args!("DB reloaded by DEBUG RELOAD"));
@@ -186,7 +195,7 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements DEBUG LOADAOF. The AOF already contains every key, so the dataset does not change.
 fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
+    let CommandCall { node, ctx, .. } = call;
     if !node.config.appendonly {
         // A real server would exit here unless an old AOF existed.
         return Err(CommandError::not_modelled("debug loadaof without an append-only file"));
@@ -223,14 +232,17 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::NOT_POSITIVE);
     };
     let prefix = call.args.get(3).map_or("key".into(), |prefix| text(prefix));
-    let each = (size as u64).saturating_add(BYTES_OF_KEY + prefix.len() as u64);
+
+    let bytes_per_key = (size as u64).saturating_add(BYTES_OF_KEY + prefix.len() as u64);
     // These keys are not replicated.
-    call.node.reserve_memory(call.ctx, each.saturating_mul(count))?;
+    call.node.reserve_memory(call.ctx, bytes_per_key.saturating_mul(count))?;
+
     for number in 0..count {
         let key = format!("{prefix}:{number}");
         if call.db().exists(key.as_bytes()) {
             continue;
         }
+
         let mut value = format!("value:{number}").into_bytes();
         if size > 0 {
             value.resize(size, 0);

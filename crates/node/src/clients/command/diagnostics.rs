@@ -37,65 +37,71 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
+/// The hash table overheads that MEMORY STATS reports, in bytes.
+const OVERHEAD_PER_KEY: i64 = 72;
+const OVERHEAD_PER_TTL: i64 = 32;
+
 /// Implements MEMORY STATS. The totals are estimates, and the other sizes are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
-    let (used, keys) = (call.node.used_memory() as i64, call.node.keys.total_len() as i64);
+    let used = call.node.used_memory() as i64;
+    let keys = call.node.keys.total_len() as i64;
     let dataset = call.node.dataset_memory() as i64;
-    let number = Reply::Int;
     let ratio = |text: &str| Reply::Double(text.to_owned());
+
     let mut databases = Vec::new();
     for (index, keys) in call.node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
         let overheads = [
-            ("overhead.hashtable.main", number(keys.len() as i64 * 72)),
-            ("overhead.hashtable.expires", number(keys.expiring() as i64 * 32)),
+            ("overhead.hashtable.main", Reply::Int(keys.len() as i64 * OVERHEAD_PER_KEY)),
+            ("overhead.hashtable.expires", Reply::Int(keys.expiring() as i64 * OVERHEAD_PER_TTL)),
         ];
         databases.push((format!("db.{index}"), Reply::map(overheads)));
     }
+
     let mut fields = vec![
-        ("peak.allocated", number(used)),
-        ("total.allocated", number(used)),
-        ("startup.allocated", number(used - dataset)),
-        ("replication.backlog", number(0)),
-        ("clients.slaves", number(0)),
-        ("clients.normal", number(0)),
-        ("aof.buffer", number(0)),
-        ("lua.caches", number(0)),
+        ("peak.allocated", Reply::Int(used)),
+        ("total.allocated", Reply::Int(used)),
+        ("startup.allocated", Reply::Int(used - dataset)),
+        ("replication.backlog", Reply::Int(0)),
+        ("clients.slaves", Reply::Int(0)),
+        ("clients.normal", Reply::Int(0)),
+        ("aof.buffer", Reply::Int(0)),
+        ("lua.caches", Reply::Int(0)),
     ];
     fields.extend(databases.iter().map(|(name, overheads)| (name.as_str(), overheads.clone())));
     fields.extend([
-        ("overhead.total", number(used - dataset)),
-        ("keys.count", number(keys)),
-        ("keys.bytes-per-key", number(dataset / keys.max(1))),
-        ("dataset.bytes", number(dataset)),
+        ("overhead.total", Reply::Int(used - dataset)),
+        ("keys.count", Reply::Int(keys)),
+        ("keys.bytes-per-key", Reply::Int(dataset / keys.max(1))),
+        ("dataset.bytes", Reply::Int(dataset)),
         ("dataset.percentage", ratio("0")),
         ("peak.percentage", ratio("100")),
-        ("allocator.allocated", number(used)),
-        ("allocator.active", number(used)),
-        ("allocator.resident", number(used)),
+        ("allocator.allocated", Reply::Int(used)),
+        ("allocator.active", Reply::Int(used)),
+        ("allocator.resident", Reply::Int(used)),
         ("allocator-fragmentation.ratio", ratio("1")),
-        ("allocator-fragmentation.bytes", number(0)),
+        ("allocator-fragmentation.bytes", Reply::Int(0)),
         ("allocator-rss.ratio", ratio("1")),
-        ("allocator-rss.bytes", number(0)),
+        ("allocator-rss.bytes", Reply::Int(0)),
         ("rss-overhead.ratio", ratio("1")),
-        ("rss-overhead.bytes", number(0)),
+        ("rss-overhead.bytes", Reply::Int(0)),
         ("fragmentation", ratio("1")),
-        ("fragmentation.bytes", number(0)),
+        ("fragmentation.bytes", Reply::Int(0)),
     ]);
     Reply::map(fields)
 }
 
 /// Implements `MEMORY USAGE key [SAMPLES count]`. The estimate is only realistic for small values.
 fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut at = 3;
-    while at < call.args.len() {
-        if !call.is(at, "samples") || at + 1 == call.args.len() {
+    // The sample count is validated, but not used.
+    for index in (3..call.args.len()).step_by(2) {
+        if !call.is(index, "samples") || index + 1 == call.args.len() {
             return Err(CommandError::SYNTAX);
         }
-        if call.integer(at + 1)? < 0 {
+        if call.integer(index + 1)? < 0 {
             return Err(CommandError::SYNTAX);
         }
-        at += 2;
     }
+
     let key = call.arg(2);
     let size = call.db().read(key).map(|value| memory_of(key, value));
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
@@ -142,18 +148,21 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements LATENCY HISTOGRAM. Commands take no virtual time, so all calls are in the first bucket.
 fn histograms(call: &CommandCall<'_, '_>) -> Reply {
     let wanted: Vec<String> = call.args[2..].iter().map(|name| keyword(name)).collect();
-    let is_wanted = |name: &str| {
-        let container = name.split_once('|').map_or(name, |(container, _)| container);
-        wanted.is_empty() || wanted.iter().any(|it| it == name || it == container)
-    };
-    let called = call.node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
-    let histograms = called.filter(|(name, _)| is_wanted(name)).flat_map(|(name, stats)| {
+    let mut histograms = Vec::new();
+    for (name, stats) in call.node.server.stats.of_commands() {
+        // The name of a command also selects its subcommands.
+        let parent = name.split_once('|').map_or(name, |(parent, _)| parent);
+        let is_wanted =
+            wanted.is_empty() || wanted.iter().any(|word| word == name || word == parent);
+        if stats.calls == 0 || !is_wanted {
+            continue;
+        }
+
         let calls = Reply::Int(stats.calls as i64);
         let buckets = Reply::Map(vec![Reply::Int(1), calls.clone()]);
-        let fields = vec![Reply::bulk("calls"), calls, Reply::bulk("histogram_usec"), buckets];
-        [Reply::bulk(name), Reply::Map(fields)]
-    });
-    Reply::Map(histograms.collect())
+        histograms.push((name, Reply::map([("calls", calls), ("histogram_usec", buckets)])));
+    }
+    Reply::map(histograms)
 }
 
 fn doctor(release: Release) -> String {

@@ -60,6 +60,7 @@ impl Node {
         let published = &mut self.clients.admission;
         published.memory = memory;
         published.is_stale = is_volatile;
+
         if published.audience == ctx.out.audience && published.last.as_ref() == Some(&admission) {
             return;
         }
@@ -82,14 +83,7 @@ impl Node {
     #[inline(always)]
     fn admission(&self, ids: &Ids, memory: &mut MeasuredMemory) -> Admission {
         let is_full = self.config.maxmemory != 0 && self.would_exceed_maxmemory(memory);
-        let access = match self.obstacle_to(&WRITE, is_full) {
-            None => Access::Served,
-            Some(to_writes) => match (self.obstacle_to(&READ, is_full), to_writes) {
-                (Some(to_reads), _) => Access::Down(to_reads),
-                (None, Obstacle::Pause(_)) => Access::WritesHeld(to_writes),
-                (None, _) => Access::WritesRefused(to_writes),
-            },
-        };
+        let access = self.client_access(is_full);
         let holds_writes = self.clients.effective_pause().is_some();
 
         let slots = &self.bus.slots;
@@ -98,6 +92,19 @@ impl Node {
             && self.slot_migration.is_idle();
         let open_slots = if is_stable { Vec::new() } else { self.slot_routes(ids) };
         Admission { access, holds_writes, open_slots }
+    }
+
+    /// Determines whether this node would serve reads and writes of its own keys.
+    #[inline(always)]
+    fn client_access(&self, is_full: bool) -> Access {
+        let Some(write_obstacle) = self.obstacle_to(&WRITE, is_full) else { return Access::Served };
+        if let Some(read_obstacle) = self.obstacle_to(&READ, is_full) {
+            return Access::Down(read_obstacle);
+        }
+        match write_obstacle {
+            Obstacle::Pause(_) => Access::WritesHeld(write_obstacle),
+            _ => Access::WritesRefused(write_obstacle),
+        }
     }
 
     /// Returns the reason why a command would fail even if this node owned its key.
@@ -110,8 +117,9 @@ impl Node {
             return Some(Obstacle::ClusterDown(self.bus.down_reason));
         }
 
-        let flags = ClientFlags::default();
-        Some(match gate::check(self, LinkId::ENDED, flags, spec, args, is_full).err()? {
+        let refusal =
+            gate::check(self, LinkId::ENDED, ClientFlags::default(), spec, args, is_full).err()?;
+        Some(match refusal {
             GateRefusal::OutOfMemory => Obstacle::OutOfMemory,
             GateRefusal::NoReplicas => Obstacle::NoReplicas,
             GateRefusal::ReadOnly => Obstacle::ReadOnly,
@@ -123,6 +131,7 @@ impl Node {
         })
     }
 
+    /// Returns the route of each slot that is being migrated, imported or trimmed.
     #[cold]
     fn slot_routes(&self, ids: &Ids) -> Vec<(Slot, SlotRoute)> {
         let slots = &self.bus.slots;
@@ -131,6 +140,7 @@ impl Node {
         candidates.sort();
         candidates.dedup();
 
+        // Classify each slot by the redirect that a read of a missing key would get.
         let mut routes = Vec::new();
         for slot in candidates {
             let route = match redirect::for_missing_key(self, READ.spec, slot, false) {
@@ -140,6 +150,7 @@ impl Node {
                     SlotRoute::Migrating(AskTarget { name: self.bus.table.node(target), address })
                 }
                 Err(Redirect::Trimming) => SlotRoute::Trimming,
+                // The read is only served after ASKING.
                 Err(_) if redirect::for_missing_key(self, READ.spec, slot, true).is_ok() => {
                     SlotRoute::Importing
                 }

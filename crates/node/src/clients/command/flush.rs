@@ -10,17 +10,20 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     flush(call, false)
 }
 
+/// Empties the selected database, or every database if `all` is true.
 fn flush(call: &mut CommandCall<'_, '_>, all: bool) -> CommandResult {
     match call.args {
         [_] => {}
         [_, _] if call.is(1, "sync") || call.is(1, "async") => {}
         _ => return Err(CommandError::SYNTAX),
     }
+
     call.node.flush_ends_migrations(call.ctx);
     if !call.is_from_master() {
         let keys = &call.node.keys;
         call.ctx.out.keys.all_changed(keys, |database| all || database == keys.selected());
     }
+
     let flushed = if all { call.node.empty_keys() } else { call.node.empty_selected() };
     call.ctx.out.memory.note_bulk_change();
     // Observers only follow database 0.

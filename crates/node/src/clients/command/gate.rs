@@ -39,17 +39,19 @@ pub(super) fn check(
         return Err(GateRefusal::OutOfMemory);
     }
 
-    let writes = transaction::traits(node, client, spec, args).any(CommandFlags::WRITE);
+    let writes = transaction::effective_flags(node, client, spec, args).any(CommandFlags::WRITE);
     if writes && node.lacks_good_replicas() {
         return Err(GateRefusal::NoReplicas);
     }
     if writes && node.replication.master.is_some() && node.config.replica_read_only {
         return Err(GateRefusal::ReadOnly);
     }
+
     if flags.is_subscriber && !publish::is_allowed_in_subscriber_mode(spec) {
         return Err(GateRefusal::Subscribed);
     }
 
+    // While the dataset is stale or loading, only commands with the matching flag may run.
     let has_flag = |flag| transaction::all_have(node, client, spec, args, flag);
     if node.refuses_stale_reads() && !has_flag(CommandFlags::STALE) {
         return Err(GateRefusal::MasterDown);
@@ -57,6 +59,7 @@ pub(super) fn check(
     if node.is_loading() && !has_flag(CommandFlags::LOADING) {
         return Err(GateRefusal::Loading);
     }
+
     if let Some(error) = script::refusal(node, spec, args) {
         return Err(GateRefusal::BusyScript(error));
     }

@@ -125,10 +125,11 @@ pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
 #[must_use]
 pub fn is_query(args: &[Vec<u8>]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
-    let is_given =
-        |word: &&str| args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
-    spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY)
-        || spec.queries.iter().any(is_given)
+    if spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY) {
+        return true;
+    }
+    let Some(subcommand) = args.get(1) else { return false };
+    spec.queries.iter().any(|query| subcommand.eq_ignore_ascii_case(query.as_bytes()))
 }
 
 #[cfg(test)]

@@ -61,8 +61,8 @@ impl MemoryLimit {
         let mut total = self.total;
         let mut count = self.sizes.len();
         for key in BTreeSet::from_iter(&self.modified) {
-            if let Some(entry) = keys.database(key.0).and_then(|keys| keys.get(&key.1)) {
-                total += allocated_bytes(&key.1, entry);
+            if let Some(size) = current_size(keys, key) {
+                total += size;
                 count += 1;
             }
             if let Some(before) = self.sizes.get(key) {
@@ -76,14 +76,14 @@ impl MemoryLimit {
     /// Brings the sizes up to date.
     fn measure(&mut self, keys: &Keyspace) {
         for key in std::mem::take(&mut self.modified) {
-            let entry = keys.database(key.0).and_then(|keys| keys.get(&key.1));
-            let size = entry.map(|entry| allocated_bytes(&key.1, entry));
+            let size = current_size(keys, &key);
             let before = match size {
                 Some(size) => self.sizes.insert(key, size),
                 None => self.sizes.remove(&key),
             };
             self.total = self.total + size.unwrap_or(0) - before.unwrap_or(0);
         }
+
         // Bulk changes, such as a flush or the loss of a slot, do not report each key.
         if self.sizes.len() != keys.total_len() {
             self.sizes.clear();
@@ -93,6 +93,12 @@ impl MemoryLimit {
             self.total = self.sizes.values().sum();
         }
     }
+}
+
+/// Returns the size of a key in bytes, or `None` if the key does not exist.
+fn current_size(keys: &Keyspace, (database, name): &(u32, Vec<u8>)) -> Option<u64> {
+    let entry = keys.database(*database)?.get(name)?;
+    Some(allocated_bytes(name, entry))
 }
 
 impl Node {
@@ -116,10 +122,11 @@ impl Node {
     /// Returns true if `maxmemory` is in force. Eviction is not modelled, so a limit with an
     /// eviction policy is ignored.
     fn enforces_maxmemory(&self) -> bool {
-        let ignores = || self.config.get("replica-ignore-maxmemory").is_some_and(|it| it == "yes");
-        !(self.config.evicts()
-            || self.is_loading()
-            || self.replication.master.is_some() && ignores())
+        if self.config.evicts() || self.is_loading() {
+            return false;
+        }
+        let is_master = self.replication.master.is_none();
+        is_master || self.config.get("replica-ignore-maxmemory").as_deref() != Some("yes")
     }
 
     /// Measures the modified keys before a command, and returns true if `maxmemory` is exceeded.
@@ -141,10 +148,12 @@ impl Node {
             return false;
         }
         let version = Some((self.server.storage.dirty, self.keys.total_len()));
-        let predicted = self.clients.memory_limit.as_ref().and_then(|it| it.predict(&self.keys));
-        if predicted.is_some() || cache.version != version {
-            let bytes = predicted.unwrap_or_else(|| self.dataset_memory());
+        let predicted =
+            self.clients.memory_limit.as_ref().and_then(|limit| limit.predict(&self.keys));
+        if let Some(bytes) = predicted {
             *cache = MeasuredMemory { version, bytes };
+        } else if cache.version != version {
+            *cache = MeasuredMemory { version, bytes: self.dataset_memory() };
         }
         self.exceeds_maxmemory(cache.bytes)
     }
@@ -164,13 +173,17 @@ pub(super) fn is_denied(
     args: &[Vec<u8>],
 ) -> bool {
     let release = node.config.version.release();
-    let allocates = |spec: &Spec, args: &[Vec<u8>]| {
-        catalog::has_flag(release, spec, args, CommandFlags::DENYOOM)
-            || script::declares_allocations(node, spec, args)
-    };
     match spec.name {
-        "exec" => transaction::queue(node, client).iter().any(|(it, args)| allocates(it, args)),
+        "exec" => {
+            transaction::queued(node, client).any(|(spec, args)| may_allocate(node, spec, args))
+        }
         "discard" | "reset" => false,
-        _ => flags.in_transaction && !QUEUES_WHEN_FULL.is_in(release) || allocates(spec, args),
+        _ if flags.in_transaction && !QUEUES_WHEN_FULL.is_in(release) => true,
+        _ => may_allocate(node, spec, args),
     }
+}
+
+fn may_allocate(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    catalog::has_flag(node.config.version.release(), spec, args, CommandFlags::DENYOOM)
+        || script::declares_allocations(node, spec, args)
 }

@@ -16,6 +16,9 @@ impl From<MemoryExceeded> for CommandError {
     }
 }
 
+/// The largest result of [`copies`].
+const MAX_COPIES: u64 = 3;
+
 /// Returns how many temporary copies a command makes of the values it accesses.
 #[inline]
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
@@ -52,16 +55,14 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     /// The cost of decoding the 16,384 registers of a HyperLogLog.
     const REGISTERS: u64 = 16_384 * 32;
     use sim_store::keys::footprint::ELEMENT_BYTES;
+
     let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {
         "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
         "pfcount" | "pfmerge" => REGISTERS * (args.len() as u64 - 1),
         "bitcount" | "bitpos" => {
-            let bound = |at: usize| sim_store::text::number::parse(args.get(at)?);
-            let first = if spec.name == "bitcount" { 2 } else { 3 };
-            let range =
-                bound(first).zip(bound(first + 1)).filter(|(from, to)| (*from < 0) == (*to < 0));
-            values().min(range.map_or(u64::MAX, |(from, to)| from.abs_diff(to))) * MERGE_FACTOR
+            let range = bitmap_range_len(spec, args).unwrap_or(u64::MAX);
+            values().min(range) * MERGE_FACTOR
         }
         "georadius"
         | "georadius_ro"
@@ -77,48 +78,79 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     }
 }
 
+/// Returns the length of the range of BITCOUNT or BITPOS, if the arguments alone determine it.
+#[cfg(feature = "scripts")]
+fn bitmap_range_len(spec: &Spec, args: &[Vec<u8>]) -> Option<u64> {
+    use sim_store::text::number;
+
+    let index = if spec.name == "bitcount" { 2 } else { 3 };
+    let start = number::parse(args.get(index)?)?;
+    let end = number::parse(args.get(index + 1)?)?;
+    if start.is_negative() != end.is_negative() {
+        return None;
+    }
+    Some(start.abs_diff(end))
+}
+
 impl CommandCall<'_, '_> {
     /// Estimates the command's memory use from its arguments and keys, and reserves that amount.
     #[inline]
     pub(super) fn admit(&mut self) -> Result<(), CommandError> {
-        let (spec, args) = (self.spec, self.args);
-        let mut bytes: u64 = args.iter().map(Footprint::footprint).sum();
-        let monitors = self.node.clients.monitors.len() as u64;
-        if monitors > 0 {
-            // MONITOR may escape a single byte as four characters.
-            self.check_buffer(4 * bytes * monitors)?;
-        }
-        // No value can be larger than the whole dataset, so the key lookups can usually be skipped.
-        let memory = &self.ctx.out.memory;
-        if memory.used().saturating_mul(3 * args.len() as u64) > memory.available() {
-            let copies = copies(spec, args);
-            if copies > 0 {
-                let enough = self.ctx.out.memory.used() + self.ctx.out.memory.available();
-                self.check_buffer(copies * values_bytes(self.node, spec, args, enough))?;
-            }
-        }
+        let spec = self.spec;
+        let mut bytes: u64 = self.args.iter().map(Footprint::footprint).sum();
+        self.check_temporary_copies(bytes)?;
+
         if spec.flags.any(CommandFlags::WRITE) {
             // A write is stored twice: in the keyspace and in the replication stream.
             bytes = 2 * bytes + self.journaled_bytes();
             if spec.flags.any(CommandFlags::DENYOOM) {
                 self.reserve(bytes)?;
+                // Reserved memory must not be charged again below.
                 bytes = 0;
             }
             self.ctx.out.memory.note_write();
         } else if spec.flags.any(CommandFlags::ADMIN) && spec.name == "save" {
-            let file =
-                self.node.server.storage.file.as_ref().map_or(0, |file| file.keys.footprint());
-            self.node.reserve_memory(self.ctx, self.node.keys.footprint().saturating_sub(file))?;
+            // The new snapshot replaces the old one, so only the growth is reserved.
+            let old_file = self.node.server.storage.file.as_ref();
+            let old_size = old_file.map_or(0, |file| file.keys.footprint());
+            let growth = self.node.keys.footprint().saturating_sub(old_size);
+            self.node.reserve_memory(self.ctx, growth)?;
         } else if spec.flags.any(CommandFlags::PUBSUB)
             && matches!(spec.name, "publish" | "spublish")
         {
-            let copies =
-                self.node.clients.subscriptions.audience(&args[1]) + self.node.bus.table.len();
+            // Each local subscriber and each node may get a copy of the message.
+            let subscribers = self.node.clients.subscriptions.audience(self.arg(1));
+            let copies = subscribers + self.node.bus.table.len();
             bytes = bytes.saturating_mul(1 + copies as u64);
             self.check_buffer(bytes)?;
         }
+
         self.node.charge_memory(self.ctx, bytes);
         Ok(())
+    }
+
+    /// Checks that the MONITOR output and the command's copies of values fit in the memory budget.
+    #[inline(always)]
+    fn check_temporary_copies(&mut self, argument_bytes: u64) -> Result<(), CommandError> {
+        let monitors = self.node.clients.monitors.len() as u64;
+        if monitors > 0 {
+            // MONITOR may escape a single byte as four characters.
+            self.check_buffer(4 * argument_bytes * monitors)?;
+        }
+
+        // No value can be larger than the whole dataset, so the key lookups can usually be skipped.
+        let memory = &self.ctx.out.memory;
+        let worst_case = memory.used().saturating_mul(MAX_COPIES * self.args.len() as u64);
+        if worst_case <= memory.available() {
+            return Ok(());
+        }
+
+        let copies = copies(self.spec, self.args);
+        if copies == 0 {
+            return Ok(());
+        }
+        let budget = memory.used() + memory.available();
+        self.check_buffer(copies * values_bytes(self.node, self.spec, self.args, budget))
     }
 
     /// Returns the total size of the strings that must be copied to the AOF journal before this
@@ -129,11 +161,18 @@ impl CommandCall<'_, '_> {
         if !keys.has_journal() {
             return 0;
         }
-        let string = |at: usize| match keys.get(&self.args[at]).map(|entry| &entry.value) {
-            Some(Value::String(bytes)) if !keys.is_journaled(&self.args[at]) => bytes.len() as u64,
-            _ => 0,
-        };
-        self.spec.key_positions(self.args).map(string).sum()
+
+        let mut total = 0;
+        for position in self.spec.key_positions(self.args) {
+            let key = &self.args[position];
+            if let Some(entry) = keys.get(key)
+                && let Value::String(bytes) = &entry.value
+                && !keys.is_journaled(key)
+            {
+                total += bytes.len() as u64;
+            }
+        }
+        total
     }
 
     /// Reserves memory for data that will be stored on this node and on its replicas.
@@ -167,11 +206,15 @@ impl CommandCall<'_, '_> {
     ) -> Result<T, CommandError> {
         // The decoder may temporarily need twice as much memory as its output.
         let limit = |memory: &MemoryLedger| (memory.available() / 2).max(memory.slack());
-        let decoded = decoder(limit(&self.ctx.out.memory)).or_else(|| {
-            self.node.recount_memory(self.ctx);
-            decoder(limit(&self.ctx.out.memory))
-        });
-        decoded.ok_or_else(|| self.ctx.out.memory.refuse().into())
+        if let Some(decoded) = decoder(limit(&self.ctx.out.memory)) {
+            return Ok(decoded);
+        }
+
+        self.node.recount_memory(self.ctx);
+        match decoder(limit(&self.ctx.out.memory)) {
+            Some(decoded) => Ok(decoded),
+            None => Err(self.ctx.out.memory.refuse().into()),
+        }
     }
 
     /// Replaces the reply to a read-only command with an error if the reply exceeds the memory

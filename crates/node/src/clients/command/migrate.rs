@@ -11,7 +11,7 @@ use sim_store::commands::EventClass;
 use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
 use sim_store::id::Endpoint;
 use sim_store::keys::footprint::Footprint;
-use sim_store::keys::keyspace::StoredValue;
+use sim_store::keys::keyspace::{StoredValue, Value};
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
@@ -36,9 +36,12 @@ struct RestoreOptions {
     absolute: bool,
 }
 
+/// Parses the options of RESTORE. IDLETIME and FREQ exclude each other, and are only validated.
 fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
     let mut options = RestoreOptions::default();
-    let (mut idle, mut frequency) = (None, None);
+    let mut idle = None;
+    let mut frequency = None;
+
     let mut words = words.iter();
     while let Some(word) = words.next() {
         match text(word).to_ascii_lowercase().as_str() {
@@ -76,17 +79,12 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if ttl < 0 {
         return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
     }
-    let (payload, loader) = (call.arg(3), call.node.config.rdb_loader());
-    let value = call.decode(|limit| rdb::restore_within(payload, loader, limit))?;
-    let value = value.map_err(|unreadable| match unreadable {
-        RestoreError::Footer => {
-            CommandError::fixed("ERR DUMP payload version or checksum are wrong")
-        }
-        RestoreError::Value => CommandError::fixed("ERR Bad data format"),
-    })?;
+    let value = decode_value(call, call.arg(3))?;
+
     if REPLACE_EXPIRES_OLD_KEY.is_in(call.release()) {
         call.node.expire_if_needed(call.ctx, key);
     }
+
     let base = if options.absolute { Millis(0) } else { call.now() };
     // Real servers do not check for overflow, so a huge TTL gives a deadline in the past.
     let deadline = (ttl != 0).then(|| Millis(base.0.wrapping_add(ttl)));
@@ -95,9 +93,12 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.db().propagate_instead([b"DEL", key]);
         return Ok(Reply::ok());
     }
+
     call.reserve(value.footprint())?;
     let entry = StoredValue { value, expires: deadline, raw: false };
     call.db().recreate(key.into(), entry, &[("restore", key)]);
+
+    // Propagate a relative TTL as a deadline, so that replication lag does not extend it.
     if let Some(deadline) = deadline
         && !options.absolute
         && PROPAGATES_ABSOLUTE_TTL.is_in(call.release())
@@ -108,6 +109,18 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.rewritten.push(words);
     }
     Ok(Reply::ok())
+}
+
+/// Decodes a DUMP payload.
+fn decode_value(call: &mut CommandCall<'_, '_>, payload: &[u8]) -> Result<Value, CommandError> {
+    let loader = call.node.config.rdb_loader();
+    let decoded = call.decode(|limit| rdb::restore_within(payload, loader, limit))?;
+    decoded.map_err(|error| match error {
+        RestoreError::Footer => {
+            CommandError::fixed("ERR DUMP payload version or checksum are wrong")
+        }
+        RestoreError::Value => CommandError::fixed("ERR Bad data format"),
+    })
 }
 
 /// A MIGRATE command that is waiting for the target's replies.
@@ -139,7 +152,7 @@ struct MigratePayload {
 }
 
 impl MigratePayload {
-    fn call(self) -> Effect {
+    fn into_effect(self) -> Effect {
         Effect::Call { to: self.to, requests: self.requests, timeout: self.timeout }
     }
 }
@@ -153,40 +166,45 @@ struct MigrateArgs<'a> {
     database: i64,
 }
 
+/// Parses `MIGRATE host port key db timeout [option …]`, except for the address.
 fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
     /// The timeout, in milliseconds, to use if the timeout argument is zero or negative.
     const DEFAULT_TIMEOUT: i64 = 1_000;
-    let words = call.args;
-    let (mut copy, mut replace, mut auth, mut keys) = (false, false, None, &words[3..4]);
-    let mut at = 6;
-    while at < words.len() {
-        let after = words.len() - at - 1;
-        match text(&words[at]).to_ascii_lowercase().as_str() {
+
+    let mut copy = false;
+    let mut replace = false;
+    let mut auth = None;
+    let mut keys = &call.args[3..4];
+    let mut words = call.args[6..].iter();
+    while let Some(option) = words.next() {
+        match text(option).to_ascii_lowercase().as_str() {
             "copy" => copy = true,
             "replace" => replace = true,
-            "auth" if after >= 1 => {
-                auth = Some(args([b"AUTH".as_slice(), &words[at + 1]]));
-                at += 1;
+            "auth" => {
+                let password = words.next().ok_or(CommandError::SYNTAX)?;
+                auth = Some(args([b"AUTH".as_slice(), password]));
             }
-            "auth2" if after >= 2 => {
-                auth = Some(args([b"AUTH".as_slice(), &words[at + 1], &words[at + 2]]));
-                at += 2;
+            "auth2" => {
+                let user = words.next().ok_or(CommandError::SYNTAX)?;
+                let password = words.next().ok_or(CommandError::SYNTAX)?;
+                auth = Some(args([b"AUTH".as_slice(), user, password]));
             }
-            "keys" if !words[3].is_empty() => {
+            "keys" if !call.arg(3).is_empty() => {
                 return Err(CommandError::fixed(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty \
                      string",
                 ));
             }
             "keys" => {
-                keys = &words[at + 1..];
+                keys = words.as_slice();
                 break;
             }
             _ => return Err(CommandError::SYNTAX),
         }
-        at += 1;
     }
-    let (timeout, database) = (call.integer(5)?, call.integer(4)?);
+
+    let timeout = call.integer(5)?;
+    let database = call.integer(4)?;
     let timeout = if timeout <= 0 { DEFAULT_TIMEOUT } else { timeout };
     Ok(MigrateArgs { copy, replace, auth, keys, timeout: Span::millis(timeout as u64), database })
 }
@@ -194,26 +212,34 @@ fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>,
 /// Implements `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`.
 pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let options = parse_migrate_args(call)?;
-    let present: Vec<Vec<u8>> =
-        options.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
+    let mut present = Vec::new();
+    for key in options.keys {
+        if call.db().read(key).is_some() {
+            present.push(key.clone());
+        }
+    }
     if present.is_empty() {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
+
     let (Ok(ip), Ok(port)) = (text(call.arg(1)).parse(), text(call.arg(2)).parse()) else {
         // Hostnames are not resolved, so the target is unreachable unless it is given as an IP
         // address and a valid port.
         return Err(unreachable());
     };
+
+    // The target receives an optional AUTH, a SELECT, and one RESTORE per key.
     let mut requests: Vec<Args> = options.auth.into_iter().collect();
     requests.push(args(["SELECT".to_owned(), options.database.to_string()]));
     let preamble = requests.len();
     requests.extend(present.iter().filter_map(|key| restore_command(call, key, options.replace)));
     let to = Endpoint { ip: Some(ip), port, cport: 0, pport: 0 };
-    let sending = MigratePayload { to, requests, timeout: options.timeout };
-    call.ctx.out.effects.push(sending.clone().call());
+    let payload = MigratePayload { to, requests, timeout: options.timeout };
+    call.ctx.out.effects.push(payload.clone().into_effect());
+
     Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
-        retry: Some(sending),
+        retry: Some(payload),
         database: call.node.keys.selected(),
         changes_database: options.database != i64::from(call.node.keys.selected()),
         keys: present,
@@ -242,30 +268,35 @@ fn unreachable() -> CommandError {
 
 /// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
 pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
-    let Some(mut awaited) = node.clients.pending_migrate.take() else { return };
+    let Some(mut pending) = node.clients.pending_migrate.take() else { return };
     let CallResult { replies, error } = result;
-    let broken = matches!(error, Some(CallError::Refused | CallError::Lost));
-    if broken
-        && replies.len() <= awaited.preamble
-        && let Some(sending) = awaited.retry.take()
+
+    // Retry once if the connection broke before the target replied for any key.
+    let is_broken = matches!(error, Some(CallError::Refused | CallError::Lost));
+    let has_key_replies = replies.len() > pending.preamble;
+    if is_broken
+        && !has_key_replies
+        && let Some(payload) = pending.retry.take()
     {
-        ctx.out.effects.push(sending.call());
-        node.clients.pending_migrate = Some(awaited);
+        ctx.out.effects.push(payload.into_effect());
+        node.clients.pending_migrate = Some(pending);
         return;
     }
-    node.select_database(awaited.database);
-    let release = node.config.version.release();
-    let settled = apply_restore_replies(node, ctx, &awaited, &replies);
-    let PendingMigrate { client, execution, .. } = *awaited;
-    let reply = match (settled, error.map(|error| failure(error, release))) {
+
+    node.select_database(pending.database);
+    let target_result = apply_restore_replies(node, ctx, &pending, &replies);
+    let reply = match (target_result, error) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
-        (Ok(_), Some(failure)) => failure.into(),
+        (Ok(_), Some(io_error)) => failure(io_error, node.config.version.release()).into(),
         (Ok(reply), None) => reply,
     };
     if reply.error().is_some() {
         node.server.stats.of_command(known("migrate")).failed += 1;
     }
+
+    // Continue with the enclosing transaction, if any, and then with the client's next commands.
+    let PendingMigrate { client, execution, .. } = *pending;
     let outcome = match execution {
         Some(execution) => transaction::resume(node, client, execution, reply, ctx),
         None => CommandOutcome::Reply(reply),
@@ -294,38 +325,40 @@ fn apply_restore_replies(
     migrate: &PendingMigrate,
     replies: &[resp::Reply],
 ) -> CommandResult {
-    let PendingMigrate { ref keys, preamble, copy, changes_database, .. } = *migrate;
-    let (before, key_replies) = replies.split_at(preamble.min(replies.len()));
-    let refused = before.iter().find_map(resp::Reply::error);
-    // An AUTH or SELECT error is only reported once at least one RESTORE reply has arrived.
-    let mut error = refused.filter(|_| !key_replies.is_empty());
-    let mut deleted = vec![b"DEL".to_vec()];
-    for (key, reply) in keys.iter().zip(key_replies) {
-        match refused.or(reply.error()) {
-            Some(text) => error = error.or(Some(text)),
-            None if !copy => {
-                node.keys.remove(key);
-                if changes_database {
-                    // As with MOVE, the key lives on under another identity.
-                    ctx.out.keys.changed(&node.keys, key, WriteOrigin::Client);
-                } else {
-                    ctx.out.keys.migrated(&node.keys, key);
-                }
-                node.clients.touch(key);
-                node.notify(ctx, EventClass::GENERIC, "del", key);
-                node.server.storage.dirty += 1;
-                deleted.push(key.clone());
-            }
-            None => {}
+    // An AUTH or SELECT error fails every key, so it is only reported once at least one RESTORE
+    // reply has arrived.
+    let (preamble_replies, key_replies) = replies.split_at(migrate.preamble.min(replies.len()));
+    let preamble_error = preamble_replies.iter().find_map(resp::Reply::error);
+
+    let mut first_error = None;
+    let mut del_command = vec![b"DEL".to_vec()];
+    for (key, reply) in migrate.keys.iter().zip(key_replies) {
+        if let Some(error) = preamble_error.or(reply.error()) {
+            first_error.get_or_insert(error);
+        } else if !migrate.copy {
+            delete_migrated_key(node, ctx, key, migrate.changes_database);
+            del_command.push(key.clone());
         }
     }
-    if deleted.len() > 1 {
-        node.propagate(ctx, deleted);
+    if del_command.len() > 1 {
+        node.propagate(ctx, del_command);
     }
-    match error {
-        None => Ok(Reply::ok()),
-        Some(text) => {
-            Err(CommandError::err(format_args!("Target instance replied with error: {text}")))
-        }
+
+    if let Some(error) = first_error {
+        return Err(CommandError::err(format_args!("Target instance replied with error: {error}")));
     }
+    Ok(Reply::ok())
+}
+
+fn delete_migrated_key(node: &mut Node, ctx: &mut Ctx<'_>, key: &[u8], changes_database: bool) {
+    node.keys.remove(key);
+    if changes_database {
+        // As with MOVE, the key lives on under another identity.
+        ctx.out.keys.changed(&node.keys, key, WriteOrigin::Client);
+    } else {
+        ctx.out.keys.migrated(&node.keys, key);
+    }
+    node.clients.touch(key);
+    node.notify(ctx, EventClass::GENERIC, "del", key);
+    node.server.storage.dirty += 1;
 }

@@ -76,6 +76,7 @@ use crate::clients::command::monitor::MonitorSource;
 use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
+use crate::clients::slot_traffic::CommandCost;
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
@@ -128,11 +129,13 @@ fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>)
     if ctx.out.writes && ctx.out.rehearsals.contains(args) {
         rehearsal::report(node, client, args, ctx);
     }
+
     let start = ctx.out.effects.len();
     let outcome = dispatch(node, client, args, ctx);
     node.select_database(0);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
     outcome::conclude(node, client, outcome, asking, ctx);
+
     node.send_invalidations(ctx);
     if ctx.out.effects.len() > start + 1 {
         node.postpone_own_messages(ctx, client, start);
@@ -150,41 +153,23 @@ fn dispatch(
     if args[0].eq_ignore_ascii_case(b"quit") {
         return CommandOutcome::ReplyAndClose(Reply::ok());
     }
-    let release = node.config.version.release();
-    let spec = lookup::find_in(&args[0], release);
-    if AUTH_PRECEDES_LOOKUP.is_in(release)
-        && !spec.is_some_and(|spec| spec.flags.any(CommandFlags::NO_AUTH))
-        && acl::needs_auth(node, client)
-    {
-        return reject(node, client, spec, CommandError::NOT_AUTHENTICATED);
-    }
-    let Some(spec) = spec else {
-        let error = unknown::command(args, release);
-        ctx.out.unmodelled.note(&error);
-        return reject(node, client, None, error);
+    let spec = match look_up_command(node, client, args, ctx) {
+        Ok(spec) => spec,
+        Err(rejection) => return rejection,
     };
-    if unknown::has_unknown_subcommand(spec, args, release) {
-        return reject(node, client, None, unknown::subcommand(args, release));
-    }
-    let mut flags = ClientFlags::default();
-    if let Some(state) = node.clients.get_mut(client) {
-        let lists_subcommand = spec.flags.any(CommandFlags::LISTS_SUBCOMMAND)
-            && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
-        let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
-        state.registration.last_command = subcommand.unwrap_or(spec.name);
-        flags = state.flags();
-        let database = state.database;
-        node.select_database(database);
-    }
+
+    let flags = begin_command(node, client, spec, args);
     let slot = match check(node, client, flags, spec, args, ctx) {
         Ok(slot) => slot,
-        Err(rejection) => {
-            if matches!(rejection, CommandOutcome::Reply(_)) {
-                node.server.stats.of_call(spec, args, release).rejected += 1;
+        Err(outcome) => {
+            // A postponed command has no reply yet, and does not count as rejected.
+            if matches!(outcome, CommandOutcome::Reply(_)) {
+                node.server.stats.of_call(spec, args, node.config.version.release()).rejected += 1;
             }
-            return rejection;
+            return outcome;
         }
     };
+
     let outcome = if flags.in_transaction && !transaction::runs_at_once(spec) {
         if let Err(cause) = node.reserve_memory(ctx, args.footprint()) {
             return reject(node, client, Some(spec), cause.into());
@@ -194,15 +179,63 @@ fn dispatch(
     } else {
         call(node, client, spec, args, slot, false, ctx)
     };
+
+    // A blocked command only counts towards its slot's statistics once it is served.
     if matches!(outcome, CommandOutcome::Blocked(_)) {
         state(node, client, ctx).blocked_command = Some(Arc::clone(args));
-    }
-    match slot {
-        Some(_) if matches!(outcome, CommandOutcome::Blocked(_)) => node.note_waiting(client, args),
-        Some(slot) => node.count_slot_input(spec, args, slot),
-        None => {}
+        if slot.is_some() {
+            node.note_waiting(client, args);
+        }
+    } else if let Some(slot) = slot {
+        node.count_slot_input(spec, args, slot);
     }
     outcome
+}
+
+/// Finds the command that `args` invokes, or rejects the request.
+#[inline(always)]
+fn look_up_command(
+    node: &mut Node,
+    client: LinkId,
+    args: &Args,
+    ctx: &mut Ctx<'_>,
+) -> Result<&'static Spec, CommandOutcome> {
+    let release = node.config.version.release();
+    let spec = lookup::find_in(&args[0], release);
+
+    if AUTH_PRECEDES_LOOKUP.is_in(release) {
+        let is_exempt = spec.is_some_and(|spec| spec.flags.any(CommandFlags::NO_AUTH));
+        if !is_exempt && acl::needs_auth(node, client) {
+            return Err(reject(node, client, spec, CommandError::NOT_AUTHENTICATED));
+        }
+    }
+
+    let Some(spec) = spec else {
+        let error = unknown::command(args, release);
+        ctx.out.unmodelled.note(&error);
+        return Err(reject(node, client, None, error));
+    };
+    if unknown::has_unknown_subcommand(spec, args, release) {
+        return Err(reject(node, client, None, unknown::subcommand(args, release)));
+    }
+    Ok(spec)
+}
+
+/// Records the command for CLIENT LIST, selects the client's database and returns its flags.
+#[inline(always)]
+fn begin_command(node: &mut Node, client: LinkId, spec: &Spec, args: &Args) -> ClientFlags {
+    let Some(state) = node.clients.get_mut(client) else { return ClientFlags::default() };
+
+    let release = node.config.version.release();
+    let lists_subcommand =
+        spec.flags.any(CommandFlags::LISTS_SUBCOMMAND) && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
+    let subcommand = if lists_subcommand { spec.subcommand(args, release) } else { None };
+    state.registration.last_command = subcommand.unwrap_or(spec.name);
+
+    let flags = state.flags();
+    let database = state.database;
+    node.select_database(database);
+    flags
 }
 
 /// Runs the pre-execution checks in the same order as Redis. On success, returns the slot of the
@@ -232,14 +265,20 @@ fn check(
         ctx.out.unmodelled.note(&error);
         return Err(reject(node, client, Some(spec), error));
     }
+
+    // Redirect the client unless this node serves the keys.
     let mut slot = None;
     if spec.may_have_keys() || spec.name == "exec" {
-        slot = redirect::check(node, client, flags, spec, args, ctx).map_err(|redirect| {
-            let error = CommandError::coded(redirect.text(node, ctx));
-            transaction::redirected(node, client, spec, error)
-        })?;
+        match redirect::check(node, client, flags, spec, args, ctx) {
+            Ok(key_slot) => slot = key_slot,
+            Err(redirect) => {
+                let error = CommandError::coded(redirect.text(node, ctx));
+                return Err(transaction::redirected(node, client, spec, error));
+            }
+        }
     }
 
+    // The node's own state may still rule the command out, or a pause may postpone it.
     let is_full = node.config.maxmemory != 0 && node.update_memory_limit();
     let Err(refusal) = gate::check(node, client, flags, spec, args, is_full) else {
         return Ok(slot);
@@ -270,71 +309,102 @@ fn call(
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
     node.process.cached_time = ctx.now.millis();
-    let (dirty, done) = (node.server.storage.dirty, ctx.out.effects.len());
-    let sent = node.replication.history.offset;
+    let dirty_before = node.server.storage.dirty;
+    let offset_before = node.replication.history.offset;
+    let first_effect = ctx.out.effects.len();
+    let database = node.keys.selected();
+
+    // MONITOR shows a script before the commands that it calls.
+    let is_script = script::is_script_command(spec);
     let source = if node.clients.scripts.is_running {
         MonitorSource::Script
     } else {
         MonitorSource::Client(client)
     };
-    if script::is_script_command(spec) {
+    if is_script {
         monitor::feed(node, source, spec, args, ctx);
     }
-    let database = node.keys.selected();
-    let outer = node.clients.tracked.writer.replace(client);
+
     let mut call =
         CommandCall { node, ctx, client, args, spec, slot, in_exec, rewritten: Vec::new() };
-    let result = call.admit().and_then(|()| match spec.action {
-        Action::Data(command) => command(&mut call.db()).map(CommandOutcome::Reply),
-        Action::Blocking(command) => command(&mut call.db()).map(CommandOutcome::from),
-        Action::Answer(command) => command(&mut call).map(CommandOutcome::Reply),
-        Action::InCluster(command) if call.node.in_cluster_mode() => {
-            cluster::replicate_setslot_first(&mut call)
-                .map_or_else(|| command(&mut call).map(CommandOutcome::Reply), Ok)
-        }
-        Action::InCluster(_) => Err(CommandError::NO_CLUSTER),
-        Action::Control(command) => command(&mut call),
-        // `check` has already rejected these commands.
-        Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
-    });
-    let mut outcome = result.unwrap_or_else(|error| {
-        call.ctx.out.unmodelled.note(&error);
-        error.into()
-    });
-    call.check_reply(&mut outcome);
-    let instead = call.rewritten;
-    node.clients.tracked.writer = outer;
-    if node.clients.tracked.is_used() && spec.flags.any(CommandFlags::READONLY) {
-        tracking::note_reads(node, client, spec, args);
-    }
-    if script::is_script_command(spec) {
+    let outcome = run_tracked(&mut call);
+    let rewritten = call.rewritten;
+    if is_script {
+        // A SELECT inside a script ends with the script.
         node.select_database(database);
     } else {
         monitor::feed(node, source, spec, args, ctx);
     }
-    // EXEC and scripts propagate each of their commands individually.
-    let already_propagated = spec.name == "exec" || script::is_script_command(spec);
-    if node.server.storage.dirty > dirty && !already_propagated {
-        propagate::changed(node, ctx, slot, args, instead);
+
+    if node.server.storage.dirty > dirty_before {
+        // EXEC and scripts propagate each of their commands individually.
+        if spec.name != "exec" && !is_script {
+            propagate::changed(node, ctx, slot, args, rewritten);
+        }
+        if ctx.out.writes {
+            observed::note_write(node, client, ctx);
+        }
     }
-    if ctx.out.writes && node.server.storage.dirty > dirty {
-        observed::note_write(node, client, ctx);
-    }
+    let offset_after = node.replication.history.offset;
+
+    // Update the command statistics, the slow log and the slot statistics.
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
     node.server.stats.count_call(spec, args, node.config.version.release(), failed);
-    let took = slowlog::slept(&ctx.out.effects[done..]);
-    slowlog::record(node, client, spec, args, took, ctx);
-    let written = node.replication.history.offset;
-    if let Some(slot) = slot.filter(|_| !in_exec) {
-        let cost = (took, written.saturating_sub(sent));
-        node.count_slot_output(ctx, (spec, slot), &outcome, done, cost);
+    let effects = &ctx.out.effects[first_effect..];
+    let duration = slowlog::slept(effects);
+    slowlog::record(node, client, spec, args, duration, ctx);
+    if !in_exec && let Some(slot) = slot {
+        let replicated_bytes = offset_after.saturating_sub(offset_before);
+        let cost = CommandCost { duration, replicated_bytes };
+        node.count_slot_output(spec, slot, &outcome, effects, cost);
     }
-    if (written != sent || !wait::AWAITS_OWN_WRITES.is_in(node.config.version.release()))
-        && let Some(state) = node.clients.get_mut(client)
-    {
-        state.written = written;
+
+    // Remember the offset that a later WAIT waits for. Older releases advance it after any command.
+    let advances_wait = offset_after != offset_before
+        || !wait::AWAITS_OWN_WRITES.is_in(node.config.version.release());
+    if advances_wait && let Some(state) = node.clients.get_mut(client) {
+        state.written = offset_after;
     }
     outcome
+}
+
+/// Runs a command, and attributes its reads and writes to its client for client-side caching.
+#[inline(always)]
+fn run_tracked(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let outer_writer = call.node.clients.tracked.writer.replace(call.client);
+    let mut outcome = match run_handler(call) {
+        Ok(outcome) => outcome,
+        Err(error) => {
+            call.ctx.out.unmodelled.note(&error);
+            error.into()
+        }
+    };
+    call.check_reply(&mut outcome);
+    call.node.clients.tracked.writer = outer_writer;
+
+    if call.node.clients.tracked.is_used() && call.spec.flags.any(CommandFlags::READONLY) {
+        tracking::note_reads(call.node, call.client, call.spec, call.args);
+    }
+    outcome
+}
+
+/// Reserves memory for a command and runs its handler from the command table.
+#[inline(always)]
+fn run_handler(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    call.admit()?;
+    match call.spec.action {
+        Action::Data(handler) => handler(&mut call.db()).map(CommandOutcome::Reply),
+        Action::Blocking(handler) => handler(&mut call.db()).map(CommandOutcome::from),
+        Action::Answer(handler) => handler(call).map(CommandOutcome::Reply),
+        Action::InCluster(_) if !call.node.in_cluster_mode() => Err(CommandError::NO_CLUSTER),
+        Action::InCluster(handler) => match cluster::replicate_setslot_first(call) {
+            Some(outcome) => Ok(outcome),
+            None => handler(call).map(CommandOutcome::Reply),
+        },
+        Action::Control(handler) => handler(call),
+        // `check` has already rejected these commands.
+        Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
+    }
 }
 
 /// Rejects a command without executing it, and aborts the client's open transaction.
@@ -368,6 +438,8 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     node.active_expire(ctx);
     blocking::serve_group_readers(node, ctx);
     node.storage_cron(ctx);
+
+    // This clears a pause that has expired.
     node.clients.is_paused(now);
 }
 
@@ -383,10 +455,13 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
             node.before_sleep(ctx);
         }
     }
+
     node.broadcast_invalidations(ctx);
     if node.replication.acks_wanted {
         node.ask_for_acks(ctx);
     }
+
+    // Drop the subscriptions and counters of slots that have left this shard.
     if !node.clients.subscriptions.shard_channels.is_empty() {
         node.close_lost_channels(ctx);
     }

@@ -18,13 +18,14 @@ pub(super) fn module(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Describes the built-in modules, for MODULE LIST and HELLO.
 pub(super) fn list(release: Release) -> Reply {
-    let describe = |BuiltinModule { name, path, .. }| {
-        Reply::map([
-            ("name", Reply::bulk(name)),
-            ("ver", Reply::Int(1)),
-            ("path", Reply::bulk(path)),
-            ("args", Reply::Array(Vec::new())),
-        ])
+    let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
+        return Reply::Array(Vec::new());
     };
-    Reply::Array(BUILTIN_MODULE.get(release).map(describe).into_iter().collect())
+    let module = Reply::map([
+        ("name", Reply::bulk(name)),
+        ("ver", Reply::Int(1)),
+        ("path", Reply::bulk(path)),
+        ("args", Reply::Array(Vec::new())),
+    ]);
+    Reply::Array(vec![module])
 }

@@ -52,16 +52,16 @@ fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], c
     let database = node.keys.selected();
     let mut line =
         format!("{}.{:06} [{database} {source}]", micros / 1_000_000, micros % 1_000_000);
-    for (at, word) in args.iter().enumerate() {
+
+    for (index, word) in args.iter().enumerate() {
         line.push(' ');
-        match at > 0 && spec.name == "auth" {
-            true => line.push_str("\"(redacted)\""),
-            false => line.push_str(&quoted(word)),
-        }
-        if at > 0 && spec.name == "auth" {
+        if index > 0 && spec.name == "auth" {
+            line.push_str("\"(redacted)\"");
             break;
         }
+        line.push_str(&quoted(word));
     }
+
     for &link in &node.clients.monitors {
         node.clients.push(ctx, link, Reply::Status(line.clone()));
     }

@@ -9,9 +9,11 @@ use crate::effect::{Ctx, Effect, LinkId};
 #[must_use]
 pub fn name_and_key(args: &[Vec<u8>]) -> Option<(&'static str, Option<&[u8]>)> {
     let spec = spec_of(args)?;
-    let has_keys = spec.may_have_keys() && spec.accepts_argc(args.len());
-    let first = has_keys.then(|| spec.key_positions(args).next()).flatten();
-    Some((spec.name, first.and_then(|at| args.get(at)).map(Vec::as_slice)))
+    if !spec.may_have_keys() || !spec.accepts_argc(args.len()) {
+        return Some((spec.name, None));
+    }
+    let first_key = spec.key_positions(args).next().and_then(|position| args.get(position));
+    Some((spec.name, first_key.map(Vec::as_slice)))
 }
 
 /// Returns the keys of a write command. Any other command has none.

@@ -60,15 +60,7 @@ pub(super) fn conclude(
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
-            let forces_pushes = PUSHES_IGNORE_REPLY_MODE.is_in(node.config.version.release());
-            // A reply may be accompanied by push messages. If there is no regular reply, the last
-            // push message completes the command.
-            let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
-            let last = reply.or(replies.len().checked_sub(1));
-            for (at, reply) in replies.into_iter().enumerate() {
-                let wanted = wanted || forces_pushes && matches!(reply, Reply::Push(_));
-                send_reply(node, client, reply, wanted, Some(at) == last, ctx);
-            }
+            send_replies(node, client, replies, wanted, ctx);
         }
         CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
             let wanted = finish(node, client, asking);
@@ -85,14 +77,18 @@ pub(super) fn conclude(
 /// reply.
 fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
+
     // ASKING applies to one command, or to a whole transaction (§11.11).
     state.asking &= asking || state.transaction.is_some();
     state.is_acknowledged = false;
+
+    // CLIENT CACHING has to outlast the CLIENT command that sets it.
     if let Some(tracking) = &mut state.tracking
         && state.transaction.is_none()
     {
         tracking.caching &= state.registration.last_command.starts_with("client");
     }
+
     let (wanted, next) = match state.replies {
         ReplyMode::On => (true, ReplyMode::On),
         ReplyMode::Off => (false, ReplyMode::Off),
@@ -101,6 +97,27 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     };
     state.replies = next;
     wanted
+}
+
+/// Sends the replies of one command. `wanted` is false if CLIENT REPLY suppresses them.
+fn send_replies(
+    node: &mut Node,
+    client: LinkId,
+    replies: Vec<Reply>,
+    wanted: bool,
+    ctx: &mut Ctx<'_>,
+) {
+    // A reply may be accompanied by push messages. If there is no regular reply, the last push
+    // message completes the command.
+    let regular_reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
+    let completing_index = regular_reply.unwrap_or(replies.len().saturating_sub(1));
+
+    let forces_pushes = PUSHES_IGNORE_REPLY_MODE.is_in(node.config.version.release());
+    for (index, reply) in replies.into_iter().enumerate() {
+        let is_forced = forces_pushes && matches!(reply, Reply::Push(_));
+        let ends_command = index == completing_index;
+        send_reply(node, client, reply, wanted || is_forced, ends_command, ctx);
+    }
 }
 
 #[inline(always)]

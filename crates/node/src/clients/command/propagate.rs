@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::Node;
+use crate::clients::command::error::CommandResult;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{CommandCall, Spec, blocking};
 use crate::effect::{Ctx, LinkId};
@@ -38,9 +39,10 @@ pub(super) fn changed(
     if !node.records_writes() || node.clients.scripts.is_unreplicated {
         return;
     }
-    match rewritten.is_empty() {
-        true => node.propagate_in(ctx, slot, Arc::clone(args)),
-        false => atomically(node, ctx, slot, rewritten),
+    if rewritten.is_empty() {
+        node.propagate_in(ctx, slot, Arc::clone(args));
+    } else {
+        atomically(node, ctx, slot, rewritten);
     }
 }
 
@@ -51,9 +53,14 @@ pub(super) fn atomically(
     slot: Option<Slot>,
     commands: Vec<Args>,
 ) {
-    let outer = (commands.len() > 1).then(|| begin(node));
-    commands.into_iter().for_each(|args| node.propagate_in(ctx, slot, args));
-    if outer == Some(MultiState::No) {
+    let opens_transaction = commands.len() > 1 && node.replication.transacting == MultiState::No;
+    if opens_transaction {
+        begin(node);
+    }
+    for command in commands {
+        node.propagate_in(ctx, slot, command);
+    }
+    if opens_transaction {
         end(node, ctx);
     }
 }
@@ -71,6 +78,17 @@ pub(super) fn begin(node: &mut Node) -> MultiState {
 pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
     if std::mem::take(&mut node.replication.transacting) == MultiState::Announced {
         node.propagate(ctx, args(["EXEC"]));
+    }
+}
+
+/// Reserves memory for a command from the master and runs its handler.
+#[inline(always)]
+fn run_replicated(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    call.admit()?;
+    match call.spec.action {
+        Action::Data(handler) => handler(&mut call.db()),
+        Action::Answer(handler) | Action::InCluster(handler) => handler(call),
+        _ => Ok(Reply::Nil),
     }
 }
 
@@ -94,19 +112,20 @@ impl Node {
             in_exec: false,
             rewritten: Vec::new(),
         };
+
         if matches!(spec.action, Action::Data(_) | Action::Answer(_) | Action::InCluster(_)) {
+            let refusals_before = call.ctx.out.memory.refusals();
             // The result can be ignored because the master only propagates writes that succeeded.
-            let refusals = call.ctx.out.memory.refusals();
-            let _ = call.admit().and_then(|()| match spec.action {
-                Action::Data(command) => command(&mut call.db()),
-                Action::Answer(command) | Action::InCluster(command) => command(&mut call),
-                _ => Ok(Reply::Nil),
-            });
-            if ctx.out.memory.refusals() > refusals {
-                return self.die_of_memory_budget(ctx, write.wire_bytes());
+            let _ = run_replicated(&mut call);
+
+            // A replica cannot skip a write, so exceeding the memory budget is fatal.
+            if ctx.out.memory.refusals() > refusals_before {
+                self.die_of_memory_budget(ctx, write.wire_bytes());
+                return;
             }
         }
         self.select_database(selected);
+
         // The write may unblock clients that are reading from this replica.
         blocking::serve(self, ctx);
     }

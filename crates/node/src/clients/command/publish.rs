@@ -1,6 +1,6 @@
 //! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
-use crate::clients::command::error::CommandResult;
+use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
 use crate::clients::pubsub::{self, Subscribers};
 use sim_store::resp3::Reply;
@@ -98,7 +98,8 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements PUBLISH. The message is broadcast on the cluster bus or, in standalone mode, sent to
 /// the replicas. The reply only counts local subscribers (§4.7).
 pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (channel, message) = (call.arg(1), call.arg(2));
+    let channel = call.arg(1);
+    let message = call.arg(2);
     let receivers = call.node.deliver(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.broadcast_publish(ctx, channel, message));
@@ -110,24 +111,20 @@ pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements PUBSUB CHANNELS, NUMSUB, NUMPAT and, since Redis 7.0, SHARDCHANNELS and SHARDNUMSUB.
 pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.is_from_later_release() {
+        return Err(call.unknown_subcommand());
+    }
+
     let subscriptions = &call.node.clients.subscriptions;
-    match call.args {
-        [_, _] if call.is(1, "help") => Ok(call.help()),
-        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
-        [_, _, pattern @ ..] if call.is(1, "channels") && pattern.len() <= 1 => {
-            Ok(matching(&subscriptions.channels, pattern))
-        }
-        [_, _, pattern @ ..] if call.is(1, "shardchannels") && pattern.len() <= 1 => {
-            Ok(matching(&subscriptions.shard_channels, pattern))
-        }
-        [_, _, ..] if call.is(1, "channels") || call.is(1, "shardchannels") => {
-            Err(call.subcommand_syntax_error())
-        }
-        [_, _, names @ ..] if call.is(1, "numsub") => Ok(counts(&subscriptions.channels, names)),
-        [_, _, names @ ..] if call.is(1, "shardnumsub") => {
-            Ok(counts(&subscriptions.shard_channels, names))
-        }
-        [_, _] if call.is(1, "numpat") => Ok(Reply::Int(subscriptions.patterns.len() as i64)),
+    let arguments = &call.args[2..];
+    match (keyword(call.arg(1)).as_str(), arguments.len()) {
+        ("help", 0) => Ok(call.help()),
+        ("channels", 0 | 1) => Ok(matching(&subscriptions.channels, arguments)),
+        ("shardchannels", 0 | 1) => Ok(matching(&subscriptions.shard_channels, arguments)),
+        ("channels" | "shardchannels", _) => Err(call.subcommand_syntax_error()),
+        ("numsub", _) => Ok(counts(&subscriptions.channels, arguments)),
+        ("shardnumsub", _) => Ok(counts(&subscriptions.shard_channels, arguments)),
+        ("numpat", 0) => Ok(Reply::Int(subscriptions.patterns.len() as i64)),
         _ => Err(call.unknown_subcommand()),
     }
 }

@@ -31,9 +31,11 @@ pub(super) fn report(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ct
     }
 }
 
+/// Executes a command twice on a copy of the node, and classifies its effect on the data.
 fn rehearse(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) -> Option<Rehearsal> {
     let transaction = node.clients.get(client)?.transaction.clone();
     let mut copy = node.clone();
+
     let first = execute(&mut copy, client, args, ctx)?;
     let mut rehearsal = Rehearsal {
         change: DataChange::Nothing,
@@ -45,6 +47,8 @@ fn rehearse(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) ->
         return Some(rehearsal);
     }
 
+    // The second execution shows whether a retry would change the data again. EXEC has consumed
+    // its queued commands, so they are restored first.
     copy.clients.get_mut(client)?.transaction = transaction;
     let second = execute(&mut copy, client, args, ctx)?;
     rehearsal.change = if second.before.digest != second.after.digest {
@@ -82,6 +86,7 @@ fn execute(
         return None;
     }
 
+    // The journal holds the previous value of each key that was accessed for writing.
     let mut execution = Execution { is_read_only, ..Execution::default() };
     let is_live = |entry: &&StoredValue| !entry.has_expired(ctx.now.millis());
     let mut key_count = 0;
@@ -117,8 +122,16 @@ impl Contents {
     fn add(&mut self, key: &[u8], value: &Value) {
         match value {
             Value::String(bytes) => self.add_element(key, key, hash(bytes)),
-            Value::List(list) => list.iter().for_each(|item| self.add_element(key, item, 0)),
-            Value::Set(set) => set.members().iter().for_each(|item| self.add_element(key, item, 0)),
+            Value::List(list) => {
+                for item in list.iter() {
+                    self.add_element(key, item, 0);
+                }
+            }
+            Value::Set(set) => {
+                for member in set.members().iter() {
+                    self.add_element(key, member, 0);
+                }
+            }
             Value::SortedSet(set) => {
                 for item in set.iter() {
                     self.add_element(key, &item.member, item.score.to_bits());
@@ -151,9 +164,15 @@ impl Contents {
 
     /// Returns true if an element is new or has a new value, rather than just being in another key.
     fn adds_to(&self, before: &Contents) -> bool {
-        let is_more = |(element, count)| before.elements.get(element) < Some(count);
-        let is_updated = |(place, value)| before.values.get(place).is_some_and(|old| old != value);
-        self.elements.iter().any(is_more) || self.values.iter().any(is_updated)
+        let has_new_element = self.elements.iter().any(|(element, count)| {
+            before.elements.get(element).is_none_or(|old_count| count > old_count)
+        });
+        if has_new_element {
+            return true;
+        }
+        self.values
+            .iter()
+            .any(|(place, value)| before.values.get(place).is_some_and(|old| old != value))
     }
 }
 

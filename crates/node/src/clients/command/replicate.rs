@@ -16,13 +16,15 @@ pub(super) fn role(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements REPLCONF. ACK and GETACK produce no reply.
 pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    if call.args.len().is_multiple_of(2) {
+    let (pairs, unpaired) = call.args[1..].as_chunks::<2>();
+    if !unpaired.is_empty() {
         return Err(CommandError::SYNTAX);
     }
-    for pair in call.args[1..].chunks_exact(2) {
-        match keyword(&pair[0]).as_str() {
+
+    for [option, value] in pairs {
+        match keyword(option).as_str() {
             "listening-port" | "rdb-only" => {
-                integer(&pair[1])?;
+                integer(value)?;
             }
             "ip-address" | "capa" => {}
             "version" if ANNOUNCES_VERSION.is_in(call.release()) => {}
@@ -37,7 +39,7 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
                 return Ok(CommandOutcome::Replies(Vec::new()));
             }
             _ => {
-                let option = text(&pair[0]);
+                let option = text(option);
                 let error = format_args!("Unrecognized REPLCONF option: {option}");
                 return Err(CommandError::err(error));
             }

@@ -123,6 +123,7 @@ fn categories(spec: &Spec) -> Vec<Reply> {
     own.map(|category| Reply::Status(format!("@{category}"))).collect()
 }
 
+/// Implements `COMMAND GETKEYS command [argument …]`.
 pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
     let spec = lookup::find_in(&command[0], release)
         .filter(|spec| !unknown::has_unknown_subcommand(spec, command, release));
@@ -136,17 +137,19 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
     if unknown::check_arity(spec, command, release).is_err() {
         return Err(CommandError::fixed("ERR Invalid number of arguments specified for command"));
     }
-    let positions = spec.key_positions(command);
-    let recorded = || catalog::recorded(release, spec, command);
-    if positions.len() == 0 && !recorded().is_some_and(|it| it.has_flag("no_mandatory_keys")) {
+
+    let mut positions: Vec<usize> = spec.key_positions(command).collect();
+    let recorded = catalog::recorded(release, spec, command);
+    let keys_are_optional = recorded.is_some_and(|info| info.has_flag("no_mandatory_keys"));
+    if positions.is_empty() && !keys_are_optional {
         return Err(CommandError::fixed("ERR Invalid arguments specified for command"));
     }
-    let mut positions: Vec<usize> = positions.collect();
+
     // Key specs list the destination of ZUNIONSTORE first, whereas Redis 6.2 lists it last.
-    if recorded().is_some() {
+    if recorded.is_some() {
         positions.sort_unstable();
     }
-    Ok(Reply::Array(positions.into_iter().map(|at| Reply::bulk(&command[at])).collect()))
+    Ok(Reply::Array(positions.into_iter().map(|index| Reply::bulk(&command[index])).collect()))
 }
 
 pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -163,19 +166,14 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_] => false,
         [_, _] if call.is(1, "schedule") => true,
         [_, _] if call.is(1, "cancel") && CANCELS_SAVES.is_in(call.release()) => {
-            let storage = &call.node.server.storage;
-            return Err(match storage.is_saving() || storage.save_scheduled {
-                true => CommandError::not_modelled("bgsave cancel"),
-                false => {
-                    CommandError::err("Background saving is currently not in progress or scheduled")
-                }
-            });
+            return cancel_bgsave(call);
         }
         _ => return Err(CommandError::SYNTAX),
     };
     if call.node.server.storage.is_saving() {
         return Err(CommandError::fixed("ERR Background save already in progress"));
     }
+
     let started = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
         call.node.server.storage.save_scheduled = true;
         Started::Later
@@ -193,6 +191,15 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
     };
     Ok(Reply::Status(status.to_owned()))
+}
+
+/// Implements BGSAVE CANCEL, which is only modelled if there is no save to cancel.
+fn cancel_bgsave(call: &CommandCall<'_, '_>) -> CommandResult {
+    let storage = &call.node.server.storage;
+    if storage.is_saving() || storage.save_scheduled {
+        return Err(CommandError::not_modelled("bgsave cancel"));
+    }
+    Err(CommandError::err("Background saving is currently not in progress or scheduled"))
 }
 
 pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {

@@ -42,8 +42,10 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
         [] => state(call.node, call.client, call.ctx).shard_channels.iter().cloned().collect(),
         channels => channels.to_vec(),
     };
-    let mut replies: Vec<Reply> =
-        channels.iter().map(|channel| call.node.leave_channel(call.client, channel)).collect();
+    let mut replies = Vec::new();
+    for channel in &channels {
+        replies.push(call.node.leave_channel(call.client, channel));
+    }
     if replies.is_empty() {
         replies.push(confirmed("sunsubscribe", None, 0));
     }
@@ -53,7 +55,8 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements SPUBLISH. The message is sent to the other nodes in the shard or, in standalone mode,
 /// to the replicas. The reply only counts local subscribers.
 pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (channel, message) = (call.arg(1), call.arg(2));
+    let channel = call.arg(1);
+    let message = call.arg(2);
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.publish_in_shard(ctx, channel, message));
@@ -67,26 +70,29 @@ impl Node {
     /// Unsubscribes a client from a shard channel and returns the confirmation.
     fn leave_channel(&mut self, link: LinkId, channel: &[u8]) -> Reply {
         pubsub::remove(&mut self.clients.subscriptions.shard_channels, channel, link);
-        let left = self.clients.get_mut(link).map_or(0, |client| {
+        let mut remaining = 0;
+        if let Some(client) = self.clients.get_mut(link) {
             client.shard_channels.remove(channel);
-            client.shard_channels.len()
-        });
-        confirmed("sunsubscribe", Some(channel), left)
+            remaining = client.shard_channels.len();
+        }
+        confirmed("sunsubscribe", Some(channel), remaining)
+    }
+
+    fn shard_owns_channel(&self, channel: &[u8]) -> bool {
+        let Some(owner) = self.bus.slots.owner(Slot::of_key(channel)) else { return false };
+        owner == self.bus.myself || Some(owner) == self.bus.my_master()
     }
 
     /// Unsubscribes clients from shard channels whose slot has moved to another shard, and notifies
     /// those clients.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
-        let channels = &self.clients.subscriptions.shard_channels;
         if !self.in_cluster_mode() {
             return;
         }
-        let is_lost = |channel: &&Vec<u8>| {
-            let owner = self.bus.slots.owner(Slot::of_key(channel));
-            owner
-                .is_none_or(|owner| owner != self.bus.myself && Some(owner) != self.bus.my_master())
-        };
-        let lost: Vec<Vec<u8>> = channels.keys().filter(is_lost).cloned().collect();
+
+        let channels = self.clients.subscriptions.shard_channels.keys();
+        let lost: Vec<Vec<u8>> =
+            channels.filter(|channel| !self.shard_owns_channel(channel)).cloned().collect();
         for channel in lost {
             let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
             for link in listeners.into_iter().flatten() {

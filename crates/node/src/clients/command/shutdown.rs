@@ -26,17 +26,21 @@ pub(crate) enum ShutdownState {
 
 /// Implements SHUTDOWN. The client gets a reply only if the shutdown fails or is aborted.
 pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (release, options) = (call.release(), &call.args[1..]);
-    let is_abort = |word: &Vec<u8>| is_keyword(word, "abort");
+    let release = call.release();
+    let options = &call.args[1..];
     if !HAS_ABORT.is_in(release) && options.len() > 1 {
         return Err(CommandError::SYNTAX);
     }
-    if HAS_ABORT.is_in(release) && !options.is_empty() && options.iter().all(is_abort) {
-        return match call.node.abort_shutdown(call.ctx) {
-            true => Ok(CommandOutcome::Reply(Reply::ok())),
-            false => Err(CommandError::fixed("ERR No shutdown in progress.")),
-        };
+
+    let is_abort = !options.is_empty() && options.iter().all(|word| is_keyword(word, "abort"));
+    if is_abort && HAS_ABORT.is_in(release) {
+        let was_in_progress = call.node.abort_shutdown(call.ctx);
+        if !was_in_progress {
+            return Err(CommandError::fixed("ERR No shutdown in progress."));
+        }
+        return Ok(CommandOutcome::Reply(Reply::ok()));
     }
+
     let flags = ShutdownFlags::parse(options, release).ok_or(CommandError::SYNTAX)?;
     if flags.failover && !call.node.in_cluster_mode() {
         return Err(CommandError::err("SHUTDOWN FAILOVER is only supported in cluster mode."));
@@ -51,7 +55,8 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Sends an error to the clients that are waiting for a shutdown that has been cancelled.
 pub(crate) fn fail_blocked(node: &mut Node, ctx: &mut Ctx<'_>) {
     for link in node.clients.waiting.clone() {
-        if node.clients.get(link).is_some_and(|it| matches!(it.block, Some(Block::Shutdown))) {
+        let Some(client) = node.clients.get(link) else { continue };
+        if matches!(client.block, Some(Block::Shutdown)) {
             wait::end_wait(node, link, CommandError::fixed(FAILED).into(), ctx);
         }
     }

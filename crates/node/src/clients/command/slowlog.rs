@@ -68,10 +68,12 @@ pub(super) fn record(
     took: Span,
     ctx: &Ctx<'_>,
 ) {
-    let Ok(slow) = u64::try_from(node.config.slowlog_log_slower_than) else { return };
-    if took.as_micros() < slow || spec.flags.any(CommandFlags::SKIP_SLOWLOG) {
+    // A negative threshold disables the slow log.
+    let Ok(threshold) = u64::try_from(node.config.slowlog_log_slower_than) else { return };
+    if took.as_micros() < threshold || spec.flags.any(CommandFlags::SKIP_SLOWLOG) {
         return;
     }
+
     let name = node.clients.get(client).and_then(|client| client.name.clone());
     let address = client_list::client_address(node, client);
     let log = &mut node.server.slowlog;
@@ -147,11 +149,12 @@ pub(super) fn commandlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Returns as many entries as the third argument requests, or all if it is negative.
 fn get_counted(call: &CommandCall<'_, '_>) -> CommandResult {
-    let count = match CHECKS_COUNT.is_in(call.release()) {
-        true => number::parse(call.arg(2))
+    let count = if CHECKS_COUNT.is_in(call.release()) {
+        number::parse(call.arg(2))
             .filter(|&count| count >= -1)
-            .ok_or(CommandError::fixed("ERR count should be greater than or equal to -1"))?,
-        false => call.integer(2)?,
+            .ok_or(CommandError::fixed("ERR count should be greater than or equal to -1"))?
+    } else {
+        call.integer(2)?
     };
     Ok(get(&call.node.server.slowlog, usize::try_from(count).unwrap_or(usize::MAX)))
 }

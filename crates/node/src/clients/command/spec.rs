@@ -59,9 +59,9 @@ flags! {
 }
 
 impl CommandFlags {
-    /// Returns true if any of the flags in `traits` is set.
-    pub(crate) const fn any(self, traits: CommandFlags) -> bool {
-        self.0 & traits.0 != 0
+    /// Returns true if any of `flags` is set.
+    pub(crate) const fn any(self, flags: CommandFlags) -> bool {
+        self.0 & flags.0 != 0
     }
 }
 
@@ -165,7 +165,7 @@ pub(super) const fn command(
     name: &'static str,
     since: Since,
     arity: i8,
-    traits: u32,
+    flags: u32,
     [first, last, step]: [i8; 3],
     categories: &'static [&'static str],
     action: Action,
@@ -176,7 +176,7 @@ pub(super) const fn command(
         since,
         arity,
         options: None,
-        flags: CommandFlags(traits),
+        flags: CommandFlags(flags),
         keys: KeyPositions { first: first as u8, last, step: step as u8 },
         key_search: KeySearch::Fixed,
         categories,
@@ -260,10 +260,10 @@ impl Spec {
     /// subcommand.
     #[inline]
     pub(crate) fn full_name(&self, args: &[Vec<u8>], release: Release) -> &'static str {
-        match !self.subcommands.is_empty() && SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
-            true => self.subcommand(args, release).unwrap_or(self.name),
-            false => self.name,
+        if self.subcommands.is_empty() || !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+            return self.name;
         }
+        self.subcommand(args, release).unwrap_or(self.name)
     }
 
     /// Looks up a subcommand by name, ignoring case and regardless of release.
@@ -271,9 +271,15 @@ impl Spec {
         &self,
         word: &[u8],
     ) -> Option<(&'static Subcommands, &'static str)> {
-        let matches =
-            |name: &&&str| name.as_bytes()[self.name.len() + 1..].eq_ignore_ascii_case(word);
-        self.subcommands.iter().find_map(|group| Some((group, *group.names.iter().find(matches)?)))
+        let prefix_len = self.name.len() + "|".len();
+        for group in self.subcommands {
+            for &full_name in group.names {
+                if full_name.as_bytes()[prefix_len..].eq_ignore_ascii_case(word) {
+                    return Some((group, full_name));
+                }
+            }
+        }
+        None
     }
 
     pub(crate) fn may_have_keys(&self) -> bool {
@@ -294,10 +300,13 @@ impl Spec {
     /// Returns the indices of the keys that `release` finds in `args`.
     #[inline]
     pub(crate) fn key_positions_in(&self, args: &[Vec<u8>], release: Release) -> Positions {
-        if self.keys.first == 0 {
+        let has_fixed_keys = self.keys.first != 0;
+        if !has_fixed_keys {
             let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
             return every(step, self.movable_keys(args, release));
         }
+
+        // A negative position counts from the end of the arguments.
         let last = match usize::try_from(self.keys.last) {
             Ok(last) => last,
             Err(_) => args.len().saturating_sub(usize::from(self.keys.last.unsigned_abs())),
@@ -306,15 +315,16 @@ impl Spec {
             // Too few arguments. The handler reports the error.
             return every(1, NONE);
         }
-        let row = every(self.keys.step, usize::from(self.keys.first)..last + 1);
+
+        let fixed_keys = every(self.keys.step, usize::from(self.keys.first)..last + 1);
         match self.key_search {
             KeySearch::DestinationAndCounted => {
                 Positions { target: Some(1), ..every(1, counted_keys(args, 2)) }
             }
             KeySearch::Destination(first, keywords) => {
-                Positions { target: after_keyword(args, first, keywords), ..row }
+                Positions { target: after_keyword(args, first, keywords), ..fixed_keys }
             }
-            _ => row,
+            _ => fixed_keys,
         }
     }
 
@@ -339,37 +349,74 @@ impl Spec {
     }
 }
 
-/// Returns the keys that follow the `numkeys` argument at `at`.
-fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
+/// Returns the keys that follow the `numkeys` argument at `index`.
+fn counted_keys(args: &[Vec<u8>], index: usize) -> Range<usize> {
     // Redis uses `atoi` here, so it also finds keys for a count that the command will reject.
-    let count = args.get(at).and_then(|count| {
-        let count = count.trim_ascii_start();
-        let digits = count.strip_prefix(b"+").unwrap_or(count).iter();
-        digits.take_while(|byte| byte.is_ascii_digit()).try_fold(0_usize, |sum, digit| {
-            sum.checked_mul(10)?.checked_add(usize::from(digit - b'0'))
-        })
-    });
-    let end = count.and_then(|count| count.checked_add(at + 1));
-    end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
+    let Some(count) = args.get(index).and_then(|word| leading_number(word)) else { return NONE };
+    let first = index + 1;
+    if count > args.len() - first {
+        return NONE;
+    }
+    first..first + count
+}
+
+/// Parses the digits at the start of a word, after any whitespace and `+`. Returns `None` on
+/// overflow.
+fn leading_number(word: &[u8]) -> Option<usize> {
+    let word = word.trim_ascii_start();
+    let word = word.strip_prefix(b"+").unwrap_or(word);
+    let mut number: usize = 0;
+    for digit in word.iter().take_while(|byte| byte.is_ascii_digit()) {
+        number = number.checked_mul(10)?.checked_add(usize::from(digit - b'0'))?;
+    }
+    Some(number)
 }
 
 /// Finds the last argument that matches one of `keywords` and returns the index after it.
 fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
-    let is_keyword =
-        |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));
-    (first..args.len().saturating_sub(1)).rev().find(is_keyword).map(|at| at + 1)
+    for index in (first..args.len().saturating_sub(1)).rev() {
+        if keywords.iter().any(|word| args[index].eq_ignore_ascii_case(word.as_bytes())) {
+            return Some(index + 1);
+        }
+    }
+    None
 }
 
 /// Finds the keys of MIGRATE, which are either the `key` argument or the list after KEYS.
 fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
-    let mut at = 6;
-    while let Some(option) = args.get(at) {
-        at += match keyword(option).as_str() {
-            "keys" if args[3].is_empty() => return at + 1..args.len(),
-            "auth" => 2,
-            "auth2" => 3,
-            _ => 1,
-        };
+    const KEY: usize = 3;
+    const FIRST_OPTION: usize = 6;
+
+    let mut index = FIRST_OPTION;
+    while let Some(option) = args.get(index) {
+        match keyword(option).as_str() {
+            "keys" if args[KEY].is_empty() => return index + 1..args.len(),
+            "auth" => index += 2,
+            "auth2" => index += 3,
+            _ => index += 1,
+        }
     }
-    3..4
+    KEY..KEY + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    #[test]
+    fn key_counts_are_parsed_leniently() {
+        let keys = |count| counted_keys(&args(["EVAL", "script", count, "a", "b"]), 2);
+        assert_eq!(keys("2"), 3..5);
+        assert_eq!(keys(" +1x"), 3..4);
+        for count in ["3", "-1", "18446744073709551615", "99999999999999999999"] {
+            assert!(keys(count).is_empty(), "{count}");
+        }
+    }
+
+    #[test]
+    fn a_password_is_not_mistaken_for_the_keys_option() {
+        let command = args(["MIGRATE", "host", "1", "", "0", "5", "AUTH", "keys", "KEYS", "a"]);
+        assert_eq!(migrate_keys(&command), 9..10);
+    }
 }

@@ -14,6 +14,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let client_info = own_line(call);
     let client_info = client_info.trim_end();
+
     if call.is(1, "no") && call.is(2, "one") {
         if call.node.replication.master.is_some() {
             call.node.unfollow(call.ctx);
@@ -22,6 +23,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         return Ok(Reply::ok());
     }
+
     let master = master(call)?;
     if call.node.replication.master == Some(master) {
         let line = format_args!(
@@ -31,8 +33,10 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.node.log(call.ctx, Level::Notice, line);
         return Ok(Reply::Status("OK Already connected to specified master".to_owned()));
     }
+
     call.node.follow(call.ctx, master);
-    let (ip, port) = (master.ip_text(), master.port);
+    let ip = master.ip_text();
+    let port = master.port;
     let line = format_args!("REPLICAOF {ip}:{port} enabled (user request from '{client_info}')");
     call.node.log(call.ctx, Level::Notice, line);
     Ok(Reply::ok())
@@ -40,7 +44,8 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Parses the master's address. Hostnames are not supported.
 fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
-    let (host, port) = (text(call.arg(1)), integer(call.arg(2))?);
+    let host = text(call.arg(1));
+    let port = integer(call.arg(2))?;
     match (host.parse(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => Ok(Endpoint { ip: Some(ip), port, cport: 0, pport: 0 }),
         _ => Err(CommandError::err(format_args!(

@@ -39,28 +39,33 @@ pub(crate) fn runs_at_once(spec: &Spec) -> bool {
 
 /// Returns the error for a command that `release` does not allow in a transaction.
 pub(super) fn refusal(spec: &Spec, args: &[Vec<u8>], release: Release) -> Option<CommandError> {
-    let is_refused = catalog::recorded(release, spec, args)?.has_flag("no_multi");
-    is_refused.then(|| match REFUSAL_NAMES_COMMAND.is_in(release) {
-        true => CommandError::err(format_args!(
-            "Command '{}' not allowed inside a transaction",
-            spec.full_name(args, release)
-        )),
-        false => CommandError::fixed("ERR Command not allowed inside a transaction"),
-    })
+    if !catalog::recorded(release, spec, args)?.has_flag("no_multi") {
+        return None;
+    }
+    if !REFUSAL_NAMES_COMMAND.is_in(release) {
+        return Some(CommandError::fixed("ERR Command not allowed inside a transaction"));
+    }
+    let name = spec.full_name(args, release);
+    Some(CommandError::err(format_args!("Command '{name}' not allowed inside a transaction")))
 }
 
 /// Returns the command's flags. For EXEC, these include the flags of all queued commands.
 #[inline]
-pub(crate) fn traits(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
+pub(crate) fn effective_flags(
+    node: &Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> CommandFlags {
     match spec.name {
-        "exec" => spec.flags | queued_traits(node, client),
-        _ => own_traits(node, spec, args),
+        "exec" => spec.flags | queued_flags(node, client),
+        _ => command_flags(node, spec, args),
     }
 }
 
 /// Adds the write flag of a subcommand, such as FUNCTION LOAD, to the flags of its command.
 #[inline]
-fn own_traits(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
+fn command_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
     if !spec.subcommands.is_empty()
         && catalog::has_flag(node.config.version.release(), spec, args, CommandFlags::WRITE)
     {
@@ -69,9 +74,9 @@ fn own_traits(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
     spec.flags
 }
 
-fn queued_traits(node: &Node, client: LinkId) -> CommandFlags {
+fn queued_flags(node: &Node, client: LinkId) -> CommandFlags {
     queued(node, client)
-        .fold(CommandFlags(0), |traits, (spec, args)| traits | own_traits(node, spec, args))
+        .fold(CommandFlags(0), |flags, (spec, args)| flags | command_flags(node, spec, args))
 }
 
 /// Returns true if the command has the flag. For EXEC, every queued command must have it too.
@@ -83,9 +88,11 @@ pub(super) fn all_have(
     wanted: CommandFlags,
 ) -> bool {
     let release = node.config.version.release();
-    let has = |spec: &Spec, args: &[Vec<u8>]| catalog::has_flag(release, spec, args, wanted);
-    has(spec, args)
-        && (spec.name != "exec" || queued(node, client).all(|(queued, args)| has(queued, args)))
+    if !catalog::has_flag(release, spec, args, wanted) {
+        return false;
+    }
+    spec.name != "exec"
+        || queued(node, client).all(|(spec, args)| catalog::has_flag(release, spec, args, wanted))
 }
 
 pub(super) fn queued(
@@ -139,9 +146,11 @@ pub(crate) fn redirected(
 
 /// Queues a command, unless the transaction has already been aborted.
 pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
-    let skips = SKIPS_DOOMED_COMMANDS.is_in(node.config.version.release());
-    let state = node.clients.get_mut(client).filter(|state| !(skips && state.touched));
-    if let Some(transaction) = state.and_then(|state| state.transaction.as_mut())
+    let Some(state) = node.clients.get_mut(client) else { return };
+    if state.touched && SKIPS_DOOMED_COMMANDS.is_in(node.config.version.release()) {
+        return;
+    }
+    if let Some(transaction) = &mut state.transaction
         && !transaction.aborted
     {
         transaction.queue.push(Arc::clone(args));
@@ -214,12 +223,16 @@ fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let state = state(call.node, call.client, call.ctx);
     let watched = state.watched.iter().cloned().zip(state.watched_in.iter().copied());
     let live: Vec<_> = watched.filter(|(key, _)| !state.watched_expired.contains(key)).collect();
-    live.iter().any(|(key, database)| {
+
+    for (key, database) in &live {
         let selected = call.node.select_database(*database);
         let has_expired = is_expired(call, key);
         call.node.select_database(selected);
-        has_expired
-    })
+        if has_expired {
+            return true;
+        }
+    }
+    false
 }
 
 pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -230,6 +243,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Err(CommandError::fixed("ERR EXEC without MULTI"));
     };
     call.node.clients.unwatch(call.client);
+
     if transaction.aborted {
         return Err(CommandError::fixed(
             "EXECABORT Transaction discarded because of previous errors.",
@@ -238,6 +252,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if touched {
         return Ok(CommandOutcome::Reply(Reply::NilArray));
     }
+
     let execution = Execution { remaining: transaction.queue.into(), replies: Vec::new() };
     Ok(run(call.node, call.client, execution, call.ctx))
 }
@@ -253,12 +268,14 @@ fn run(
     while let Some(args) = execution.remaining.pop_front() {
         let database = node.clients.get(client).map_or(0, |state| state.database);
         node.select_database(database);
+
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
         if let Err(error) = acl::check_in_exec(node, client, spec, &args, ctx) {
             execution.push(node, ctx, error.into());
             continue;
         }
+
         match call(node, client, spec, &args, None, true, ctx) {
             CommandOutcome::Reply(reply) => execution.push(node, ctx, reply),
             CommandOutcome::ReplyAndClose(reply) => {
@@ -273,12 +290,14 @@ fn run(
             // Blocking commands never block inside a transaction.
             CommandOutcome::Blocked(_) => {}
             CommandOutcome::Migrating(mut awaited) => {
+                // Suspend the transaction until the target of MIGRATE has replied.
                 awaited.execution = Some(execution);
                 ctx.out.memory.transaction_replies = 0;
                 return CommandOutcome::Migrating(awaited);
             }
         }
     }
+
     propagate::end(node, ctx);
     ctx.out.memory.transaction_replies = 0;
     CommandOutcome::Reply(Reply::Array(execution.replies))

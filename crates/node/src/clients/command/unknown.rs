@@ -14,33 +14,40 @@ const OMITS_EMPTY_ARGUMENTS: Since = Since::redis(8, 2);
 
 /// Returns the error for an unknown command.
 pub(super) fn command(args: &[Vec<u8>], release: Release) -> CommandError {
-    /// The maximum number of argument bytes quoted in the error.
-    const SHOWN: usize = 128;
-    if let Some(known) = not_modelled(args, release) {
-        return known;
+    if let Some(error) = not_modelled(args, release) {
+        return error;
     }
-    let is_old = !QUOTES_WITH_APOSTROPHES.is_in(release);
-    let mut shown = String::new();
-    for arg in &args[1..] {
-        if shown.len() >= SHOWN {
+
+    let name = text(&args[0]);
+    let arguments = quote_arguments(&args[1..], release);
+    let message = if !QUOTES_WITH_APOSTROPHES.is_in(release) {
+        format!("unknown command `{name}`, with args beginning with: {arguments}")
+    } else if args.len() == 1 && OMITS_EMPTY_ARGUMENTS.is_in(release) {
+        format!("unknown command '{name}'")
+    } else {
+        format!("unknown command '{name}', with args beginning with: {arguments}")
+    };
+    CommandError::err(message)
+}
+
+/// Quotes the first arguments of an unknown command.
+fn quote_arguments(arguments: &[Vec<u8>], release: Release) -> String {
+    const MAX_BYTES: usize = 128;
+
+    let mut quoted = String::new();
+    for argument in arguments {
+        if quoted.len() >= MAX_BYTES {
             break;
         }
-        let rest = SHOWN - shown.len();
-        let arg = text(&arg[..arg.len().min(rest)]);
-        shown.push_str(&if is_old { format!("`{arg}`, ") } else { format!("'{arg}' ") });
-    }
-    let name = text(&args[0]);
-    match release {
-        _ if is_old => CommandError::err(format_args!(
-            "unknown command `{name}`, with args beginning with: {shown}"
-        )),
-        _ if args.len() == 1 && OMITS_EMPTY_ARGUMENTS.is_in(release) => {
-            CommandError::err(format_args!("unknown command '{name}'"))
+        let len = argument.len().min(MAX_BYTES - quoted.len());
+        let argument = text(&argument[..len]);
+        if QUOTES_WITH_APOSTROPHES.is_in(release) {
+            quoted += &format!("'{argument}' ");
+        } else {
+            quoted += &format!("`{argument}`, ");
         }
-        _ => CommandError::err(format_args!(
-            "unknown command '{name}', with args beginning with: {shown}"
-        )),
     }
+    quoted
 }
 
 /// Returns true if the lookup of a subcommand fails. Redis 6.2 only notices this on execution.
@@ -59,12 +66,17 @@ pub(super) fn check_arity(
     args: &[Vec<u8>],
     release: Release,
 ) -> Result<(), CommandError> {
-    let argc = args.len();
-    let fits = (spec.accepts_argc(argc) || spec.takes_options(release, argc))
-        && (spec.subcommands.is_empty()
-            || catalog::recorded(release, spec, args).is_none_or(|it| it.accepts_argc(argc))
-            || is_recorded_too_strictly(spec, args, release));
-    if fits { Ok(()) } else { Err(CommandError::arity(spec.full_name(args, release))) }
+    let fits_command = spec.accepts_argc(args.len()) || spec.takes_options(release, args.len());
+    if fits_command && (spec.subcommands.is_empty() || fits_subcommand(spec, args, release)) {
+        return Ok(());
+    }
+    Err(CommandError::arity(spec.full_name(args, release)))
+}
+
+/// Returns true unless the recorded arity of a subcommand rules out this many arguments.
+fn fits_subcommand(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
+    let Some(recorded) = catalog::recorded(release, spec, args) else { return true };
+    recorded.accepts_argc(args.len()) || is_recorded_too_strictly(spec, args, release)
 }
 
 /// Redis 7.2 shares the recording of 7.0, but has lowered the arity of COMMAND GETKEYS.
@@ -106,8 +118,11 @@ pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
 
 /// Returns the error for a command that exists in `release` but is not modelled.
 pub(super) fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
-    let (since, name) = later(args).filter(|_| is_later_and_not_modelled(args))?;
-    since.is_in(release).then(|| CommandError::not_modelled(&name.replace('|', " ")))
+    let (since, name) = later(args)?;
+    if !is_later_and_not_modelled(args) || !since.is_in(release) {
+        return None;
+    }
+    Some(CommandError::not_modelled(&name.replace('|', " ")))
 }
 
 #[cfg(test)]

@@ -23,10 +23,10 @@ const OMITS_REDIS_VERSION: Since = Since::valkey(8, 0);
 impl Node {
     /// Returns true if a command received on `link` has to wait for a client pause to end. Only
     /// this node's replicas are exempt (§8.5.3).
-    pub(crate) fn is_paused_for(&self, link: LinkId, traits: CommandFlags) -> bool {
+    pub(crate) fn is_paused_for(&self, link: LinkId, flags: CommandFlags) -> bool {
         let is_held_back = match self.clients.effective_pause() {
             None => false,
-            Some(Pause::Writes) => traits.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE),
+            Some(Pause::Writes) => flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE),
             Some(Pause::All) => true,
         };
         is_held_back && self.replication.replica(link).is_none()
@@ -35,11 +35,12 @@ impl Node {
 
 /// Returns true if a client's command has to wait for the end of a pause.
 pub(super) fn is_paused(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) -> bool {
-    let is_held =
-        |spec: &Spec, args: &[Vec<u8>]| node.is_paused_for(client, pause_flags(node, spec, args));
-    is_held(spec, args)
-        || spec.name == "exec"
-            && transaction::queued(node, client).any(|(spec, args)| is_held(spec, args))
+    if node.is_paused_for(client, pause_flags(node, spec, args)) {
+        return true;
+    }
+    spec.name == "exec"
+        && transaction::queued(node, client)
+            .any(|(spec, args)| node.is_paused_for(client, pause_flags(node, spec, args)))
 }
 
 /// Returns the flags that decide whether a write pause applies. Since Redis 7.0, subcommands and
@@ -49,7 +50,7 @@ fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
     let writes = match spec.subcommand(args, release) {
         // With `replicas-know-open-slots`, SETSLOT is replicated (§8.5.3).
         Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicasKnowOpenSlots)),
-        Some(_) => catalog::recorded(release, spec, args).map(|it| it.has_flag("write")),
+        Some(_) => catalog::recorded(release, spec, args).map(|info| info.has_flag("write")),
         None => script::declared_flags(node, spec, args).map(|flags| !flags.no_writes),
     };
     match writes {
@@ -61,61 +62,82 @@ fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
 
 /// Unblocks clients whose condition is met or whose timeout has expired, in the order they blocked.
 pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
+    // MIGRATE blocks the whole server.
     if node.clients.pending_migrate.is_some() {
         return;
     }
+
     let now = ctx.now.millis();
     for link in std::mem::take(&mut node.clients.waiting) {
         let Some(client) = node.clients.get(link) else {
             node.resume_replication_link(ctx, link);
             continue;
         };
-        let mut acknowledged = 0;
-        let over = match &client.block {
-            // Already unblocked, for example by CLIENT UNBLOCK.
-            None => true,
-            Some(Block::Paused(_)) => node.clients.effective_pause().is_none(),
-            // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
-            Some(Block::Script | Block::Shutdown) => false,
-            &Some(
-                Block::Wait { until, offset, replicas }
-                | Block::SetSlot(Acknowledgements { until, offset, replicas }, _),
-            ) => {
-                acknowledged = node.acknowledged_by(offset);
-                acknowledged >= replicas || until.is_some_and(|until| until < now)
-            }
-            Some(Block::WaitAof(awaited, is_local)) => {
-                node.ends_aof_wait(awaited, *is_local) || awaited.until.is_some_and(|it| it < now)
-            }
-            Some(
-                Block::List(ListPop { until, .. })
-                | Block::SortedSet(SortedSetPop { until, .. })
-                | Block::Stream(StreamReadRequest { until, .. }),
-            ) => until.is_some_and(|until| until < now),
-        };
-        if !over {
+        if let Some(block) = &client.block
+            && !is_wait_over(node, block, now)
+        {
             node.clients.waiting.push(link);
             continue;
         }
+
         state(node, link, ctx).last_seen = ctx.now.secs();
-        match node.clients.unblock(link) {
-            Some(Block::Paused(args)) => process(node, link, &args, ctx),
-            Some(Block::Wait { .. }) => end_wait(node, link, Reply::Int(acknowledged), ctx),
-            Some(Block::WaitAof(awaited, is_local)) => {
-                let reply = node.aof_wait_reply(&awaited, is_local);
-                end_wait(node, link, reply, ctx);
-            }
-            Some(Block::SetSlot(awaited, args)) if acknowledged >= awaited.replicas => {
-                state(node, link, ctx).is_acknowledged = true;
-                process(node, link, &args, ctx);
-            }
-            Some(Block::SetSlot(..)) => end_wait(node, link, CommandError::NO_REPLICAS.into(), ctx),
-            Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => {
-                end_wait(node, link, Reply::NilArray, ctx);
-            }
-            Some(Block::Script | Block::Shutdown) | None => {}
+        // The client may already have been unblocked, for example by CLIENT UNBLOCK.
+        if let Some(block) = node.clients.unblock(link) {
+            complete_blocked_command(node, link, block, ctx);
         }
         process_pending(node, link, ctx);
+    }
+}
+
+/// Returns true if a blocked client's condition is met or its timeout has expired.
+#[inline]
+fn is_wait_over(node: &Node, block: &Block, now: Millis) -> bool {
+    match block {
+        Block::Paused(_) => node.clients.effective_pause().is_none(),
+        // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
+        Block::Script | Block::Shutdown => false,
+        Block::Wait { until, offset, replicas }
+        | Block::SetSlot(Acknowledgements { until, offset, replicas }, _) => {
+            node.acknowledged_by(*offset) >= *replicas || has_timed_out(*until, now)
+        }
+        Block::WaitAof(awaited, is_local) => {
+            node.ends_aof_wait(awaited, *is_local) || has_timed_out(awaited.until, now)
+        }
+        Block::List(ListPop { until, .. })
+        | Block::SortedSet(SortedSetPop { until, .. })
+        | Block::Stream(StreamReadRequest { until, .. }) => has_timed_out(*until, now),
+    }
+}
+
+fn has_timed_out(deadline: Option<Millis>, now: Millis) -> bool {
+    deadline.is_some_and(|deadline| deadline < now)
+}
+
+/// Executes or replies to the command of a client whose wait is over.
+fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &mut Ctx<'_>) {
+    match block {
+        Block::Paused(args) => process(node, link, &args, ctx),
+        Block::Wait { offset, .. } => {
+            let replicas = node.acknowledged_by(offset);
+            end_wait(node, link, Reply::Int(replicas), ctx);
+        }
+        Block::WaitAof(awaited, is_local) => {
+            let reply = node.aof_wait_reply(&awaited, is_local);
+            end_wait(node, link, reply, ctx);
+        }
+        Block::SetSlot(awaited, args) => {
+            if node.acknowledged_by(awaited.offset) >= awaited.replicas {
+                state(node, link, ctx).is_acknowledged = true;
+                process(node, link, &args, ctx);
+            } else {
+                end_wait(node, link, CommandError::NO_REPLICAS.into(), ctx);
+            }
+        }
+        // These commands have timed out without receiving data.
+        Block::List(_) | Block::SortedSet(_) | Block::Stream(_) => {
+            end_wait(node, link, Reply::NilArray, ctx);
+        }
+        Block::Script | Block::Shutdown => {}
     }
 }
 
@@ -146,7 +168,9 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
              local and are not propagated."
         )));
     }
-    let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.arg(2), call.now())?);
+    let replicas = call.integer(1)?;
+    let until = deadline_in_millis(call.arg(2), call.now())?;
+
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
     let acknowledged = call.node.acknowledged_by(offset);
     if acknowledged >= replicas || call.in_exec {
@@ -158,11 +182,11 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.
 pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandError> {
-    let kind = match call.args.get(3).filter(|_| call.args.len() == 4) {
-        None => Pause::All,
-        Some(mode) if is_keyword(mode, "all") => Pause::All,
-        Some(mode) if is_keyword(mode, "write") => Pause::Writes,
-        Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
+    let kind = match &call.args[3..] {
+        [mode] if is_keyword(mode, "all") => Pause::All,
+        [mode] if is_keyword(mode, "write") => Pause::Writes,
+        [_] => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
+        _ => Pause::All,
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);
     call.node.clients.pause(until, kind, PauseReason::Command);

@@ -13,18 +13,21 @@ const NO_AOF: CommandError = CommandError::fixed(
 /// Implements `WAITAOF numlocal numreplicas timeout`.
 pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let is_local = match call.integer(1)? {
-        count @ (0 | 1) => count == 1,
+        0 => false,
+        1 => true,
         _ => return Err(CommandError::err("value is out of range, value must between 0 and 1")),
     };
     let replicas = call.integer(2).ok().filter(|&count| count >= 0);
     let replicas = replicas.ok_or(CommandError::NOT_POSITIVE)?;
     let until = deadline_in_millis(call.arg(3), call.now())?;
+
     if call.node.replication.master.is_some() {
         return Err(CommandError::fixed(
             "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
              replicas are just local and are not propagated.",
         ));
     }
+
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
     let awaited = Acknowledgements { until, offset, replicas };
     if call.node.ends_aof_wait(&awaited, is_local) || call.in_exec {
@@ -38,14 +41,16 @@ impl Node {
     /// Returns whether this node has fsynced `offset`, and the number of replicas that have.
     fn fsynced_by(&self, offset: u64) -> (bool, i64) {
         let replicas = self.replication.online().filter(|replica| replica.fsynced >= offset);
-        (self.fsynced_offset().is_some_and(|own| own >= offset), replicas.count() as i64)
+        (self.fsynced_offset().is_some_and(|fsynced| fsynced >= offset), replicas.count() as i64)
     }
 
     /// Returns true if a WAITAOF is satisfied, or fails because the AOF is off.
     pub(super) fn ends_aof_wait(&self, awaited: &Acknowledgements, is_local: bool) -> bool {
+        if is_local && !self.config.appendonly {
+            return true;
+        }
         let (is_fsynced, replicas) = self.fsynced_by(awaited.offset);
-        is_local && !self.config.appendonly
-            || (is_fsynced || !is_local) && replicas >= awaited.replicas
+        (is_fsynced || !is_local) && replicas >= awaited.replicas
     }
 
     pub(super) fn aof_wait_reply(&self, awaited: &Acknowledgements, is_local: bool) -> Reply {
