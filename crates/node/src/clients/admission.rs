@@ -39,10 +39,12 @@ impl Node {
     /// statistics.
     fn admits_another(&mut self) -> bool {
         let taken = self.client_connections() + self.cluster_connections();
-        let admits = taken < self.config.maxclients as usize;
-        let stats = &mut self.server.stats;
-        *if admits { &mut stats.connections } else { &mut stats.refused_connections } += 1;
-        admits
+        if taken >= self.config.maxclients as usize {
+            self.server.stats.refused_connections += 1;
+            return false;
+        }
+        self.server.stats.connections += 1;
+        true
     }
 
     fn refusal(&self) -> &'static str {

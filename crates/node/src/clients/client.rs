@@ -286,8 +286,8 @@ impl Clients {
 
     /// Creates an empty registry. The first IDs are reserved for the release's internal clients.
     pub(crate) fn of(release: Release, password: &str) -> Clients {
-        let own = INTERNAL_CLIENTS.get(release);
-        Clients { last_id: own, acl: AclUsers::new(release, password), ..Clients::default() }
+        let last_id = INTERNAL_CLIENTS.get(release);
+        Clients { last_id, acl: AclUsers::new(release, password), ..Clients::default() }
     }
 
     #[must_use]
@@ -302,10 +302,9 @@ impl Clients {
 
     /// Returns the state of a client, creating it for a new connection.
     pub(crate) fn get_or_insert(&mut self, link: LinkId, now: i64) -> &mut Client {
-        let (ids_given, acl) = (&mut self.last_id, &self.acl);
         self.by_link.get_or_insert_with(link, || {
-            let registration = Registration::next(ids_given, now);
-            let user = acl.is_open().then(|| DEFAULT_USER.to_vec());
+            let registration = Registration::next(&mut self.last_id, now);
+            let user = self.acl.is_open().then(|| DEFAULT_USER.to_vec());
             Client { registration, user, last_seen: now, ..Client::default() }
         })
     }
@@ -356,7 +355,9 @@ impl Clients {
             return;
         }
         client.watched.push(key.to_vec());
-        client.watched_expired.extend(is_expired.then(|| key.to_vec()));
+        if is_expired {
+            client.watched_expired.push(key.to_vec());
+        }
         client.watched_in.push(self.selected_database);
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
@@ -411,13 +412,16 @@ impl Clients {
     fn touch_watchers(&mut self, key: &[u8], change: KeyChange) {
         for link in self.watchers.get(key).into_iter().flatten() {
             let Some(client) = self.by_link.get_mut(link) else { continue };
-            if client.watches(self.selected_database, key) {
-                match client.watched_expired.iter().position(|own| own == key) {
-                    Some(at) if change != KeyChange::Write => {
-                        _ = client.watched_expired.swap_remove(at)
-                    }
-                    _ => client.touched = true,
-                }
+            if !client.watches(self.selected_database, key) {
+                continue;
+            }
+
+            if let Some(index) = client.watched_expired.iter().position(|expired| expired == key)
+                && change != KeyChange::Write
+            {
+                client.watched_expired.swap_remove(index);
+            } else {
+                client.touched = true;
             }
         }
     }
@@ -484,8 +488,10 @@ impl Clients {
 
     /// Returns the pause in effect, including one caused by a slot migration or a shutdown.
     pub(crate) fn effective_pause(&self) -> Option<Pause> {
+        if self.paused_for_migration || self.paused_for_shutdown {
+            return self.pause.max(Some(Pause::Writes));
+        }
         self.pause
-            .max((self.paused_for_migration || self.paused_for_shutdown).then_some(Pause::Writes))
     }
 
     /// Returns the reason for the pause in effect.
@@ -513,6 +519,22 @@ impl Clients {
         self.effective_pause().is_some()
     }
 
+    /// Asserts that a client is listed under each key and channel that it waits for.
+    fn assert_indexed(&self, link: LinkId, client: &Client) {
+        let is_in = |index: &pubsub::Subscribers, key: &[u8]| {
+            index.get(key).is_some_and(|links| links.contains(&link))
+        };
+        for key in &client.watched {
+            assert!(is_in(&self.watchers, key), "a watched key is not indexed");
+        }
+        for key in client.block.iter().flat_map(Block::keys) {
+            assert!(is_in(&self.blocked, key), "a blocking key is not indexed");
+        }
+        for channel in &client.channels {
+            assert!(is_in(&self.subscriptions.channels, channel), "a channel is not indexed");
+        }
+    }
+
     /// Asserts that the indexes of clients match the state of each client.
     pub(crate) fn audit(&self) {
         let mut tracking = 0;
@@ -520,18 +542,7 @@ impl Clients {
         for (link, client) in self.iter() {
             tracking += usize::from(client.tracking.is_some());
             monitors += usize::from(client.monitors);
-            let is_in = |index: &pubsub::Subscribers, key: &[u8]| {
-                index.get(key).is_some_and(|links| links.contains(&link))
-            };
-            for key in &client.watched {
-                assert!(is_in(&self.watchers, key), "a watched key is not indexed");
-            }
-            for key in client.block.iter().flat_map(Block::keys) {
-                assert!(is_in(&self.blocked, key), "a blocking key is not indexed");
-            }
-            for channel in &client.channels {
-                assert!(is_in(&self.subscriptions.channels, channel), "a channel is not indexed");
-            }
+            self.assert_indexed(link, client);
         }
         assert_eq!(self.tracked.clients, tracking, "wrong number of tracking clients");
         assert_eq!(self.monitors.len(), monitors, "wrong number of monitors");
@@ -556,7 +567,8 @@ impl Client {
     }
 
     fn watches(&self, database: u32, key: &[u8]) -> bool {
-        self.watched.iter().zip(&self.watched_in).any(|(own, of)| own == key && *of == database)
+        let mut watched = self.watched.iter().zip(&self.watched_in);
+        watched.any(|(watched_key, &watched_in)| watched_key == key && watched_in == database)
     }
 
     /// Returns true if the client has any subscription.

@@ -26,44 +26,64 @@ impl Node {
         key: &[u8],
         fields: &[&[u8]],
     ) {
-        let (enabled, event) = (self.config.keyspace_events, event.as_bytes());
+        let enabled = self.config.keyspace_events;
         let subscriptions = &self.clients.subscriptions;
         let has_subscribers =
             !subscriptions.channels.is_empty() || !subscriptions.patterns.is_empty();
         if !enabled.any(class) || !has_subscribers {
             return;
         }
-        let mut publish = |flag, prefix: &str, name: &[&[u8]], message: &[&[u8]]| {
-            if enabled.any(flag) {
-                let channel =
-                    [format!("__{prefix}@{}__:", self.keys.selected()).into_bytes(), name.concat()]
-                        .concat();
-                self.deliver(ctx, &channel, &message.concat());
-            }
-        };
-        publish(EventClass::KEYSPACE, "keyspace", &[key], &[event]);
-        publish(EventClass::KEYEVENT, "keyevent", &[event], &[key]);
-        if fields.is_empty() {
-            return;
+
+        let event = event.as_bytes();
+        if enabled.any(EventClass::KEYSPACE) {
+            self.publish_notification(ctx, "keyspace", key, event);
         }
-        let list = fields.iter().map(|field| with_length(field)).collect::<Vec<_>>().join(&b',');
-        publish(EventClass::SUBKEYSPACE, "subkeyspace", &[key], &[event, b"|", &list]);
-        publish(
-            EventClass::SUBKEYEVENT,
-            "subkeyevent",
-            &[event],
-            &[&with_length(key), b"|", &list],
-        );
+        if enabled.any(EventClass::KEYEVENT) {
+            self.publish_notification(ctx, "keyevent", event, key);
+        }
+        if !fields.is_empty() {
+            self.notify_subkeys(ctx, event, key, fields);
+        }
+    }
+
+    /// Publishes the enabled kinds of notifications that name the affected hash fields.
+    fn notify_subkeys(&mut self, ctx: &mut Ctx<'_>, event: &[u8], key: &[u8], fields: &[&[u8]]) {
+        let enabled = self.config.keyspace_events;
+        let encoded_fields: Vec<_> = fields.iter().map(|field| with_length(field)).collect();
+        let field_list = encoded_fields.join(&b',');
+
+        if enabled.any(EventClass::SUBKEYSPACE) {
+            let message = [event, b"|", &field_list].concat();
+            self.publish_notification(ctx, "subkeyspace", key, &message);
+        }
+        if enabled.any(EventClass::SUBKEYEVENT) {
+            let message = [with_length(key).as_slice(), b"|", &field_list].concat();
+            self.publish_notification(ctx, "subkeyevent", event, &message);
+        }
         // A newline in the key would make the channel name ambiguous.
-        for field in fields.iter().filter(|_| !key.contains(&b'\n')) {
-            publish(
-                EventClass::SUBKEYSPACE_ITEM,
-                "subkeyspaceitem",
-                &[key, b"\n", field],
-                &[event],
-            );
+        if enabled.any(EventClass::SUBKEYSPACE_ITEM) && !key.contains(&b'\n') {
+            for field in fields {
+                let subject = [key, b"\n", field].concat();
+                self.publish_notification(ctx, "subkeyspaceitem", &subject, event);
+            }
         }
-        publish(EventClass::SUBKEYSPACE_EVENT, "subkeyspaceevent", &[event, b"|", key], &[&list]);
+        if enabled.any(EventClass::SUBKEYSPACE_EVENT) {
+            let subject = [event, b"|", key].concat();
+            self.publish_notification(ctx, "subkeyspaceevent", &subject, &field_list);
+        }
+    }
+
+    /// Delivers a message on the channel `__kind@database__:subject`.
+    fn publish_notification(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        kind: &str,
+        subject: &[u8],
+        message: &[u8],
+    ) {
+        let mut channel = format!("__{kind}@{}__:", self.keys.selected()).into_bytes();
+        channel.extend_from_slice(subject);
+        self.deliver(ctx, &channel, message);
     }
 }
 

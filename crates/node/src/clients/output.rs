@@ -30,14 +30,16 @@ impl Node {
         if !REPLY_PRECEDES_OWN_MESSAGES.is_in(self.config.version.release()) {
             return;
         }
-        let is_own_message = |effect: &mut Effect| match effect {
-            Effect::Frame(link, Frame { reply: Reply::Push(parts), .. }) if *link == client => {
-                matches!(parts.first(), Some(Reply::Bulk(kind)) if kind.ends_with(b"message"))
-            }
-            _ => false,
-        };
         let effects = &mut ctx.out.effects;
-        let own: Vec<Effect> = effects.extract_if(start.., is_own_message).collect();
-        effects.extend(own);
+        let messages: Vec<Effect> =
+            effects.extract_if(start.., |effect| is_message_to(effect, client)).collect();
+        effects.extend(messages);
     }
+}
+
+/// Returns true if the effect sends a `message`, `pmessage` or `smessage` to `client`.
+fn is_message_to(effect: &Effect, client: LinkId) -> bool {
+    let Effect::Frame(link, Frame { reply: Reply::Push(parts), .. }) = effect else { return false };
+    *link == client
+        && matches!(parts.first(), Some(Reply::Bulk(kind)) if kind.ends_with(b"message"))
 }

@@ -61,6 +61,7 @@ impl Node {
             self.clients.push(ctx, link, bulks(&parts));
             receivers += 1;
         }
+
         for (pattern, links) in &subscriptions.patterns {
             if !glob::matches(pattern, channel) {
                 continue;

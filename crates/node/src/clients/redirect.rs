@@ -4,6 +4,8 @@
 //! The decision uses only the local view of slot ownership. If that view is stale, the client is
 //! sent to the wrong node, as in Redis.
 
+use std::sync::Arc;
+
 use crate::Node;
 use crate::clients::client::ClientFlags;
 use crate::clients::command::{
@@ -14,6 +16,7 @@ use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use sim_store::commands::error::database;
 use sim_store::keys::keyspace::Key;
+use sim_store::resp::Args;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
 
@@ -52,6 +55,17 @@ pub enum Redirect {
     Ask(Slot, PeerIx),
 }
 
+type QueuedCommand = (&'static Spec, Arc<Args>);
+
+/// The command that is being routed.
+#[derive(Clone, Copy)]
+struct RoutedCommand<'a> {
+    spec: &'a Spec,
+    args: &'a [Vec<u8>],
+    /// The commands of the transaction, if the command is EXEC.
+    queue: &'a [QueuedCommand],
+}
+
 /// A summary of a command's keys, used to decide on a redirect.
 #[derive(Debug, Default)]
 struct KeySummary<'a> {
@@ -71,6 +85,12 @@ struct KeySummary<'a> {
 }
 
 impl KeySummary<'_> {
+    /// Returns true if the slot is being migrated or imported.
+    #[inline]
+    fn is_slot_open(&self) -> bool {
+        self.migrating.is_some() || self.importing
+    }
+
     /// Looks up the owner and the migration state of the first key's slot, and returns the owner.
     #[inline]
     fn set_slot(&mut self, node: &Node, slot: Slot) -> Result<PeerIx, Redirect> {
@@ -127,6 +147,7 @@ pub(crate) fn check(
     if !node.in_cluster_mode() {
         return Ok(None);
     }
+
     let mut queue = Vec::new();
     let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
@@ -136,36 +157,53 @@ pub(crate) fn check(
             return Ok(None);
         }
         queue = transaction::queue(node, client);
+
+        // The transaction may select other databases. Restore the selection even after an error.
         let selected = node.keys.selected();
-        let collected = queue.iter().try_for_each(|(queued, args)| {
-            if queued.name == "select"
-                && let Ok(number) = database(&args[1]).and_then(|it| node.check_database(it))
-            {
-                node.select_database(number);
-            }
-            collect_keys(node, queued, args, &mut keys, ctx)
-        });
+        let result = collect_queued_keys(node, &queue, &mut keys, ctx);
         node.select_database(selected);
-        collected?;
-        keys.has_channels &= EXEC_KNOWS_CHANNELS.is_in(node.config.version.release());
+        result?;
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
-        let is_queued = || node.clients.get(client).is_some_and(|it| it.transaction.is_some());
-        if keys.missing
-            && CHECKS_KEYS_ONLY_AT_EXEC.is_in(node.config.version.release())
-            && is_queued()
-        {
+        if keys.missing && defers_missing_keys_to_exec(node, client) {
             keys.missing = false;
         }
     }
-    let Some(target) = keys.target else { return Ok(None) };
-    let node = &*node;
-    let writes = |spec: &Spec, args: &[Vec<u8>]| {
-        spec.flags.any(CommandFlags::WRITE) || script_declares_writes(node, spec, args)
-    };
-    let any_writes = || queue.iter().any(|(queued, args)| writes(queued, args));
-    decide(node, flags, spec, &keys, target, (|| writes(spec, args), any_writes))?;
-    Ok(Some(target.0))
+
+    // Any node can serve a command without keys.
+    let Some((slot, owner)) = keys.target else { return Ok(None) };
+    let request = RoutedCommand { spec, args, queue: &queue };
+    decide(node, flags, request, &keys, slot, owner)?;
+    Ok(Some(slot))
+}
+
+/// Adds the keys of a transaction to `keys`, following its SELECT commands.
+fn collect_queued_keys<'a>(
+    node: &mut Node,
+    queue: &'a [QueuedCommand],
+    keys: &mut KeySummary<'a>,
+    ctx: &mut Ctx<'_>,
+) -> Result<(), Redirect> {
+    for (spec, args) in queue {
+        if spec.name == "select"
+            && let Ok(number) = database(&args[1])
+            && let Ok(number) = node.check_database(number)
+        {
+            node.select_database(number);
+        }
+        collect_keys(node, spec, args, keys, ctx)?;
+    }
+
+    if !EXEC_KNOWS_CHANNELS.is_in(node.config.version.release()) {
+        keys.has_channels = false;
+    }
+    Ok(())
+}
+
+/// Returns true if the client's command is queued even though its keys are not on this node.
+fn defers_missing_keys_to_exec(node: &Node, client: LinkId) -> bool {
+    CHECKS_KEYS_ONLY_AT_EXEC.is_in(node.config.version.release())
+        && node.clients.get(client).is_some_and(|state| state.transaction.is_some())
 }
 
 /// Returns the redirect for a blocked client if this node no longer serves its key (§11.13). If
@@ -195,6 +233,7 @@ fn collect_keys<'a>(
     keys: &mut KeySummary<'a>,
     ctx: &mut Ctx<'_>,
 ) -> Result<(), Redirect> {
+    // Shard channels are routed like keys, but the releases differ on SUNSUBSCRIBE.
     let mut is_channel = is_about_shard_channels(spec);
     if is_channel && spec.name == "sunsubscribe" {
         let release = node.config.version.release();
@@ -204,8 +243,9 @@ fn collect_keys<'a>(
         is_channel = !UNSUBSCRIBE_READS_KEYS.is_in(release);
     }
     keys.has_channels |= is_channel;
-    for at in spec.key_positions_in(args, node.config.version.release()) {
-        let key = Key::from(&args[at]);
+
+    for position in spec.key_positions_in(args, node.config.version.release()) {
+        let key = Key::from(&args[position]);
         let slot = key.slot;
         match keys.target {
             None => {
@@ -216,21 +256,27 @@ fn collect_keys<'a>(
             // Repeating the first key does not count as a multi-key request.
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
-        if (keys.migrating.is_some() || keys.importing) && !is_channel {
+
+        // While the slot is being moved, the route depends on which keys are on this node.
+        if keys.is_slot_open() && !is_channel {
             if crosses_databases(node, spec, args) {
                 return Err(Redirect::TryAgain);
             }
-            let is_here = match CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
-                true => node.keys.get(key).is_some_and(|entry| {
-                    entry.expires.is_none_or(|deadline| ctx.now.millis() <= deadline)
-                }),
-                false => node.look_up(ctx, key).is_some(),
-            };
+            let is_here = has_key(node, key, ctx);
             keys.missing |= !is_here;
             keys.present |= is_here;
         }
     }
     Ok(())
+}
+
+/// Returns true if a key exists on this node and has not expired.
+fn has_key(node: &mut Node, key: Key<'_>, ctx: &mut Ctx<'_>) -> bool {
+    if CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
+        node.keys.get(key).is_some_and(|entry| !entry.has_expired(ctx.now.millis()))
+    } else {
+        node.look_up(ctx, key).is_some()
+    }
 }
 
 /// Returns true for a MOVE or COPY into another database. In an open slot, the node cannot tell
@@ -256,7 +302,8 @@ pub(crate) fn for_missing_key(
     let mut keys = KeySummary { missing: true, ..KeySummary::default() };
     let owner = keys.set_slot(node, slot)?;
     let flags = ClientFlags { asking, ..ClientFlags::default() };
-    decide(node, flags, spec, &keys, (slot, owner), (|| false, || false))
+    let request = RoutedCommand { spec, args: &[], queue: &[] };
+    decide(node, flags, request, &keys, slot, owner)
 }
 
 /// Rejects a command that the cluster state does not allow (§11.3).
@@ -279,49 +326,59 @@ pub(crate) fn check_state(
     if writes() { Err(Redirect::DownForWrites) } else { Ok(()) }
 }
 
-/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures
-/// return true if the command itself writes, and if a command in its transaction does.
+/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8).
+#[inline(always)]
 fn decide(
     node: &Node,
     flags: ClientFlags,
-    spec: &Spec,
+    request: RoutedCommand<'_>,
     keys: &KeySummary<'_>,
-    (slot, owner): (Slot, PeerIx),
-    (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
+    slot: Slot,
+    owner: PeerIx,
 ) -> Result<(), Redirect> {
-    let is_channel = keys.has_channels;
-    check_state(node, is_channel, &writes)?;
-    if (keys.migrating.is_some() || keys.importing)
-        && spec.name == "migrate"
-        && node.bus.is_master()
-    {
+    let RoutedCommand { spec, args, queue } = request;
+    check_state(node, keys.has_channels, || is_write(node, spec, args))?;
+
+    // MIGRATE moves the keys of an open slot, so it runs on either side.
+    if keys.is_slot_open() && spec.name == "migrate" && node.bus.is_master() {
         return Ok(());
     }
+
+    // A key that is missing from a migrating slot may already be on the target.
     if let Some(target) = keys.migrating
         && keys.missing
     {
-        let is_split = keys.present && node.bus.rules.version.has(Rule::SplitKeysWait);
-        if is_split {
+        if keys.present && node.bus.rules.version.has(Rule::SplitKeysWait) {
             return Err(Redirect::TryAgain);
         }
         // Most releases let a slot migrate to its own owner, which then serves the command.
         return if target == node.bus.myself { Ok(()) } else { Err(Redirect::Ask(slot, target)) };
     }
+
+    // The target serves a client that follows an ASK, but a multi-key command needs all its keys.
     if keys.importing && (flags.asking || spec.flags.any(CommandFlags::ASKING)) {
         return if keys.multiple && keys.missing { Err(Redirect::TryAgain) } else { Ok(()) };
     }
+
     if owner == node.bus.myself {
         let is_trimming = node.slot_migration.is_trimming(slot);
         return if is_trimming { Err(Redirect::Trimming) } else { Ok(()) };
     }
-    if (flags.readonly || is_channel)
-        && node.bus.my_master() == Some(owner)
-        && !writes()
-        && !transaction_writes()
-    {
-        return Ok(());
+
+    // A replica of the owner serves shard channels and the reads of READONLY clients.
+    if (flags.readonly || keys.has_channels) && node.bus.my_master() == Some(owner) {
+        let writes = is_write(node, spec, args)
+            || queue.iter().any(|(spec, args)| is_write(node, spec, args));
+        if !writes {
+            return Ok(());
+        }
     }
+
     Err(Redirect::Moved(slot, owner))
+}
+
+fn is_write(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    spec.flags.any(CommandFlags::WRITE) || script_declares_writes(node, spec, args)
 }
 
 #[cfg(test)]

@@ -11,9 +11,10 @@ impl Node {
     pub(crate) fn requester(&self) -> String {
         let Some(link) = self.clients.current else { return String::new() };
         let id = self.clients.get(link).map_or(0, |client| client.registration.id);
-        let (address, own) = (client_address(self, link), own_address(self));
+        let address = client_address(self, link);
+        let local = own_address(self);
         format!(
-            "id={id} addr={address} laddr={own} fd={DESCRIPTOR} name=*redacted* user=*redacted* lib-name= \
+            "id={id} addr={address} laddr={local} fd={DESCRIPTOR} name=*redacted* user=*redacted* lib-name= \
              lib-ver="
         )
     }

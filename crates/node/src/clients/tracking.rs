@@ -80,14 +80,18 @@ impl Clients {
         let writer = self.tracked.writer;
         for link in self.tracked.readers.remove(key).unwrap_or_default() {
             let tracking = self.get(link).and_then(|client| client.tracking.as_ref());
-            if tracking.is_some_and(|it| it.prefixes.is_none() && it.wants(link, writer)) {
+            if let Some(tracking) = tracking
+                && tracking.prefixes.is_none()
+                && tracking.wants(link, writer)
+            {
                 self.tracked.pending.push((link, Reply::Array(vec![Reply::bulk(key)])));
             }
         }
+
         if self.tracked.clients > 0 {
-            self.tracked
-                .changed
-                .push((key.to_vec(), writer.filter(|_| change != KeyChange::Expiry)));
+            // For BCAST clients, an expiry has no writer, so NOLOOP does not suppress it.
+            let writer = if change == KeyChange::Expiry { None } else { writer };
+            self.tracked.changed.push((key.to_vec(), writer));
         }
     }
 
@@ -100,7 +104,7 @@ impl Clients {
 
     /// Returns the number of distinct BCAST prefixes.
     pub(crate) fn tracked_prefixes(&self) -> usize {
-        let prefixes = self.tracking().flat_map(|(_, it)| it.prefixes.iter().flatten());
+        let prefixes = self.tracking().flat_map(|(_, tracking)| tracking.prefixes.iter().flatten());
         prefixes.collect::<BTreeSet<_>>().len()
     }
 
@@ -161,20 +165,21 @@ impl Node {
     fn queue_broadcasts(&mut self) {
         let changed = std::mem::take(&mut self.clients.tracked.changed);
         let checks_acl = BCAST_CHECKS_ACL.is_in(self.config.version.release());
+
         let mut messages = Vec::new();
         for (link, tracking) in self.clients.tracking() {
             for prefix in tracking.prefixes.iter().flatten() {
-                let keys: BTreeSet<&Vec<u8>> = changed
-                    .iter()
-                    .filter(|(key, writer)| {
-                        key.starts_with(prefix) && tracking.wants(link, *writer)
-                    })
-                    .map(|(key, _)| key)
-                    .filter(|key| !checks_acl || may_read_key(self, link, key))
-                    .collect();
+                let mut keys = BTreeSet::new();
+                for (key, writer) in &changed {
+                    let is_wanted = key.starts_with(prefix) && tracking.wants(link, *writer);
+                    if is_wanted && (!checks_acl || may_read_key(self, link, key)) {
+                        keys.insert(key);
+                    }
+                }
+
                 if !keys.is_empty() {
-                    messages
-                        .push((link, Reply::Array(keys.into_iter().map(Reply::bulk).collect())));
+                    let keys = keys.into_iter().map(Reply::bulk).collect();
+                    messages.push((link, Reply::Array(keys)));
                 }
             }
         }
@@ -184,34 +189,45 @@ impl Node {
     /// Sends an invalidation message to a client or to its redirect target.
     fn send_invalidation(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
         const CHANNEL: &str = "__redis__:invalidate";
+
         let Some(client) = self.clients.get(link) else { return };
         let redirect = client.tracking.as_ref().and_then(|tracking| tracking.redirect);
-        let receiver = match redirect {
-            None => Some((link, client)),
-            Some(id) => self.clients.find(id),
+        let (receiver_link, receiver) = match redirect {
+            None => (link, client),
+            Some(id) => {
+                let Some(target) = self.clients.find(id) else {
+                    self.report_broken_redirect(ctx, link, id);
+                    return;
+                };
+                target
+            }
         };
-        let Some((to, receiver)) = receiver else {
-            let uses_resp3 = client.speaks_resp3;
-            if let Some(tracking) = self.clients.get_mut(link).and_then(|it| it.tracking.as_mut()) {
-                tracking.is_broken = true;
-            }
-            if uses_resp3 && let Some(id) = redirect {
-                let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(id as i64)];
-                self.clients.push(ctx, link, Reply::Push(parts));
-            }
+
+        // RESP2 has no push replies, so it needs a redirect to a connection in subscriber mode.
+        let message = if receiver.speaks_resp3 {
+            vec![Reply::bulk("invalidate"), keys]
+        } else if redirect.is_some() && receiver.is_subscribed() {
+            vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
+        } else {
             return;
         };
-        let message = match receiver.speaks_resp3 {
-            true => vec![Reply::bulk("invalidate"), keys],
-            false if redirect.is_some() && receiver.is_subscribed() => {
-                vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
-            }
-            false => return,
-        };
-        self.clients.push(ctx, to, Reply::Push(message));
+        self.clients.push(ctx, receiver_link, Reply::Push(message));
+
         // Output also restarts the idle `timeout`.
-        if let Some(receiver) = self.clients.get_mut(to) {
+        if let Some(receiver) = self.clients.get_mut(receiver_link) {
             receiver.last_seen = ctx.now.secs();
+        }
+    }
+
+    /// Records that a client's redirect target has disconnected, and notifies a RESP3 client.
+    fn report_broken_redirect(&mut self, ctx: &mut Ctx<'_>, link: LinkId, target_id: u64) {
+        let Some(client) = self.clients.get_mut(link) else { return };
+        if let Some(tracking) = &mut client.tracking {
+            tracking.is_broken = true;
+        }
+        if client.speaks_resp3 {
+            let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(target_id as i64)];
+            self.clients.push(ctx, link, Reply::Push(parts));
         }
     }
 }

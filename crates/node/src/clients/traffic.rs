@@ -48,14 +48,18 @@ impl Traffic {
     fn end_samples(&mut self, now: Millis, commands: u64) {
         let elapsed = (now - self.sampled_at).0;
         let totals = [commands, self.input, self.output];
-        let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
-        let in_a_second = 1_000 / PERIOD_MS as u64;
-        self.end_sample([0, 1, 2].map(|kind| passed(kind) * in_a_second));
+        let periods_per_second = 1_000 / PERIOD_MS as u64;
+        let rates = std::array::from_fn(|kind| {
+            totals[kind].saturating_sub(self.sampled[kind]) * periods_per_second
+        });
+        self.end_sample(rates);
+
         // Any traffic since the last call went into the first sample. Fill the rest with zeros.
-        let over = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
-        for _ in 1..over.min(SAMPLES + 1) {
+        let periods = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
+        for _ in 1..periods.min(SAMPLES + 1) {
             self.end_sample(Totals::default());
         }
+
         self.sampled = totals;
         self.sampled_at = Millis(now.0 - elapsed.max(0) % PERIOD_MS);
     }
@@ -68,10 +72,10 @@ impl Traffic {
     /// Returns commands, input bytes and output bytes per second.
     #[must_use]
     pub fn rates(&self) -> Totals {
-        let mean = |kind: usize| {
-            self.samples.iter().map(|sample| sample[kind]).sum::<u64>() / SAMPLES as u64
-        };
-        [mean(0), mean(1), mean(2)]
+        std::array::from_fn(|kind| {
+            let sum: u64 = self.samples.iter().map(|sample| sample[kind]).sum();
+            sum / SAMPLES as u64
+        })
     }
 }
 
