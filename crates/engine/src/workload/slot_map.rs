@@ -113,7 +113,7 @@ pub(crate) enum Redirection {
     Moved(Slot, EndpointNo),
     /// Only the next command should go to the given endpoint.
     Ask(EndpointNo),
-    /// The command should be retried later on the same node.
+    /// The command should be retried later.
     TryAgain,
 }
 

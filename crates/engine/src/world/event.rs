@@ -25,7 +25,7 @@ pub(crate) enum WorldEvent {
     Timer(NodeNo, Incarnation, ProcessTimer),
     /// The kernel finishes closing the sockets of a killed process.
     PortsClose(NodeNo, Incarnation),
-    /// Reseeds all random streams.
+    /// Reseeds the random streams, except those of network latencies.
     Reseed(Seed),
     /// An event on a connection. It holds a reference that keeps the connection alive.
     Link(LinkId, LinkEvent),

@@ -102,7 +102,7 @@ impl Sort {
         let begin = self.fields_end(line, key.first - 1);
         let end = key.last.map_or(line.len(), |last| self.fields_end(line, last));
         // An explicit separator is not part of the following field, but leading blanks are.
-        let behind = usize::from(self.separator.is_some() && begin > 0 && begin < line.len());
+        let behind = usize::from(self.separator.is_some() && key.first > 1 && begin < line.len());
         line.get(begin + behind..end).unwrap_or_default()
     }
 

@@ -90,7 +90,7 @@ fn expand_set(text: &str) -> Result<Vec<u8>, &'static str> {
 /// Resolves backslash escapes. A trailing backslash is literal.
 fn unescape(text: &str) -> Vec<u8> {
     let mut unescaped = Vec::new();
-    let mut bytes = text.bytes();
+    let mut bytes = text.bytes().peekable();
     while let Some(byte) = bytes.next() {
         if byte != b'\\' {
             unescaped.push(byte);
@@ -100,12 +100,23 @@ fn unescape(text: &str) -> Vec<u8> {
             Some(b'n') => b'\n',
             Some(b'r') => b'\r',
             Some(b't') => b'\t',
-            Some(b'0') => 0,
+            Some(digit @ b'0'..=b'7') => octal_escape(digit, &mut bytes),
             Some(other) => other,
             None => b'\\',
         });
     }
     unescaped
+}
+
+/// Reads an escape of up to three octal digits. A digit that would overflow a byte is left over.
+fn octal_escape(first: u8, rest: &mut std::iter::Peekable<std::str::Bytes<'_>>) -> u8 {
+    let mut value = first - b'0';
+    for _ in 0..2 {
+        let Some(shifted) = value.checked_mul(8) else { break };
+        let Some(digit) = rest.next_if(|byte| matches!(byte, b'0'..=b'7')) else { break };
+        value = shifted + (digit - b'0');
+    }
+    value
 }
 
 /// Replaces each range such as `a-f` with the bytes in it.

@@ -36,8 +36,8 @@ struct NumberRange {
 impl NumberRange {
     /// Parses `LOW..HIGH` or `LOW..HIGH..STEP`. The error is a label for a diagnostic.
     fn parse(text: &str) -> Result<NumberRange, String> {
-        let numbers: Vec<u16> = text.split("..").filter_map(|number| number.parse().ok()).collect();
-        match numbers[..] {
+        let numbers: Result<Vec<u16>, _> = text.split("..").map(str::parse).collect();
+        match numbers.unwrap_or_default()[..] {
             [_, _, 0] => Err("the step must not be 0".to_owned()),
             [low, high, ..] if low > high => {
                 Err(format!("the start is greater than the end ({high})"))
@@ -125,6 +125,7 @@ mod tests {
             ("{9..0..2}", "{9..0..2}: the start is greater than the end (0)"),
             ("{1..2..0}", "{1..2..0}: the step must not be 0"),
             ("get {0..99999}", "{0..99999}: the maximum is 16383"),
+            ("{0..99999..5}", "{0..99999..5}: the maximum is 16383"),
             ("{0..16384}", "{0..16384}: the maximum is 16383"),
             ("get key{1..3}", "key{1..3}: a range must be a separate word"),
         ] {
