@@ -19,32 +19,38 @@ impl Node {
         link: LinkId,
         message: SlotMessage,
     ) {
-        let answer = match message {
-            SlotMessage::Auth => Ok("OK"),
-            SlotMessage::Applied(offset) => return self.destination_applied(ctx, link, offset),
-            _ if self.is_loading() => Err(LOADING.to_owned()),
-            SlotMessage::Introduce(node) => match self.bus.table.find(node) {
-                Some(_) => Ok("OK"),
-                None => Err(format!("ERR Node {} not found in cluster", ctx.ids.id(node))),
-            },
-            SlotMessage::Sync { id, slots, to } => self
-                .begin_export(ctx, link, id, &slots, to)
-                .map(|()| "RDBCHANNELSYNCSLOTS")
-                .map_err(|why| format!("ERR {why}")),
+        let reply = match message {
+            SlotMessage::Auth => SlotMessage::Fine("OK"),
+            SlotMessage::Applied(offset) => {
+                self.destination_applied(ctx, link, offset);
+                return;
+            }
+
+            // The remaining commands are refused during a load.
+            _ if self.is_loading() => SlotMessage::Refused(LOADING.to_owned()),
+
+            SlotMessage::Introduce(node) => {
+                if self.bus.table.find(node).is_some() {
+                    SlotMessage::Fine("OK")
+                } else {
+                    let id = ctx.ids.id(node);
+                    SlotMessage::Refused(format!("ERR Node {id} not found in cluster"))
+                }
+            }
+            SlotMessage::Sync { id, slots, to } => {
+                match self.begin_export(ctx, link, id, &slots, to) {
+                    Ok(()) => SlotMessage::Fine("RDBCHANNELSYNCSLOTS"),
+                    Err(reason) => SlotMessage::Refused(format!("ERR {reason}")),
+                }
+            }
             SlotMessage::Channel(id) => match self.accept_rdb_channel(ctx, link, id) {
+                // The reply is sent when the snapshot starts.
                 Ok(()) => return,
-                Err(why) => Err(format!("ERR {why}")),
+                Err(reason) => SlotMessage::Refused(format!("ERR {reason}")),
             },
             _ => return,
         };
-        self.send_slot_message(
-            ctx,
-            link,
-            match answer {
-                Ok(text) => SlotMessage::Fine(text),
-                Err(error) => SlotMessage::Refused(error),
-            },
-        );
+        self.send_slot_message(ctx, link, reply);
     }
 
     /// Starts an export at the destination's request, or retries one that failed.
@@ -54,57 +60,69 @@ impl Node {
         link: LinkId,
         id: MigrationId,
         slots: &SlotSet,
-        to: NodeIx,
+        destination: NodeIx,
     ) -> Result<(), String> {
-        let me = self.bus.myself;
-        if self.migration_source(slots, false)? != me {
+        if self.source_of_new_migration(slots)? != self.bus.myself {
             return Err("This node is not the owner of the slots".to_owned());
         }
-        let destination = self.bus.table.find(to);
-        let Some(peer) = destination.filter(|&ix| self.bus.table.flags(ix).is_master()) else {
-            return Err(format!("Destination node {} is not a master", ctx.ids.id(to)));
+        let peer = self.bus.table.find(destination);
+        let Some(peer) = peer.filter(|&peer| self.bus.table.flags(peer).is_master()) else {
+            return Err(format!("Destination node {} is not a master", ctx.ids.id(destination)));
         };
         if slots.iter().any(|slot| self.slot_migration.is_trimming(slot)) {
             return Err("Trim job in progress for the slots".to_owned());
         }
+
         let now = self.process.cached_time;
-        let ends = (self.bus.table.node(me), to);
-        let fresh = SlotTask::new(id, slots.clone(), TaskSide::Source, ends, now);
-        let task = match self.slot_migration.task.as_deref() {
-            None => fresh,
-            Some(old) if old.state != TaskState::Failed => {
-                return Err("Another ASM task is already in progress".to_owned());
-            }
-            Some(old) if (old.id, &old.slots, old.destination) == (id, slots, to) => {
-                old.clone().retry()
-            }
-            Some(_) => {
-                self.cancel_migration(ctx, "new migration requested");
-                fresh
-            }
-        };
+        let mut task = self.new_or_retried_export(ctx, id, slots, destination)?;
+        task.started.get_or_insert(now);
+        task.state = TaskState::WaitRdbchannel;
+        task.main = Some(link);
+        task.last_received = now.0 / 1_000;
         self.begin_backlog(ctx);
-        let started = task.started.or(Some(now));
-        let task = SlotTask {
-            started,
-            state: TaskState::WaitRdbchannel,
-            main: Some(link),
-            last_received: now.0 / 1_000,
-            ..task
-        };
         self.begin_task(ctx, task);
-        let to = ctx.ids.endpoint(self.bus.table.endpoint(peer));
+
+        let address = ctx.ids.endpoint(self.bus.table.endpoint(peer));
         let keys: usize = slots.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
-        let text = format!(
-            "Migrate task {id} started for slots: {}, destination address: {}:{}, (number of keys at \
-             start: {keys})",
+        notice!(
+            self,
+            ctx,
+            "Migrate task {id} started for slots: {}, destination address: {}:{}, (number of keys \
+             at start: {keys})",
             ranges(slots),
-            to.ip_text(),
-            to.port
+            address.ip_text(),
+            address.port
         );
-        notice!(self, ctx, "{text}");
         self.propagate_task_state(ctx);
         Ok(())
+    }
+
+    /// Returns the task for an export request. A failed task is retried if the request is the same,
+    /// and cancelled otherwise.
+    fn new_or_retried_export(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        id: MigrationId,
+        slots: &SlotSet,
+        destination: NodeIx,
+    ) -> Result<SlotTask, String> {
+        let now = self.process.cached_time;
+        let source = self.bus.table.node(self.bus.myself);
+
+        if let Some(previous) = self.slot_migration.task.as_deref() {
+            if previous.state != TaskState::Failed {
+                return Err("Another ASM task is already in progress".to_owned());
+            }
+            let is_same_request = previous.id == id
+                && previous.slots == *slots
+                && previous.destination == destination;
+            if is_same_request {
+                return Ok(previous.clone().retry());
+            }
+            self.cancel_migration(ctx, "new migration requested");
+        }
+
+        Ok(SlotTask::new(id, slots.clone(), TaskSide::Source, source, destination, now))
     }
 
     /// Accepts the RDB channel and starts sending the snapshot on it.
@@ -115,32 +133,39 @@ impl Node {
         id: MigrationId,
     ) -> Result<(), &'static str> {
         let task = self.slot_migration.task.as_mut().ok_or("No slot migration task in progress")?;
-        if (task.side, task.state, task.id) != (TaskSide::Source, TaskState::WaitRdbchannel, id) {
+        let awaits_channel =
+            task.side == TaskSide::Source && task.state == TaskState::WaitRdbchannel;
+        if !awaits_channel || task.id != id {
             return Err("Another migration task is already in progress");
         }
+
         task.channel = Some(link);
         task.channel_state = TaskState::WaitBgsaveStart;
         task.enter(ctx, TaskState::WaitBgsaveStart);
+
+        // Only one child runs at a time. If there is one, the cron starts the snapshot later.
         if self.server.storage.child.is_some() {
             notice!(self, ctx, "BGSAVE for slots snapshot sync delayed");
+        } else {
+            self.start_sending_keys(ctx);
         }
-        self.start_sending_keys(ctx);
         Ok(())
     }
 
     /// Forks the snapshot child if the task is waiting for it and no other child is running.
     fn start_sending_keys(&mut self, ctx: &mut Ctx<'_>) {
+        const TARGET: &str = "slot migration destination socket";
+
         let Some(task) = &mut self.slot_migration.task else { return };
-        let Some(link) = task.channel.filter(|_| task.state == TaskState::WaitBgsaveStart) else {
-            return;
-        };
-        if self.server.storage.child.is_some() {
+        let Some(link) = task.channel else { return };
+        if task.state != TaskState::WaitBgsaveStart || self.server.storage.child.is_some() {
             return;
         }
+
         task.enter(ctx, TaskState::SendBulkAndStream);
         task.channel_state = TaskState::RdbchannelTransfer;
         let slots = task.slots.clone();
-        const TARGET: &str = "slot migration destination socket";
+
         notice!(self, ctx, "Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
         self.send_slot_message(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
         let pid = self.send_keys(ctx, link, &slots);
@@ -149,11 +174,13 @@ impl Node {
 
     /// Handles the exit of the snapshot child. The destination may already have received the whole
     /// snapshot.
-    pub(super) fn keys_are_sent(&mut self, ctx: &mut Ctx<'_>, all: bool) {
-        if !all {
-            return warning!(self, ctx, "Background transfer error");
+    pub(super) fn task_child_ended(&mut self, ctx: &mut Ctx<'_>, succeeded: bool) {
+        if !succeeded {
+            warning!(self, ctx, "Background transfer error");
+            return;
         }
         notice!(self, ctx, "Background RDB transfer terminated with success");
+
         let now = self.unix_now();
         if let Some(task) = &mut self.slot_migration.task
             && task.state == TaskState::SendBulkAndStream
@@ -169,39 +196,43 @@ impl Node {
     pub(crate) fn feed_migration(&mut self, ctx: &mut Ctx<'_>, write: &Write) {
         let Some(slot) = write.slot().or_else(|| slot_of(write)) else { return };
         self.feed_jobs(ctx, slot, write);
+
         let Some(task) = &mut self.slot_migration.task else { return };
-        let is_sent = task.side == TaskSide::Source
-            && matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
-        let Some(link) = task.main.filter(|_| is_sent && task.slots.contains(slot)) else { return };
-        task.sent += write.wire_bytes();
-        self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
+        let Some(link) = task.main else { return };
+        if task.side == TaskSide::Source && task.is_streaming() && task.slots.contains(slot) {
+            task.sent += write.wire_bytes();
+            self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
+        }
     }
 
     /// Records the destination's applied offset, and pauses writes for the handoff once the lag is
     /// small enough.
     pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         let now = self.unix_now();
-        let max_lag = self.config.slot_handoff_max_lag();
-        let Some(task) = self.slot_migration.task.as_mut().filter(|task| task.main == Some(link))
-        else {
-            return;
-        };
-        task.last_received = now;
-        task.applied = task.applied.max(offset);
-        let lag = task.sent - task.applied.min(task.sent);
-        let streams = matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
-        if !streams || lag > max_lag {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        if task.main != Some(link) {
             return;
         }
+        task.last_received = now;
+        task.applied = task.applied.max(offset);
+
+        let lag = task.sent.saturating_sub(task.applied);
+        let max_lag = self.config.slot_handoff_max_lag();
+        if !task.is_streaming() || lag > max_lag {
+            return;
+        }
+
         task.enter(ctx, TaskState::Handoff);
         task.paused = Some(self.process.cached_time);
-        let (id, slots) = (task.id, ranges(&task.slots));
         self.clients.paused_for_migration = true;
+
+        let id = task.id;
+        let slots = ranges(&task.slots);
         notice!(
             self,
             ctx,
-            "The applied offset lag {lag} is less than the threshold {max_lag}, pausing writes for slot \
-             handoff"
+            "The applied offset lag {lag} is less than the threshold {max_lag}, pausing writes for \
+             slot handoff"
         );
         notice!(self, ctx, "Migrate task {id} preparing to handoff for slots: {slots}");
     }
@@ -242,21 +273,23 @@ impl Node {
     /// responding or the handoff has timed out.
     pub(super) fn export_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.start_sending_keys(ctx);
-        let (now, unix_now) = (self.process.cached_time, self.unix_now());
-        let limit = self.config.slot_write_pause_timeout();
+
         let Some(task) = &self.slot_migration.task else { return };
-        let waits = task.paused.map_or(Millis(0), |paused| now - paused);
+        let is_silent = self.unix_now() - task.last_received > self.config.repl_timeout;
+        let paused_for = task.paused.map_or(Millis(0), |since| self.process.cached_time - since);
+        let pause_timeout = self.config.slot_write_pause_timeout();
+
         match task.state {
-            TaskState::SendStream if unix_now - task.last_received > self.config.repl_timeout => {
+            TaskState::SendStream if is_silent => {
                 self.fail_migration(ctx, "Main channel - Connection timeout");
             }
-            TaskState::Handoff | TaskState::StreamEof if waits >= limit => {
-                let why = format!(
+            TaskState::Handoff | TaskState::StreamEof if paused_for >= pause_timeout => {
+                let reason = format!(
                     "Write pause timeout during slot handoff: destination did not take ownership \
                      within {} ms.",
-                    limit.0
+                    pause_timeout.0
                 );
-                self.fail_migration(ctx, &why);
+                self.fail_migration(ctx, &reason);
             }
             _ => {}
         }

@@ -1,7 +1,7 @@
 //! Failure and cancellation of Redis migration tasks.
 
 use crate::Node;
-use crate::effect::{Ctx, Effect};
+use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
@@ -12,49 +12,68 @@ const MAX_FINISHED_TASKS: usize = 32;
 
 impl Node {
     /// Fails the current task with the given reason. The destination will retry it.
-    pub(super) fn fail_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
+    pub(super) fn fail_migration(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let (state, channel) = (task.state.name(), task.channel_state.name());
-        task.error = format!("{why} (state: {state}, rdb_channel_state: {channel})");
-        let (id, slots, title) = (task.id, ranges(&task.slots), task.side.title());
-        let error = task.error.clone();
-        let has_failed_before =
-            std::mem::replace(&mut task.state, TaskState::Failed) == TaskState::Failed;
-        let links = [task.main.take(), task.channel.take()];
-        let (side, moved) = (task.side, task.slots.clone());
+        let had_failed = task.state == TaskState::Failed;
+
+        // The error records the states in which the failure occurred.
+        task.error = format!(
+            "{reason} (state: {}, rdb_channel_state: {})",
+            task.state.name(),
+            task.channel_state.name()
+        );
+        task.state = TaskState::Failed;
         task.buffer.clear();
-        warning!(self, ctx, "{title} task {id} failed: slots={slots}, err={error}");
-        if has_failed_before {
-            return;
+        let links = [task.main.take(), task.channel.take()];
+
+        let title = task.side.title();
+        let slots = ranges(&task.slots);
+        let line = format!("{title} task {} failed: slots={slots}, err={}", task.id, task.error);
+        warning!(self, ctx, "{line}");
+
+        if !had_failed {
+            self.clean_up_failed_task(ctx, links);
         }
+    }
+
+    /// Closes the links of a task that has just failed, and undoes its partial work.
+    fn clean_up_failed_task(&mut self, ctx: &mut Ctx<'_>, links: [Option<LinkId>; 2]) {
+        let Some(task) = &self.slot_migration.task else { return };
+        let id = task.id;
+        let side = task.side;
+        let slots = task.slots.clone();
+
         // Only notify observers of the first failure, not of every retry.
-        if let Some(task) = self.slot_migration.task.as_ref().filter(|task| task.retries == 0) {
+        if task.retries == 0 {
             ctx.out.notice(task.notice(false));
         }
+
         for link in links.into_iter().flatten() {
-            ctx.out.effects.push(Effect::ReplClose(link));
-            self.replication.callers.remove(&link);
+            self.close_migration_link(ctx, link);
         }
         if side == TaskSide::Source {
             self.stop_sending_keys();
             self.clients.paused_for_migration = false;
         }
+
+        // A node that has become a replica leaves the cleanup to its master.
         if !self.bus.is_master() {
             return;
         }
-        notice!(self, ctx, "{title} task {id} failed for slots: {slots}");
+        notice!(self, ctx, "{} task {id} failed for slots: {}", side.title(), ranges(&slots));
         self.propagate_task_state(ctx);
         if side == TaskSide::Destination {
-            self.slot_migration.trims.push(moved);
+            // Delete the keys that were imported so far.
+            self.slot_migration.trims.push(slots);
         }
     }
 
     /// Cancels the current task, if any, so that it is not retried.
-    pub(crate) fn cancel_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
+    pub(crate) fn cancel_migration(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         if self.slot_migration.task.is_none() {
             return;
         }
-        self.fail_migration(ctx, &format!("Cancelled due to {why}"));
+        self.fail_migration(ctx, &format!("Cancelled due to {reason}"));
         if let Some(task) = &mut self.slot_migration.task {
             task.enter(ctx, TaskState::Canceled);
         }
@@ -63,14 +82,11 @@ impl Node {
 
     /// Handles `CLUSTER MIGRATION CANCEL [ID id | ALL]` and returns the number of tasks cancelled.
     pub(crate) fn cancel_migrations(&mut self, ctx: &mut Ctx<'_>, id: Option<&str>) -> i64 {
-        let task = self
-            .slot_migration
-            .task
-            .as_ref()
-            .filter(|task| id.is_none_or(|id| task.id.to_string() == id));
-        if task.is_none() {
+        let Some(task) = &self.slot_migration.task else { return 0 };
+        if id.is_some_and(|id| task.id.to_string() != id) {
             return 0;
         }
+
         self.cancel_migration(ctx, "user request");
         1
     }
@@ -78,12 +94,13 @@ impl Node {
     /// Returns the error for `CLUSTER SETSLOT` while a Valkey job is running. A job blocks the
     /// command for every slot, not only for its own.
     pub(crate) fn setslot_job_conflict(&self) -> Option<&'static str> {
-        let jobs = &self.slot_migration.jobs;
-        let is_running = |side| jobs.iter().any(|job| job.side == side && !job.state.is_over());
-        if is_running(JobSide::Import) {
+        if self.slot_migration.unfinished_jobs(JobSide::Import).next().is_some() {
             return Some("Slot import in progress.");
         }
-        is_running(JobSide::Export).then_some("Slot export in progress.")
+        if self.slot_migration.unfinished_jobs(JobSide::Export).next().is_some() {
+            return Some("Slot export in progress.");
+        }
+        None
     }
 
     /// Returns the error for `CLUSTER SETSLOT` if the slot is being migrated or trimmed.
@@ -95,13 +112,14 @@ impl Node {
                  task with CLUSTER MIGRATION CANCEL"
             ));
         }
-        self.slot_migration.is_trimming(slot).then(|| {
-            format!(
+        if self.slot_migration.is_trimming(slot) {
+            return Some(format!(
                 "There is a pending trim job for slot {slot}. Most probably, this is due to a failed \
                  atomic slot migration. CLUSTER SETSLOT cannot be used at this time. Please retry later \
                  once the trim job is completed."
-            )
-        })
+            ));
+        }
+        None
     }
 
     /// Cancels the current task if it includes any of `slots`. Called when an operator changes the

@@ -26,26 +26,32 @@ impl Node {
         ctx: &mut Ctx<'_>,
         slots: SlotSet,
     ) -> Result<MigrationId, String> {
-        let source = self.migration_source(&slots, false)?;
-        if source == self.bus.myself {
+        let owner = self.source_of_new_migration(&slots)?;
+        if owner == self.bus.myself {
             return Err("this node is already the owner of the slot range".to_owned());
         }
-        match self.slot_migration.task.as_ref().map(|task| task.state) {
-            None => {}
-            Some(TaskState::Failed) => self.cancel_migration(ctx, "new import requested"),
-            Some(_) => return Err("another ASM task is already in progress".to_owned()),
+
+        // There is at most one task. A new one can only replace a task that has failed.
+        if let Some(previous) = &self.slot_migration.task {
+            if previous.state != TaskState::Failed {
+                return Err("another ASM task is already in progress".to_owned());
+            }
+            self.cancel_migration(ctx, "new import requested");
         }
+
         let id = MigrationId::random(&mut self.replication.draws);
-        let table = &self.bus.table;
-        let ends = (table.node(source), table.node(self.bus.myself));
+        let source = self.bus.table.node(owner);
+        let destination = self.bus.table.node(self.bus.myself);
         let now = self.process.cached_time;
-        self.begin_task(ctx, SlotTask::new(id, slots, TaskSide::Destination, ends, now));
+        let task = SlotTask::new(id, slots, TaskSide::Destination, source, destination, now);
+        self.begin_task(ctx, task);
         Ok(id)
     }
 
     /// Logs a new task and makes it the current one.
     pub(super) fn begin_task(&mut self, ctx: &mut Ctx<'_>, task: SlotTask) {
-        let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
+        let source = ctx.ids.id(task.source);
+        let destination = ctx.ids.id(task.destination);
         let text = format!(
             "{} task {} created: src={source}, dest={destination}, slots={}",
             task.side.title(),
@@ -57,12 +63,19 @@ impl Node {
         self.slot_migration.task = Some(Box::new(task));
     }
 
-    /// Validates a migration of `slots` and returns their owner. The slots must not overlap the
-    /// current import. Set `is_planned` to skip that check when revalidating the current import.
-    pub(super) fn migration_source(
+    /// Validates a new migration of `slots` and returns their owner.
+    pub(super) fn source_of_new_migration(&self, slots: &SlotSet) -> Result<PeerIx, String> {
+        let task = self.slot_migration.task.as_deref();
+        let current_import = task.filter(|task| task.side == TaskSide::Destination);
+        self.migration_source(slots, current_import)
+    }
+
+    /// Validates a migration of `slots` and returns their owner. The slots must all have the same
+    /// owner, and must not overlap those of `other_import`.
+    fn migration_source(
         &self,
         slots: &SlotSet,
-        is_planned: bool,
+        other_import: Option<&SlotTask>,
     ) -> Result<PeerIx, String> {
         let bus = &self.bus;
         if !bus.is_master() {
@@ -72,21 +85,24 @@ impl Node {
             let text = "all slot states must be STABLE to start a slot migration task.";
             return Err(text.to_owned());
         }
-        let planned = self
-            .slot_migration
-            .task
-            .as_ref()
-            .filter(|task| !is_planned && task.side == TaskSide::Destination);
+
         let mut source = None;
         for (first, last) in slots.runs() {
-            if planned.is_some_and(|task| first.up_to(last).any(|slot| task.slots.contains(slot))) {
+            if let Some(import) = other_import
+                && first.up_to(last).any(|slot| import.slots.contains(slot))
+            {
                 return Err(format!("overlapping import exists for slot range: {first}-{last}"));
             }
-            for ((first, _), owner) in bus.slots.parts((first, last)) {
-                let owner = owner.ok_or_else(|| format!("slot has no owner: {first}"))?;
-                if *source.get_or_insert(owner) != owner {
+
+            // The range is split into parts that each have one owner.
+            for ((part_start, _), owner) in bus.slots.parts((first, last)) {
+                if owner.is_none() {
+                    return Err(format!("slot has no owner: {part_start}"));
+                }
+                if source.is_some() && source != owner {
                     return Err("slots belong to different source nodes".to_owned());
                 }
+                source = owner;
             }
         }
         source.ok_or_else(|| "no slots".to_owned())
@@ -95,72 +111,93 @@ impl Node {
     /// Connects to the source, unless a pause or a pending trim delays the import.
     pub(super) fn start_import(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &self.slot_migration.task else { return };
-        let (id, slots) = (task.id, task.slots.clone());
-        self.trim_foreign(ctx, &slots);
-        let waits_for_trim = slots.iter().any(|slot| self.slot_migration.is_trimming(slot));
-        if self.clients_paused() || waits_for_trim {
-            let why = match waits_for_trim {
-                true => "trim in progress for some of the slots",
-                false => "server paused",
-            };
-            if !std::mem::replace(&mut self.slot_migration.logged_wait, true) {
+        let id = task.id;
+        let slots = task.slots.clone();
+
+        // Leftover keys in these slots have to be deleted before new ones arrive.
+        self.trim_unowned_slots(ctx, &slots);
+        if let Some(reason) = self.import_delay_reason(&slots) {
+            if !self.slot_migration.logged_wait {
+                self.slot_migration.logged_wait = true;
                 let slots = ranges(&slots);
                 warning!(
                     self,
                     ctx,
-                    "Can not start import task {id} for slots: {slots} due to {why}"
+                    "Can not start import task {id} for slots: {slots} due to {reason}"
                 );
             }
             return;
         }
         self.slot_migration.logged_wait = false;
-        let source = match self.migration_source(&slots, true) {
+
+        // The owner may have changed since the task was created.
+        match self.migration_source(&slots, None) {
             Ok(source) if source == self.bus.myself => {
-                return self.cancel_migration(ctx, "slots owned by myself now");
+                self.cancel_migration(ctx, "slots owned by myself now");
             }
-            Ok(source) => source,
-            Err(why) => return self.cancel_migration(ctx, &why),
-        };
-        self.dial_source(ctx, source);
+            Ok(source) => self.dial_source(ctx, source),
+            Err(reason) => self.cancel_migration(ctx, &reason),
+        }
     }
 
-    fn dial_source(&mut self, ctx: &mut Ctx<'_>, source: PeerIx) {
-        let (node, to) =
-            (self.bus.table.node(source), ctx.ids.endpoint(self.bus.table.endpoint(source)));
-        let (now, link) = (self.process.cached_time, ctx.out.new_link());
+    /// Returns the reason why an import of `slots` cannot start yet, if there is one.
+    fn import_delay_reason(&mut self, slots: &SlotSet) -> Option<&'static str> {
+        let is_paused = self.clients_paused();
+        if slots.iter().any(|slot| self.slot_migration.is_trimming(slot)) {
+            Some("trim in progress for some of the slots")
+        } else if is_paused {
+            Some("server paused")
+        } else {
+            None
+        }
+    }
+
+    /// Opens the main connection to the current owner of the task's slots.
+    fn dial_source(&mut self, ctx: &mut Ctx<'_>, owner: PeerIx) {
+        let source = self.bus.table.node(owner);
+        let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(owner));
+        let link = ctx.out.new_link();
         let Some(task) = &mut self.slot_migration.task else { return };
-        let (id, slots) = (task.id, ranges(&task.slots));
-        let has_changed = std::mem::replace(&mut task.source, node) != node;
-        if task.retries == 0 || has_changed {
+
+        // Observers are not notified of a retry, unless it has a different source.
+        let has_new_source = task.source != source;
+        task.source = source;
+        if task.retries == 0 || has_new_source {
             ctx.out.notice(task.notice(true));
         }
+
         task.enter(ctx, TaskState::Connecting);
-        task.started = Some(now);
+        task.started = Some(self.process.cached_time);
         task.main = Some(link);
-        if has_changed {
-            let new = ctx.ids.id(node);
+
+        let id = task.id;
+        let slots = ranges(&task.slots);
+        if has_new_source {
+            let source_id = ctx.ids.id(source);
             notice!(
                 self,
                 ctx,
-                "Import task {id} source node changed: slots={slots}, new_source={new}"
+                "Import task {id} source node changed: slots={slots}, new_source={source_id}"
             );
         }
-        let address = format!("{}:{}", to.ip_text(), to.port);
+        let address = format!("{}:{}", endpoint.ip_text(), endpoint.port);
         notice!(
             self,
             ctx,
             "Import task {id} started for slots: {slots}, source address: {address}"
         );
+
         self.propagate_task_state(ctx);
-        ctx.out.effects.push(Effect::ReplConnect { link, to });
+        ctx.out.effects.push(Effect::ReplConnect { link, to: endpoint });
     }
 
     /// Starts the handshake on a newly established connection to the source.
     pub(super) fn reached_source(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        match task.channel == Some(link) {
-            true => task.channel_state = TaskState::AuthReply,
-            false => task.enter(ctx, TaskState::AuthReply),
+        if task.channel == Some(link) {
+            task.channel_state = TaskState::AuthReply;
+        } else {
+            task.enter(ctx, TaskState::AuthReply);
         }
         self.send_slot_message(ctx, link, SlotMessage::Auth);
     }
@@ -173,120 +210,131 @@ impl Node {
         message: SlotMessage,
     ) {
         let now = self.unix_now();
-        let Some(task) = self
-            .slot_migration
-            .task
-            .as_mut()
-            .filter(|task| task.main == Some(link) || task.channel == Some(link))
-        else {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        if !task.has_link(link) {
             return;
-        };
+        }
         task.last_received = now;
-        let on_channel = task.channel == Some(link);
+
+        let on_rdb_channel = task.channel == Some(link);
+        let has_caught_up = task.state == TaskState::WaitStreamEof;
         match message {
-            SlotMessage::Fine(_) if on_channel => self.advance_rdb_handshake(ctx, link),
+            // Replies during the handshakes.
+            SlotMessage::Fine(_) if on_rdb_channel => self.advance_rdb_handshake(ctx, link),
             SlotMessage::Fine(_) => self.advance_main_handshake(ctx, link),
-            SlotMessage::Refused(error) => self.refused_by_source(ctx, on_channel, &error),
+            SlotMessage::Refused(error) => self.refused_by_source(ctx, on_rdb_channel, &error),
+
+            // The snapshot.
             SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
             SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.finish_snapshot(ctx, link),
-            SlotMessage::Write(write) if task.state == TaskState::WaitStreamEof => {
+
+            // The stream of writes, which is buffered until the snapshot has been applied.
+            SlotMessage::Write(write) if has_caught_up => {
                 task.applied += write.wire_bytes();
                 self.apply_migrated(ctx, link, &write);
             }
             SlotMessage::Write(write) => task.buffer.push(write),
-            SlotMessage::Signal(SlotSignal::StreamEnds)
-                if task.state == TaskState::WaitStreamEof =>
-            {
-                notice!(
-                    self,
-                    ctx,
-                    "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF"
-                );
-                match self.config.version.has(Rule::ImportsComeFromOwners)
-                    && !self.source_owns_slots()
-                {
-                    true => self.fail_migration(ctx, "Slots configuration updated"),
-                    false => self.take_over_slots(ctx),
-                }
+            SlotMessage::Signal(SlotSignal::StreamEnds) if has_caught_up => {
+                self.handle_stream_eof(ctx)
             }
             _ => {}
+        }
+    }
+
+    fn handle_stream_eof(&mut self, ctx: &mut Ctx<'_>) {
+        notice!(self, ctx, "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF");
+        if self.config.version.has(Rule::ImportsComeFromOwners) && !self.source_owns_slots() {
+            self.fail_migration(ctx, "Slots configuration updated");
+        } else {
+            self.take_over_slots(ctx);
         }
     }
 
     /// Returns true if the task's source still owns all of its slots.
     fn source_owns_slots(&self) -> bool {
         let Some(task) = &self.slot_migration.task else { return false };
-        let owner = self.migration_source(&task.slots, true);
+        let owner = self.migration_source(&task.slots, None);
         owner.is_ok_and(|owner| self.bus.table.node(owner) == task.source)
     }
 
     /// Advances the main channel's handshake after a successful reply.
     fn advance_main_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let (command, next, answer) = match task.state {
-            TaskState::AuthReply => (
-                "AUTH command",
-                TaskState::HandshakeReply,
-                SlotMessage::Introduce(task.destination),
-            ),
-            TaskState::HandshakeReply => (
-                "SYNCSLOTS CONF command",
-                TaskState::SyncslotsReply,
-                SlotMessage::Sync {
-                    id: task.id,
-                    slots: Arc::new(task.slots.clone()),
-                    to: task.destination,
-                },
-            ),
-            TaskState::SyncslotsReply => return self.open_rdb_channel(ctx),
-            _ => return,
-        };
-        task.enter(ctx, next);
-        notice!(self, ctx, "Source node replied to {command}, syncslots can continue...");
-        self.send_slot_message(ctx, link, answer);
+
+        match task.state {
+            TaskState::AuthReply => {
+                task.enter(ctx, TaskState::HandshakeReply);
+                let request = SlotMessage::Introduce(task.destination);
+                self.log_source_reply(ctx, "AUTH command");
+                self.send_slot_message(ctx, link, request);
+            }
+            TaskState::HandshakeReply => {
+                task.enter(ctx, TaskState::SyncslotsReply);
+                let slots = Arc::new(task.slots.clone());
+                let request = SlotMessage::Sync { id: task.id, slots, to: task.destination };
+                self.log_source_reply(ctx, "SYNCSLOTS CONF command");
+                self.send_slot_message(ctx, link, request);
+            }
+            TaskState::SyncslotsReply => {
+                self.log_source_reply(ctx, "SYNCSLOTS SYNC");
+                self.open_rdb_channel(ctx);
+            }
+            _ => {}
+        }
     }
 
-    /// Opens the RDB channel.
+    fn log_source_reply(&self, ctx: &mut Ctx<'_>, command: &str) {
+        notice!(self, ctx, "Source node replied to {command}, syncslots can continue...");
+    }
+
+    /// Opens the second connection to the source, which carries the snapshot.
     fn open_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
-        notice!(self, ctx, "Source node replied to SYNCSLOTS SYNC, syncslots can continue...");
         let Some(task) = &mut self.slot_migration.task else { return };
         task.enter(ctx, TaskState::InitRdbchannel);
-        let source = task.source;
-        let Some(peer) = self.bus.table.find(source) else {
-            return self.fail_migration(ctx, "Main channel - Failed to sync with source node");
+        let Some(peer) = self.bus.table.find(task.source) else {
+            self.fail_migration(ctx, "Main channel - Failed to sync with source node");
+            return;
         };
-        let (link, to) = (ctx.out.new_link(), ctx.ids.endpoint(self.bus.table.endpoint(peer)));
+
+        let link = ctx.out.new_link();
         task.channel = Some(link);
         task.channel_state = TaskState::Connecting;
-        let text = format!(
-            "RDB channel connection to source node {} established, waiting for AUTH reply...",
-            ctx.ids.id(source)
+
+        let source = ctx.ids.id(task.source);
+        notice!(
+            self,
+            ctx,
+            "RDB channel connection to source node {source} established, waiting for AUTH reply..."
         );
-        notice!(self, ctx, "{text}");
-        ctx.out.effects.push(Effect::ReplConnect { link, to });
+        let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(peer));
+        ctx.out.effects.push(Effect::ReplConnect { link, to: endpoint });
     }
 
     /// Advances the RDB channel's handshake after a successful reply.
     fn advance_rdb_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let id = task.id;
+
         if task.channel_state == TaskState::AuthReply {
+            // The channel is authenticated, so request the snapshot.
             task.channel_state = TaskState::RdbchannelReply;
+            let request = SlotMessage::Channel(task.id);
             notice!(
                 self,
                 ctx,
                 "Source node replied to AUTH command, syncslots rdb channel operation can \
                  continue..."
             );
-            return self.send_slot_message(ctx, link, SlotMessage::Channel(id));
+            self.send_slot_message(ctx, link, request);
+        } else {
+            // The snapshot follows. Writes on the main channel are buffered in the meantime.
+            task.channel_state = TaskState::RdbchannelTransfer;
+            task.enter(ctx, TaskState::AccumulateBuffer);
+            notice!(
+                self,
+                ctx,
+                "Source node replied to SLOTSSNAPSHOT, syncing slots snapshot can continue..."
+            );
         }
-        task.channel_state = TaskState::RdbchannelTransfer;
-        task.enter(ctx, TaskState::AccumulateBuffer);
-        notice!(
-            self,
-            ctx,
-            "Source node replied to SLOTSSNAPSHOT, syncing slots snapshot can continue..."
-        );
     }
 
     fn refused_by_source(&mut self, ctx: &mut Ctx<'_>, on_channel: bool, error: &str) {
@@ -298,12 +346,14 @@ impl Node {
             TaskState::RdbchannelReply => "CLUSTER SYNCSLOTS RDBCHANNEL",
             _ => "CLUSTER SYNCSLOTS SYNC",
         };
-        let channel = match on_channel {
-            true => "RDB channel - Failed to sync with the source node",
-            false => "Main channel - Failed to sync with source node",
+
+        let channel = if on_channel {
+            "RDB channel - Failed to sync with the source node"
+        } else {
+            "Main channel - Failed to sync with source node"
         };
-        let why = format!("{channel}: Error reply to {command} from the source: -{error}");
-        self.fail_migration(ctx, &why);
+        let reason = format!("{channel}: Error reply to {command} from the source: -{error}");
+        self.fail_migration(ctx, &reason);
     }
 
     /// Closes the RDB channel once the whole snapshot has arrived.
@@ -320,6 +370,7 @@ impl Node {
     pub(super) fn apply_buffer(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let Some(link) = task.main else { return };
+
         let writes = std::mem::take(&mut task.buffer);
         let bytes: u64 = writes.iter().map(|write| write.wire_bytes()).sum();
         notice!(
@@ -330,6 +381,8 @@ impl Node {
         for write in &writes {
             self.apply_migrated(ctx, link, write);
         }
+
+        // Report the offset, from which the source decides when to start the handoff.
         let Some(task) = &mut self.slot_migration.task else { return };
         task.applied = bytes;
         task.enter(ctx, TaskState::WaitStreamEof);
@@ -344,41 +397,45 @@ impl Node {
     /// Fails the task after a connection to the source was refused or lost.
     pub(super) fn source_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let on_channel = task.channel == Some(link);
-        match on_channel {
-            true => task.channel = None,
-            false => task.main = None,
-        }
         let error = match loss {
             LinkLoss::Refused => "Connection refused",
+            // A clean close does not set `errno`.
             LinkLoss::Closed => "Success",
             LinkLoss::Reset => "Connection reset by peer",
         };
-        let why = match (on_channel, task.state) {
-            (true, TaskState::AccumulateBuffer) => "RDB channel - Connection is closed".to_owned(),
-            (true, _) => format!("RDB channel - Failed to sync with the source node: {error}"),
-            (false, TaskState::AccumulateBuffer) => format!("Main channel - Read error: {error}"),
-            (false, TaskState::WaitStreamEof) => "Main channel - Connection is closed".to_owned(),
-            (false, _) => format!("Main channel - Failed to sync with source node: {error}"),
+
+        let reason = if task.channel == Some(link) {
+            task.channel = None;
+            match task.state {
+                TaskState::AccumulateBuffer => "RDB channel - Connection is closed".to_owned(),
+                _ => format!("RDB channel - Failed to sync with the source node: {error}"),
+            }
+        } else {
+            task.main = None;
+            match task.state {
+                TaskState::AccumulateBuffer => format!("Main channel - Read error: {error}"),
+                TaskState::WaitStreamEof => "Main channel - Connection is closed".to_owned(),
+                _ => format!("Main channel - Failed to sync with source node: {error}"),
+            }
         };
-        self.fail_migration(ctx, &why);
+        self.fail_migration(ctx, &reason);
     }
 
     /// Runs the periodic import tasks: retrying after a failure, acknowledging the applied offset
     /// and timing out an unresponsive source.
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
-        let Some(task) = &mut self.slot_migration.task else { return };
-        let is_silent = now - task.last_received > timeout;
+        let Some(task) = self.slot_migration.task.as_deref() else { return };
+        let is_silent = self.unix_now() - task.last_received > self.config.repl_timeout;
+        let is_retry_due = self.bus.cron_iteration.is_multiple_of(RETRY_RUNS);
+
         match task.state {
-            TaskState::Failed if self.bus.cron_iteration.is_multiple_of(RETRY_RUNS) => {
-                **task = SlotTask::clone(task).retry();
+            TaskState::Failed if is_retry_due => {
+                self.slot_migration.task = Some(Box::new(task.clone().retry()));
                 self.start_import(ctx);
             }
             TaskState::WaitStreamEof => {
-                let (link, applied) = (task.main, task.applied);
-                if let Some(link) = link {
-                    self.send_slot_message(ctx, link, SlotMessage::Applied(applied));
+                if let Some(link) = task.main {
+                    self.send_slot_message(ctx, link, SlotMessage::Applied(task.applied));
                 }
                 if is_silent {
                     self.fail_migration(ctx, "Main channel - Connection timeout");

@@ -10,7 +10,6 @@ use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
 use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 /// A node's role in a migration job.
@@ -69,10 +68,35 @@ impl JobState {
         matches!(self, JobState::Success | JobState::Failed | JobState::Cancelled)
     }
 
+    /// Returns true if the job fails when the other side stays silent for `repl-timeout`.
+    pub(super) const fn can_time_out(self) -> bool {
+        self.is_in_progress() && !matches!(self, JobState::FailoverGranted | JobState::OnPrimary)
+    }
+
+    /// Returns false during the handshake, and while the snapshot child uses the connection.
+    pub(super) const fn allows_keepalive(self) -> bool {
+        !matches!(
+            self,
+            JobState::Connecting
+                | JobState::Authenticating
+                | JobState::Establishing
+                | JobState::Established
+                | JobState::WaitingForAck
+                | JobState::Snapshotting
+        )
+    }
+
     /// Returns true if the job can still succeed.
     pub(super) const fn is_in_progress(self) -> bool {
         !self.is_over() && !matches!(self, JobState::CleaningUp)
     }
+}
+
+/// The two nodes that take part in a job.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct JobNodes {
+    pub(super) source: NodeIx,
+    pub(super) target: NodeIx,
 }
 
 /// A Valkey slot migration job.
@@ -83,7 +107,7 @@ pub(crate) struct SlotJob {
     pub(super) slots: SlotSet,
     pub(super) state: JobState,
     /// The source and target nodes, or `None` on a replica that only tracks its master's job.
-    pub(super) ends: Option<(NodeIx, NodeIx)>,
+    pub(super) nodes: Option<JobNodes>,
     /// The creation time. All times in a job except `pause_end` are Unix times in seconds.
     pub(super) created: i64,
     pub(super) updated: i64,
@@ -105,7 +129,7 @@ impl SlotJob {
         side: JobSide,
         slots: SlotSet,
         state: JobState,
-        ends: Option<(NodeIx, NodeIx)>,
+        nodes: Option<JobNodes>,
         now: i64,
     ) -> SlotJob {
         SlotJob {
@@ -113,7 +137,7 @@ impl SlotJob {
             side,
             slots,
             state,
-            ends,
+            nodes,
             created: now,
             updated: now,
             acked: now,
@@ -127,32 +151,45 @@ impl SlotJob {
 
     /// Returns the description that identifies the job in log lines.
     pub(super) fn describe(&self, ctx: &Ctx<'_>) -> String {
-        let (operation, other, node) = match self.side {
-            JobSide::Export => ("export", "target", self.ends.map(|(_, target)| target)),
-            JobSide::Import => ("import", "source", self.ends.map(|(source, _)| source)),
+        let (operation, peer_role, peer) = match self.side {
+            JobSide::Export => ("export", "target", self.nodes.map(|nodes| nodes.target)),
+            JobSide::Import => ("import", "source", self.nodes.map(|nodes| nodes.source)),
         };
-        let node = node.map_or_else(|| "unknown".to_owned(), |node| ctx.ids.id(node).to_string());
-        let (id, slots) = (self.id, ranges(&self.slots));
-        format!("{{name: {id}, operation: {operation}, {other}_node_id: {node}, slots: {slots}}}")
+        let peer_id = match peer {
+            Some(peer) => ctx.ids.id(peer).to_string(),
+            None => "unknown".to_owned(),
+        };
+
+        format!(
+            "{{name: {}, operation: {operation}, {peer_role}_node_id: {peer_id}, slots: {}}}",
+            self.id,
+            ranges(&self.slots)
+        )
+    }
+
+    pub(super) fn is_export_in_progress(&self) -> bool {
+        self.side == JobSide::Export && self.state.is_in_progress()
     }
 
     /// Returns the notice for the job's start or failure, or `None` on a replica.
     pub(super) fn notice(&self, begins: bool) -> Option<Notice> {
-        let slots = self.slots.len();
-        self.ends.map(|(from, to)| Notice::SlotMigration { from, to, slots, begins })
+        let JobNodes { source, target } = self.nodes?;
+        Some(Notice::SlotMigration { from: source, to: target, slots: self.slots.len(), begins })
     }
 
+    /// Builds this job's entry in the reply to `CLUSTER GETSLOTMIGRATIONS`.
     fn reply(&self, ctx: &Ctx<'_>) -> Reply {
         let operation = match self.side {
             JobSide::Export => "EXPORT",
             JobSide::Import => "IMPORT",
         };
+
         let mut fields = vec![
             ("name", Reply::bulk(self.id.to_string())),
             ("operation", Reply::bulk(operation)),
             ("slot_ranges", Reply::bulk(ranges(&self.slots))),
         ];
-        if let Some((source, target)) = self.ends {
+        if let Some(JobNodes { source, target }) = self.nodes {
             fields.push(("target_node", Reply::bulk(ctx.ids.id(target).to_string())));
             fields.push(("source_node", Reply::bulk(ctx.ids.id(source).to_string())));
         }
@@ -175,27 +212,26 @@ impl Node {
         Reply::Array(self.slot_migration.jobs.iter().map(|job| job.reply(ctx)).collect())
     }
 
-    /// Logs the description of job `at`, with `before` as a prefix and `after` as a suffix.
-    pub(super) fn log_job(
-        &self,
-        ctx: &mut Ctx<'_>,
-        at: usize,
-        level: Level,
-        (before, after): (&str, &str),
-    ) {
-        let Some(job) = self.slot_migration.jobs.get(at) else { return };
-        let text = format!("{before} {}{after}", job.describe(ctx));
-        self.log(ctx, level, format_args!("{text}"));
+    /// Returns the text that identifies a job in log lines.
+    pub(super) fn job_label(&self, ctx: &Ctx<'_>, index: usize) -> String {
+        self.slot_migration.jobs[index].describe(ctx)
     }
 
     /// Moves a job to a new state and logs the transition.
-    pub(super) fn set_job_state(&mut self, ctx: &mut Ctx<'_>, at: usize, state: JobState) {
+    pub(super) fn set_job_state(&mut self, ctx: &mut Ctx<'_>, index: usize, state: JobState) {
         let now = self.unix_now();
-        let Some(job) = self.slot_migration.jobs.get_mut(at) else { return };
+        let Some(job) = self.slot_migration.jobs.get_mut(index) else { return };
+        let previous = job.state.name();
+        job.state = state;
         job.updated = now;
-        let before = std::mem::replace(&mut job.state, state).name();
+
         report_milestone(ctx, state.name());
-        let change = format!(" state transition: {before} -> {}", state.name());
-        self.log_job(ctx, at, Level::Notice, ("Slot migration", &change));
+        let label = job.describe(ctx);
+        notice!(
+            self,
+            ctx,
+            "Slot migration {label} state transition: {previous} -> {}",
+            state.name()
+        );
     }
 }

@@ -1,8 +1,9 @@
 //! Completion, cleanup and periodic work for Valkey 9 migration jobs.
 
 use crate::Node;
-use crate::effect::{Ctx, Effect};
+use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
+use crate::slot_migration::OwnershipVersion;
 use crate::slot_migration::job::{JobSide, JobState};
 use crate::wire::migration::SlotSignal;
 use sim_store::resp::args;
@@ -10,7 +11,7 @@ use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
 /// The number of cron runs between keepalive ACKs.
-const ALIVE_RUNS: u64 = 10;
+const KEEPALIVE_RUNS: u64 = 10;
 
 impl Node {
     /// Finishes a job. A failed import on a master first goes through `CleaningUp` to delete the
@@ -18,145 +19,190 @@ impl Node {
     pub(super) fn finish_job(
         &mut self,
         ctx: &mut Ctx<'_>,
-        at: usize,
-        end: JobState,
+        index: usize,
+        outcome: JobState,
         message: &str,
     ) {
-        let job = &mut self.slot_migration.jobs[at];
+        let job = &mut self.slot_migration.jobs[index];
         message.clone_into(&mut job.message);
         job.pause_end = None;
         job.held_back.clear();
-        let (side, id) = (job.side, job.id);
-        let cleans = side == JobSide::Import
-            && end != JobState::Success
-            && job.state != JobState::CleaningUp
-            && self.bus.is_master();
         let link = job.link.take();
-        self.clients.paused_for_migration &=
-            self.slot_migration.jobs.iter().any(|job| job.pause_end.is_some());
-        self.set_job_state(ctx, at, if cleans { JobState::CleaningUp } else { end });
+
+        let side = job.side;
+        let is_failed_import = side == JobSide::Import && outcome != JobState::Success;
+        let needs_cleanup =
+            is_failed_import && job.state != JobState::CleaningUp && self.bus.is_master();
+
+        // Writes stay paused for as long as any other job needs the pause.
+        if self.slot_migration.jobs.iter().all(|job| job.pause_end.is_none()) {
+            self.clients.paused_for_migration = false;
+        }
+
+        let state = if needs_cleanup { JobState::CleaningUp } else { outcome };
+        self.set_job_state(ctx, index, state);
         self.bus.set_granted_slots(self.slot_migration.granted_slots());
         if let Some(link) = link {
-            ctx.out.effects.push(Effect::ReplClose(link));
-            self.replication.callers.remove(&link);
+            self.close_migration_link(ctx, link);
         }
-        if cleans {
+        if needs_cleanup {
+            // `clean_up_job` deletes the keys and then calls this function again.
             return;
         }
-        let failure = self.slot_migration.jobs[at].notice(false);
-        failure.filter(|_| end != JobState::Success).into_iter().for_each(|it| ctx.out.notice(it));
-        let level = if end == JobState::Failed { Level::Warning } else { Level::Notice };
-        let after = format!(" finished. State: {}, Message: {message}", end.name());
-        self.log_job(ctx, at, level, ("Slot migration", &after));
-        if side == JobSide::Import && self.bus.is_master() {
-            let state = if end == JobState::Success { "success" } else { "failed" };
-            let id = id.to_string();
-            let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", state, "NAME", &id];
-            self.propagate_to_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
-        }
+
+        self.report_job_outcome(ctx, index, message);
         if link.is_some() && side == JobSide::Export {
             self.drop_target(ctx);
         }
     }
 
-    /// Kills the snapshot child, if any, after the target has disconnected.
-    pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
-        let child = self.server.storage.child.as_ref();
-        let Some(pid) = child.filter(|child| child.task == ChildTask::Slots).map(|it| it.pid())
-        else {
-            return;
-        };
-        notice!(self, ctx, "Slot migration target dropped, killing fork child.");
-        let text = match self.slot_migration.has_keys_to_send() {
-            true => format!("Killing running slot migration child: {pid}"),
-            false => format!("Slot migration child {pid} is already exiting, not killing."),
-        };
-        self.stop_sending_keys();
-        notice!(self, ctx, "{text}");
+    /// Reports a finished job to observers, to the log and, for an import, to the replicas.
+    fn report_job_outcome(&mut self, ctx: &mut Ctx<'_>, index: usize, message: &str) {
+        let job = &self.slot_migration.jobs[index];
+        let succeeded = job.state == JobState::Success;
+        if !succeeded && let Some(failure) = job.notice(false) {
+            ctx.out.notice(failure);
+        }
+
+        let level = if job.state == JobState::Failed { Level::Warning } else { Level::Notice };
+        let label = job.describe(ctx);
+        let state = job.state.name();
+        self.log(
+            ctx,
+            level,
+            format_args!("Slot migration {label} finished. State: {state}, Message: {message}"),
+        );
+
+        if job.side == JobSide::Import && self.bus.is_master() {
+            let outcome = if succeeded { "success" } else { "failed" };
+            let id = job.id.to_string();
+            let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", outcome, "NAME", &id];
+            self.propagate_to_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
+        }
     }
 
-    /// Handles the exit of the snapshot child. `all` is true if it sent the whole snapshot.
-    pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
-        let begins = "Background SLOT MIGRATION transfer terminated";
-        match all {
-            true => notice!(self, ctx, "{begins} with success"),
-            false => warning!(self, ctx, "{begins} by signal 10"),
+    /// Kills the snapshot child, if any, after the target has disconnected.
+    pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(child) = &self.server.storage.child else { return };
+        if child.task != ChildTask::Slots {
+            return;
         }
-        let jobs = self.slot_migration.jobs.iter();
-        let waits = jobs.enumerate().find(|(_, job)| job.state == JobState::Snapshotting);
-        match waits.map(|(at, _)| at) {
-            Some(at) if all => self.begin_streaming(ctx, at),
-            Some(at) => self.finish_job(ctx, at, JobState::Failed, "Failed to perform snapshot"),
-            None => {}
+
+        let pid = child.pid();
+        notice!(self, ctx, "Slot migration target dropped, killing fork child.");
+        if self.slot_migration.has_keys_to_send() {
+            self.stop_sending_keys();
+            notice!(self, ctx, "Killing running slot migration child: {pid}");
+        } else {
+            notice!(self, ctx, "Slot migration child {pid} is already exiting, not killing.");
+        }
+    }
+
+    /// Handles the exit of the snapshot child. `succeeded` is true if it sent the whole snapshot.
+    pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, succeeded: bool) {
+        if succeeded {
+            notice!(self, ctx, "Background SLOT MIGRATION transfer terminated with success");
+        } else {
+            warning!(self, ctx, "Background SLOT MIGRATION transfer terminated by signal 10");
+        }
+
+        let jobs = &self.slot_migration.jobs;
+        let Some(index) = jobs.iter().position(|job| job.state == JobState::Snapshotting) else {
+            return;
+        };
+        if succeeded {
+            self.begin_streaming(ctx, index);
+        } else {
+            self.finish_job(ctx, index, JobState::Failed, "Failed to perform snapshot");
         }
     }
 
     /// Rechecks running jobs if slot ownership has changed, and cleans up failed imports.
     pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
-        let owners = (self.bus.slots.changes(), self.bus.is_master());
-        let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
-        for at in 0..self.slot_migration.jobs.len() {
-            if have_changed && self.slot_migration.jobs[at].state.is_in_progress() {
-                self.check_owner(ctx, at);
+        let ownership = OwnershipVersion {
+            slot_changes: self.bus.slots.changes(),
+            is_master: self.bus.is_master(),
+        };
+        let ownership_changed = ownership != self.slot_migration.checked_ownership;
+        self.slot_migration.checked_ownership = ownership;
+
+        for index in 0..self.slot_migration.jobs.len() {
+            if ownership_changed && self.slot_migration.jobs[index].state.is_in_progress() {
+                self.check_owner(ctx, index);
             }
-            let job = &self.slot_migration.jobs[at];
-            if job.state == JobState::CleaningUp {
-                let (slots, message) = (job.slots.clone(), job.message.clone());
-                let before = "Cleaning up slot migration";
-                self.log_job(ctx, at, Level::Notice, (before, " after failed"));
-                let foreign = slots.without(&self.bus.table.peer(self.bus.myself).slots);
-                foreign.iter().for_each(|slot| self.delete_keys_of(ctx, slot));
-                self.finish_job(ctx, at, JobState::Failed, &message);
+            if self.slot_migration.jobs[index].state == JobState::CleaningUp {
+                self.clean_up_job(ctx, index);
             }
         }
     }
 
-    /// Fails a job if the source no longer owns all of its slots.
-    fn check_owner(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        let job = &self.slot_migration.jobs[at];
-        let Some((source, _)) = job.ends else { return };
-        let source = self.bus.table.find(source);
-        if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == source) {
-            if job.side == JobSide::Import && !self.bus.is_master() {
-                self.hand_job_to_master(ctx, at);
-            }
+    /// Deletes the keys that a failed import has received, and finishes the job.
+    fn clean_up_job(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let job = &self.slot_migration.jobs[index];
+        let label = job.describe(ctx);
+        notice!(self, ctx, "Cleaning up slot migration {label} after failed");
+
+        let message = job.message.clone();
+        let unowned = job.slots.without(&self.bus.table.peer(self.bus.myself).slots);
+        for slot in unowned.iter() {
+            self.delete_keys_of(ctx, slot);
+        }
+        self.finish_job(ctx, index, JobState::Failed, &message);
+    }
+
+    /// Fails a job if the source no longer owns all of its slots. If this node is now a replica,
+    /// its import is left to the new master instead.
+    fn check_owner(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let job = &self.slot_migration.jobs[index];
+        let Some(nodes) = job.nodes else { return };
+        if job.side == JobSide::Import && !self.bus.is_master() {
+            self.hand_job_to_master(ctx, index);
             return;
         }
-        let why = match job.side {
-            JobSide::Import if !self.bus.is_master() => return self.hand_job_to_master(ctx, at),
+
+        let source = self.bus.table.find(nodes.source);
+        if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == source) {
+            return;
+        }
+
+        let reason = match job.side {
             JobSide::Import => "Slots are no longer owned by source node",
             JobSide::Export => {
-                let after = " contains slots that are no longer all owned by myself";
-                self.log_job(ctx, at, Level::Warning, ("Slot migration", after));
+                let label = job.describe(ctx);
+                warning!(
+                    self,
+                    ctx,
+                    "Slot migration {label} contains slots that are no longer all owned by myself"
+                );
                 "Slots are no longer owned by myself"
             }
         };
-        self.finish_job(ctx, at, JobState::Failed, why);
+        self.finish_job(ctx, index, JobState::Failed, reason);
     }
 
     /// Hands an import job over to the new master after this node has become a replica.
-    fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.set_job_state(ctx, at, JobState::OnPrimary);
-        let job = &mut self.slot_migration.jobs[at];
-        job.ends = None;
+    fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        self.set_job_state(ctx, index, JobState::OnPrimary);
+        let job = &mut self.slot_migration.jobs[index];
+        job.nodes = None;
         if let Some(link) = job.link.take() {
-            ctx.out.effects.push(Effect::ReplClose(link));
-            self.replication.callers.remove(&link);
+            self.close_migration_link(ctx, link);
         }
     }
 
     /// Completes each export job whose target now owns the slots.
     pub(super) fn end_jobs_by_owner(&mut self, ctx: &mut Ctx<'_>) {
-        for at in 0..self.slot_migration.jobs.len() {
-            let job = &self.slot_migration.jobs[at];
-            let target = job.ends.and_then(|(_, target)| self.bus.table.find(target));
-            if job.side == JobSide::Export
-                && job.state.is_in_progress()
-                && job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
-            {
-                let after = " slots are now owned by target node.";
-                self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
-                self.finish_job(ctx, at, JobState::Success, "");
+        for index in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[index];
+            if !job.is_export_in_progress() {
+                continue;
+            }
+
+            let target = job.nodes.and_then(|nodes| self.bus.table.find(nodes.target));
+            if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target) {
+                let label = job.describe(ctx);
+                notice!(self, ctx, "Slot migration {label} slots are now owned by target node.");
+                self.finish_job(ctx, index, JobState::Success, "");
             }
         }
     }
@@ -171,12 +217,12 @@ impl Node {
         self.drop_slot(ctx, slot);
     }
 
-    /// Fails all running jobs. If `of` is set, only the jobs on that side are affected.
-    pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
-        for at in 0..self.slot_migration.jobs.len() {
-            let job = &self.slot_migration.jobs[at];
-            if job.state.is_in_progress() && of.is_none_or(|side| job.side == side) {
-                self.finish_job(ctx, at, JobState::Failed, why);
+    /// Fails all running jobs. If `side` is set, only the jobs on that side are affected.
+    pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, side: Option<JobSide>, reason: &str) {
+        for index in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[index];
+            if job.state.is_in_progress() && side.is_none_or(|side| job.side == side) {
+                self.finish_job(ctx, index, JobState::Failed, reason);
             }
         }
     }
@@ -184,13 +230,16 @@ impl Node {
     /// Handles `CLUSTER CANCELSLOTMIGRATIONS` by cancelling all exports. Returns true if any were
     /// cancelled.
     pub(crate) fn cancel_jobs(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        let jobs = self.slot_migration.jobs.iter().enumerate();
-        let exports = jobs.filter(|(_, job)| job.side == JobSide::Export && !job.state.is_over());
-        let exports: Vec<usize> = exports.map(|(at, _)| at).collect();
-        for &at in &exports {
-            self.finish_job(ctx, at, JobState::Cancelled, "");
+        let mut cancelled_any = false;
+        for index in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[index];
+            if job.side == JobSide::Export && !job.state.is_over() {
+                self.finish_job(ctx, index, JobState::Cancelled, "");
+                cancelled_any = true;
+            }
         }
-        if !exports.is_empty() {
+
+        if cancelled_any {
             let client = self.requester();
             notice!(
                 self,
@@ -198,41 +247,47 @@ impl Node {
                 "Canceled all in progress slot migrations (user request from '{client}')"
             );
         }
-        !exports.is_empty()
+        cancelled_any
     }
 
     /// Times out unresponsive jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
-        let keepalive_due = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
-        for at in 0..self.slot_migration.jobs.len() {
-            let job = &self.slot_migration.jobs[at];
-            let is_watched = job.state.is_in_progress()
-                && !matches!(job.state, JobState::FailoverGranted | JobState::OnPrimary);
-            let last_seen = if job.side == JobSide::Export { job.acked } else { job.last_received };
-            if is_watched && now - last_seen > timeout {
-                let after = " after not receiving ack for too long";
-                self.log_job(ctx, at, Level::Warning, ("Timing out slot migration", after));
-                let why = "Timed out after too long with no interaction";
-                self.finish_job(ctx, at, JobState::Failed, why);
+        let now = self.unix_now();
+        let keepalive_due = self.bus.cron_iteration.is_multiple_of(KEEPALIVE_RUNS);
+
+        for index in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[index];
+            let can_time_out = job.state.can_time_out();
+            let last_seen = match job.side {
+                JobSide::Export => job.acked,
+                JobSide::Import => job.last_received,
+            };
+            if can_time_out && now - last_seen > self.config.repl_timeout {
+                self.time_out_job(ctx, index);
                 continue;
             }
+
             if job.side == JobSide::Export {
-                self.export_job_cron(ctx, at);
+                self.export_job_cron(ctx, index);
             }
-            let job = &self.slot_migration.jobs[at];
-            let is_silent = matches!(
-                job.state,
-                JobState::Snapshotting
-                    | JobState::WaitingForAck
-                    | JobState::Connecting
-                    | JobState::Authenticating
-                    | JobState::Establishing
-                    | JobState::Established
-            );
-            if let Some(link) = job.link.filter(|_| keepalive_due && is_watched && !is_silent) {
+
+            // The export may have just changed its state or closed its link.
+            let job = &self.slot_migration.jobs[index];
+            let sends_keepalive = keepalive_due && can_time_out && job.state.allows_keepalive();
+            if sends_keepalive && let Some(link) = job.link {
                 self.signal_slots(ctx, link, SlotSignal::Alive);
             }
         }
+    }
+
+    fn time_out_job(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let label = self.job_label(ctx, index);
+        warning!(
+            self,
+            ctx,
+            "Timing out slot migration {label} after not receiving ack for too long"
+        );
+        let reason = "Timed out after too long with no interaction";
+        self.finish_job(ctx, index, JobState::Failed, reason);
     }
 }

@@ -6,14 +6,13 @@ use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::clients::command::NOT_AUTHENTICATED;
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::slot_migration::job::{JobSide, JobState, SlotJob};
+use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
 use crate::slot_migration::report_milestone;
-use crate::slot_migration::trim::limits;
+use crate::slot_migration::trim::{parse_ranges, range_bounds};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::id::NodeIx;
 use sim_store::resp::args;
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Level;
 
 impl Node {
     /// Handles `CLUSTER SYNCSLOTS ESTABLISH` by creating an import job or refusing it.
@@ -21,40 +20,47 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        (id, from): (MigrationId, NodeIx),
+        id: MigrationId,
+        source: NodeIx,
         slots: &SlotSet,
     ) {
-        let answer = match self.import_precondition_error(slots, from) {
-            _ if !self.is_link_authenticated(link) => {
-                SlotMessage::Refused(NOT_AUTHENTICATED.to_owned())
-            }
-            Some(why) => SlotMessage::Refused(format!("ERR {why}")),
-            None => SlotMessage::Fine("OK"),
-        };
-        if matches!(answer, SlotMessage::Fine(_)) {
-            let ends = Some((from, self.bus.table.node(self.bus.myself)));
-            self.track_import(ctx, id, slots.clone(), JobState::WaitingForAck, ends);
-            self.slot_migration.jobs[0].link = Some(link);
-            let (id, source) = (id.to_string(), ctx.ids.id(from).to_string());
-            let head = ["CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", &source, "NAME", &id];
-            let head = head.into_iter().chain(["SLOTSRANGE"]).map(str::to_owned);
-            self.propagate_to_replicas(ctx, args(head.chain(limits(slots))));
+        if !self.is_link_authenticated(link) {
+            self.send_slot_message(ctx, link, SlotMessage::Refused(NOT_AUTHENTICATED.to_owned()));
+            return;
         }
-        self.send_slot_message(ctx, link, answer);
+        if let Some(reason) = self.import_precondition_error(slots, source) {
+            self.send_slot_message(ctx, link, SlotMessage::Refused(format!("ERR {reason}")));
+            return;
+        }
+
+        let nodes = JobNodes { source, target: self.bus.table.node(self.bus.myself) };
+        let job = self.add_import_job(ctx, id, slots.clone(), JobState::WaitingForAck, Some(nodes));
+        job.link = Some(link);
+
+        // The replicas track the job too, so that they can clean up after a failover.
+        let id = id.to_string();
+        let source = ctx.ids.id(source).to_string();
+        let head =
+            ["CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", &source, "NAME", &id, "SLOTSRANGE"];
+        let command = args(head.into_iter().map(str::to_owned).chain(range_bounds(slots)));
+        self.propagate_to_replicas(ctx, command);
+
+        self.send_slot_message(ctx, link, SlotMessage::Fine("OK"));
     }
 
     /// Returns the error text if this node cannot take part in a migration, as either source or
     /// target.
     pub(crate) fn migration_precondition_error(&self) -> Option<&'static str> {
-        let slots = &self.bus.slots;
-        match () {
-            () if !self.bus.is_master() => {
-                Some("Slot migration can only be used on primary nodes.")
-            }
-            () if !slots.importing.is_empty() => Some("Slots are being manually imported"),
-            () if !slots.migrating.is_empty() => Some("Slots are being manually migrated"),
-            () => None,
+        if !self.bus.is_master() {
+            return Some("Slot migration can only be used on primary nodes.");
         }
+        if !self.bus.slots.importing.is_empty() {
+            return Some("Slots are being manually imported");
+        }
+        if !self.bus.slots.migrating.is_empty() {
+            return Some("Slots are being manually migrated");
+        }
+        None
     }
 
     fn import_precondition_error(&self, slots: &SlotSet, from: NodeIx) -> Option<&'static str> {
@@ -67,105 +73,129 @@ impl Node {
         if self.slot_migration.imports_any(slots) {
             return Some("Slot is already being imported on the target by a different migration");
         }
-        let is_owner = slots.iter().all(|slot| self.bus.slots.owner(slot) == Some(source));
-        (!is_owner).then_some("Target node does not agree about current slot ownership")
+        if slots.iter().any(|slot| self.bus.slots.owner(slot) != Some(source)) {
+            return Some("Target node does not agree about current slot ownership");
+        }
+        None
     }
 
-    fn track_import(
+    /// Creates an import job, reports it and adds it to the front of the list.
+    fn add_import_job(
         &mut self,
         ctx: &mut Ctx<'_>,
         id: MigrationId,
         slots: SlotSet,
         state: JobState,
-        ends: Option<(NodeIx, NodeIx)>,
-    ) {
-        let job = SlotJob::new(id, JobSide::Import, slots, state, ends, self.unix_now());
-        self.slot_migration.jobs.insert(0, job);
+        nodes: Option<JobNodes>,
+    ) -> &mut SlotJob {
+        let job = SlotJob::new(id, JobSide::Import, slots, state, nodes, self.unix_now());
+
         report_milestone(ctx, state.name());
-        self.log_job(ctx, 0, Level::Notice, ("New slot import job created:", "."));
-        let begins = self.slot_migration.jobs[0].notice(true);
-        begins.into_iter().for_each(|notice| ctx.out.notice(notice));
+        let label = job.describe(ctx);
+        notice!(self, ctx, "New slot import job created: {label}.");
+        if let Some(started) = job.notice(true) {
+            ctx.out.notice(started);
+        }
+
+        self.slot_migration.jobs.insert(0, job);
+        &mut self.slot_migration.jobs[0]
     }
 
     /// Handles a message from the source of an import job.
     pub(super) fn handle_exporter_message(
         &mut self,
         ctx: &mut Ctx<'_>,
-        at: usize,
+        index: usize,
         message: SlotMessage,
     ) {
         let now = self.unix_now();
-        let job = &mut self.slot_migration.jobs[at];
+        let job = &mut self.slot_migration.jobs[index];
         job.last_received = now;
-        let (Some(link), state) = (job.link, job.state) else { return };
+        let Some(link) = job.link else { return };
+
         match message {
             SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
             SlotMessage::Write(write) => self.apply_migrated(ctx, link, &write),
             SlotMessage::Signal(SlotSignal::Alive) => {
                 job.acked = now;
-                if state == JobState::WaitingForAck {
-                    self.set_job_state(ctx, at, JobState::ReceivingSnapshot);
+                if job.state == JobState::WaitingForAck {
+                    self.set_job_state(ctx, index, JobState::ReceivingSnapshot);
                 }
             }
+
+            // The handoff has three steps: request a pause, request the slots, and take them.
             SlotMessage::Signal(SlotSignal::SnapshotEnds) => {
-                let after = " successfully received slot snapshot. Beginning incremental stream...";
-                self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
+                let label = job.describe(ctx);
+                notice!(
+                    self,
+                    ctx,
+                    "Slot migration {label} successfully received slot snapshot. Beginning \
+                     incremental stream..."
+                );
                 self.signal_slots(ctx, link, SlotSignal::PausePlease);
-                self.set_job_state(ctx, at, JobState::WaitingForPaused);
+                self.set_job_state(ctx, index, JobState::WaitingForPaused);
             }
             SlotMessage::Signal(SlotSignal::Paused) => {
                 self.signal_slots(ctx, link, SlotSignal::MayITake);
-                self.set_job_state(ctx, at, JobState::FailoverRequested);
+                self.set_job_state(ctx, index, JobState::FailoverRequested);
             }
-            SlotMessage::Signal(SlotSignal::Granted) => self.take_granted_slots(ctx, at),
+            SlotMessage::Signal(SlotSignal::Granted) => self.take_granted_slots(ctx, index),
             _ => {}
         }
     }
 
     /// Fails an import whose connection to the source was lost.
-    pub(super) fn exporter_lost(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.slot_migration.jobs[at].link = None;
-        self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection lost"));
-        let why = "Connection lost to source. Check CLUSTER GETSLOTMIGRATIONS on the source node for \
-                   more information.";
-        self.finish_job(ctx, at, JobState::Failed, why);
+    pub(super) fn exporter_lost(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        self.slot_migration.jobs[index].link = None;
+        let label = self.job_label(ctx, index);
+        notice!(self, ctx, "Slot migration {label} connection lost");
+
+        let reason = "Connection lost to source. Check CLUSTER GETSLOTMIGRATIONS on the source \
+                      node for more information.";
+        self.finish_job(ctx, index, JobState::Failed, reason);
     }
 
     /// Takes ownership of the granted slots with a new config epoch and broadcasts the change.
-    fn take_granted_slots(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.set_job_state(ctx, at, JobState::FailoverGranted);
+    fn take_granted_slots(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        self.set_job_state(ctx, index, JobState::FailoverGranted);
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
-        let job = &self.slot_migration.jobs[at];
-        let (slots, ends) = (job.slots.clone(), job.ends);
-        self.bus.take_slots(&slots, self.bus.myself);
-        for (first, last) in slots.runs() {
-            if let Some((from, _)) = ends {
-                ctx.out.notice(Notice::Imported { from, first, last });
+
+        let job = &self.slot_migration.jobs[index];
+        self.bus.take_slots(&job.slots, self.bus.myself);
+        if let Some(nodes) = job.nodes {
+            for (first, last) in job.slots.runs() {
+                ctx.out.notice(Notice::Imported { from: nodes.source, first, last });
             }
         }
         self.bus.defer(Todo::UPDATE | Todo::SAVE | Todo::FSYNC | Todo::TELL_ALL);
-        let after = " completed successfully. This node is now the owner of the slots";
-        self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
-        self.finish_job(ctx, at, JobState::Success, "");
+
+        let label = job.describe(ctx);
+        notice!(
+            self,
+            ctx,
+            "Slot migration {label} completed successfully. This node is now the owner of the slots"
+        );
+        self.finish_job(ctx, index, JobState::Success, "");
     }
 
     /// Tracks the master's import job on a replica. `words` is either `ESTABLISH SOURCE id NAME id
     /// SLOTSRANGE first last …` or `FINISH STATE state NAME id [MESSAGE text]`.
     pub(crate) fn note_master_job(&mut self, ctx: &mut Ctx<'_>, words: &[String]) {
-        let Some(id) = words.get(4).and_then(|id| id.parse().ok()) else { return };
-        if words[0].eq_ignore_ascii_case("establish") {
-            let limits: Vec<Vec<u8>> =
-                words[6..].iter().map(|limit| limit.clone().into_bytes()).collect();
-            let slots = super::trim::runs(&limits);
-            return self.track_import(ctx, id, slots, JobState::OnPrimary, None);
+        let [subcommand, _, source_or_state, _, id, ..] = words else { return };
+        let Ok(id) = id.parse() else { return };
+        // The arguments of SLOTSRANGE or MESSAGE.
+        let tail = words.get(6..).unwrap_or_default();
+
+        if subcommand.eq_ignore_ascii_case("establish") {
+            self.add_import_job(ctx, id, parse_ranges(tail), JobState::OnPrimary, None);
+            return;
         }
-        let state = match words[2].as_str() {
-            "success" => JobState::Success,
-            _ => JobState::Failed,
-        };
-        if let Some(at) = self.slot_migration.jobs.iter().position(|job| job.id == id) {
-            let message = words.get(6).map_or("", String::as_str);
-            self.finish_job(ctx, at, state, message);
+
+        let outcome =
+            if source_or_state == "success" { JobState::Success } else { JobState::Failed };
+        if let Some(index) = self.slot_migration.jobs.iter().position(|job| job.id == id) {
+            let message = tail.first().map_or("", String::as_str);
+            self.finish_job(ctx, index, outcome, message);
         }
     }
 }

@@ -33,12 +33,20 @@ pub(super) struct SnapshotTransfer {
 
 /// Returns the batch of keys that starts at index `first`, given the time needed per key.
 fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
-    let (keys, bytes) = (dump.keys.total_len(), dump.bytes());
-    let of_size = BATCH_BYTES / (bytes / keys.max(1) as u64).max(1);
-    let in_time = BATCH_TIME.as_micros().checked_div(key_delay.as_micros()).unwrap_or(u64::MAX);
-    let most = usize::try_from(of_size.min(in_time).max(1)).unwrap_or(usize::MAX);
-    let count = most.min(keys - first);
-    let bytes = if keys == 0 { bytes } else { bytes * count as u64 / keys as u64 };
+    let total_keys = dump.keys.total_len();
+    let total_bytes = dump.bytes();
+    if total_keys == 0 {
+        return KeyBatch { dump, first, count: 0, bytes: total_bytes };
+    }
+
+    // All keys are assumed to have the average size. A batch holds at least one key.
+    let bytes_per_key = (total_bytes / total_keys as u64).max(1);
+    let max_by_size = BATCH_BYTES / bytes_per_key;
+    let max_by_time = BATCH_TIME.as_micros().checked_div(key_delay.as_micros()).unwrap_or(u64::MAX);
+    let max_keys = usize::try_from(max_by_size.min(max_by_time).max(1)).unwrap_or(usize::MAX);
+
+    let count = max_keys.min(total_keys - first);
+    let bytes = total_bytes * count as u64 / total_keys as u64;
     KeyBatch { dump, first, count, bytes }
 }
 
@@ -47,7 +55,7 @@ impl Node {
     pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
         let dump = Arc::new(Dump::new(self.keys.only(slots)));
         let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
-        self.write_keys(ctx, to, (dump, 0), starts_in);
+        self.write_keys(ctx, to, dump, 0, starts_in);
         pid
     }
 
@@ -56,7 +64,8 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         to: LinkId,
-        (dump, first): (Arc<Dump>, usize),
+        dump: Arc<Dump>,
+        first: usize,
         starts_in: Span,
     ) {
         let delay = self.config.rdb_key_save_delay;
@@ -72,29 +81,32 @@ impl Node {
         let Some(SnapshotTransfer { to, batch, .. }) = self.slot_migration.sending.take() else {
             return;
         };
-        let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
+        let dump = Arc::clone(&batch.dump);
+        let next_key = batch.first + batch.count;
         self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
-        if sent < dump.keys.total_len() {
-            return self.write_keys(ctx, to, (dump, sent), Span::ZERO);
+
+        if next_key < dump.keys.total_len() {
+            self.write_keys(ctx, to, dump, next_key, Span::ZERO);
+        } else {
+            self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
+            self.release_slots_child(ctx);
         }
-        self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
-        self.release_slots_child(ctx);
     }
 
     /// Aborts the snapshot transfer and kills its child.
     pub(super) fn stop_sending_keys(&mut self) {
-        if self.slot_migration.sending.take().is_some()
-            && self.server.storage.running(ChildTask::Slots).is_some()
-        {
+        let transfer = self.slot_migration.sending.take();
+        if transfer.is_some() && self.server.storage.running(ChildTask::Slots).is_some() {
             self.kill_save();
         }
     }
 
-    /// Handles the exit of the snapshot child. `all` is true if it sent every key.
-    pub(crate) fn slots_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
-        match MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
-            true => self.job_child_ended(ctx, all),
-            false => self.keys_are_sent(ctx, all),
+    /// Handles the exit of the snapshot child. `succeeded` is true if it sent every key.
+    pub(crate) fn slots_child_ended(&mut self, ctx: &mut Ctx<'_>, succeeded: bool) {
+        if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
+            self.job_child_ended(ctx, succeeded);
+        } else {
+            self.task_child_ended(ctx, succeeded);
         }
     }
 
@@ -124,10 +136,44 @@ impl Node {
 /// Returns the commands that recreate a key, including its TTL.
 fn restore_commands(key: &[u8], entry: &StoredValue) -> Vec<Args> {
     let deadline = entry.expires.map(|expires| expires.0.to_string());
+
     if let Value::String(value) = &entry.value {
-        let expiry = deadline.map(|at| args([b"PEXPIREAT", key, at.as_bytes()]));
-        return [args([b"SET", key, value])].into_iter().chain(expiry).collect();
+        let set = args([b"SET", key, value]);
+        return match deadline {
+            Some(deadline) => vec![set, args([b"PEXPIREAT", key, deadline.as_bytes()])],
+            None => vec![set],
+        };
     }
-    let at = deadline.unwrap_or_else(|| "0".to_owned());
-    vec![args([b"RESTORE".as_slice(), key, at.as_bytes(), &rdb::dump(&entry.value), b"ABSTTL"])]
+
+    // RESTORE takes 0 for a key without a TTL.
+    let deadline = deadline.as_deref().unwrap_or("0");
+    let payload = rdb::dump(&entry.value);
+    vec![args([b"RESTORE".as_slice(), key, deadline.as_bytes(), &payload, b"ABSTTL"])]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::keys::keyspace::Keyspace;
+
+    fn dump_of(count: u8, value_bytes: usize) -> Arc<Dump> {
+        let mut keys = Keyspace::default();
+        for number in 0..count {
+            keys.insert([number].as_slice(), Value::String(vec![b'x'; value_bytes]));
+        }
+        Arc::new(Dump::new(keys))
+    }
+
+    #[test]
+    fn a_batch_is_limited_by_size_time_and_the_remaining_keys() {
+        assert_eq!(next_batch(dump_of(5, 400_000), 0, Span::ZERO).count, 2);
+        assert_eq!(next_batch(dump_of(10, 1), 0, Span::millis(25)).count, 4);
+        assert_eq!(next_batch(dump_of(10, 1), 7, Span::ZERO).count, 3);
+    }
+
+    #[test]
+    fn a_batch_is_empty_only_if_the_snapshot_is() {
+        assert_eq!(next_batch(dump_of(10, 1), 0, Span::secs(1)).count, 1);
+        assert_eq!(next_batch(dump_of(0, 1), 0, Span::ZERO).count, 0);
+    }
 }

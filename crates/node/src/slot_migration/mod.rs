@@ -26,7 +26,7 @@ mod trim;
 mod tests;
 
 use crate::Node;
-use crate::effect::{Ctx, Effect, Input, LinkId};
+use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::keys::SnapshotTransfer;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
@@ -55,23 +55,28 @@ impl Milestone {
     /// Returns all Redis task states, followed by the Valkey-only job states.
     #[must_use]
     pub fn all() -> Vec<Milestone> {
+        let mut milestones = Vec::new();
+
         // Skip states that are never reported as the main state on a master.
-        let has_none = |state: &TaskState| {
-            use TaskState::{New, RdbchannelReply, RdbchannelTransfer};
-            matches!(state, New | RdbchannelReply | RdbchannelTransfer)
-        };
-        let tasks =
-            TaskState::ALL.iter().filter(|state| !has_none(state)).map(|state| state.name());
-        let jobs = JobState::ALL
-            .iter()
-            .filter(|state| !matches!(state, JobState::OnPrimary | JobState::Authenticating));
-        let mut all: Vec<Milestone> = tasks.map(Milestone).collect();
-        for milestone in jobs.map(|state| Milestone(state.name())) {
-            if !all.contains(&milestone) {
-                all.push(milestone);
+        for state in TaskState::ALL {
+            if !matches!(
+                state,
+                TaskState::New | TaskState::RdbchannelReply | TaskState::RdbchannelTransfer
+            ) {
+                milestones.push(Milestone(state.name()));
             }
         }
-        all
+        for state in JobState::ALL {
+            if matches!(state, JobState::OnPrimary | JobState::Authenticating) {
+                continue;
+            }
+            // Tasks and jobs share some names, such as `connecting`.
+            let milestone = Milestone(state.name());
+            if !milestones.contains(&milestone) {
+                milestones.push(milestone);
+            }
+        }
+        milestones
     }
 }
 
@@ -95,11 +100,17 @@ pub(crate) struct SlotMigrations {
     master_task: Option<MasterTask>,
     /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
-    /// The slot map's change counter and this node's master flag, as of the last job check. A
-    /// change in either triggers another check.
-    owners: (u64, bool),
+    /// The ownership as of the last job check. A change triggers another check.
+    checked_ownership: OwnershipVersion,
     /// True if the node has already logged that an operation is delayed by a pause or a trim.
     logged_wait: bool,
+}
+
+/// A value that changes whenever a slot changes its owner or this node changes its role.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct OwnershipVersion {
+    slot_changes: u64,
+    is_master: bool,
 }
 
 impl SlotMigrations {
@@ -112,9 +123,8 @@ impl SlotMigrations {
 
     /// Returns true if writes may have to be forwarded to a destination.
     pub(crate) fn is_exporting(&self) -> bool {
-        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_in_progress();
         self.task.as_ref().is_some_and(|task| task.side == TaskSide::Source)
-            || self.jobs.iter().any(exports)
+            || self.jobs.iter().any(SlotJob::is_export_in_progress)
     }
 
     /// Returns true if the keys of this slot are waiting to be deleted.
@@ -128,42 +138,37 @@ impl SlotMigrations {
 
     /// Returns the number of active tasks, for `CLUSTER INFO`.
     pub(crate) fn active_tasks(&self) -> usize {
-        let counts = self
-            .task
-            .as_ref()
-            .is_some_and(|task| task.side != TaskSide::Source || task.state != TaskState::Failed);
-        usize::from(counts)
+        let Some(task) = &self.task else { return 0 };
+        // A failed import stays active, because the destination retries it.
+        let is_failed_export = task.side == TaskSide::Source && task.state == TaskState::Failed;
+        usize::from(!is_failed_export)
     }
 
     fn has_link(&self, link: LinkId) -> bool {
-        let task = self.task.as_ref();
-        task.is_some_and(|task| task.main == Some(link) || task.channel == Some(link))
-            || self.jobs.iter().any(|job| job.link == Some(link))
+        self.task.as_ref().is_some_and(|task| task.has_link(link)) || self.job_of(link).is_some()
+    }
+
+    fn unfinished_jobs(&self, side: JobSide) -> impl Iterator<Item = &SlotJob> {
+        self.jobs.iter().filter(move |job| job.side == side && !job.state.is_over())
     }
 
     /// Returns true if a job is importing one of these slots.
     fn imports_any(&self, slots: &SlotSet) -> bool {
-        self.jobs.iter().any(|job| {
-            job.side == JobSide::Import
-                && !job.state.is_over()
-                && slots.iter().any(|slot| job.slots.contains(slot))
-        })
+        self.unfinished_jobs(JobSide::Import)
+            .any(|job| slots.iter().any(|slot| job.slots.contains(slot)))
     }
 
     /// Returns a slot from `slots` that is being exported, if there is one.
     pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
-        let jobs = self.jobs.iter();
-        let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
-        let mut taken =
-            exports.filter_map(|job| slots.iter().find(|slot| job.slots.contains(*slot)));
-        taken.next()
+        self.unfinished_jobs(JobSide::Export)
+            .find_map(|job| slots.iter().find(|&slot| job.slots.contains(slot)))
     }
 
     /// Returns the slots of the export jobs that have allowed their target to take over.
     fn granted_slots(&self) -> SlotSet {
         let mut granted = SlotSet::default();
         for job in &self.jobs {
-            if (job.side, job.state) == (JobSide::Export, JobState::FailoverGranted) {
+            if job.side == JobSide::Export && job.state == JobState::FailoverGranted {
                 granted.union_with(&job.slots);
             }
         }
@@ -172,7 +177,7 @@ impl SlotMigrations {
 
     /// Returns true if an export job is waiting for the reply to `AUTH` on this link.
     fn is_authenticating(&self, link: LinkId) -> bool {
-        self.job_of(link).is_some_and(|at| self.jobs[at].state == JobState::Authenticating)
+        self.job_of(link).is_some_and(|index| self.jobs[index].state == JobState::Authenticating)
     }
 
     /// Returns the index of the job that owns a connection.
@@ -209,10 +214,14 @@ impl Node {
     /// Returns the slots whose keys are hidden from commands that list keys.
     pub(crate) fn hidden_slots(&self) -> SlotSet {
         let mut hidden = SlotSet::default();
-        self.incoming_slots().for_each(|slots| hidden.union_with(slots));
+        for slots in self.incoming_slots() {
+            hidden.union_with(slots);
+        }
+
         if HIDES_UNOWNED_KEYS.is_in(self.config.version.release()) {
-            let unowned = self.keys.slots().filter(|&slot| self.hides_unowned_slot(slot));
-            unowned.for_each(|slot| hidden.insert(slot));
+            for slot in self.keys.slots().filter(|&slot| self.hides_unowned_slot(slot)) {
+                hidden.insert(slot);
+            }
         }
         hidden
     }
@@ -234,11 +243,15 @@ impl Node {
 
     /// Returns the slots that this node or its master is importing atomically.
     fn incoming_slots(&self) -> impl Iterator<Item = &SlotSet> {
-        let known = &self.slot_migration;
-        let task = known.task.iter().filter(|task| task.side == TaskSide::Destination);
-        let of_master = known.master_task.as_ref().and_then(MasterTask::incoming);
-        let jobs = known.jobs.iter().filter(|it| !it.state.is_over() && it.side == JobSide::Import);
-        task.map(|task| &task.slots).chain(of_master).chain(jobs.map(|job| &job.slots))
+        let migrations = &self.slot_migration;
+        let task_slots = migrations
+            .task
+            .iter()
+            .filter(|task| task.side == TaskSide::Destination)
+            .map(|task| &task.slots);
+        let master_task_slots = migrations.master_task.as_ref().and_then(MasterTask::incoming);
+        let job_slots = migrations.unfinished_jobs(JobSide::Import).map(|job| &job.slots);
+        task_slots.chain(master_task_slots).chain(job_slots)
     }
 
     /// Handles an input that belongs to a slot migration. Returns the input if the replication code
@@ -258,19 +271,12 @@ impl Node {
                 None
             }
             Input::ReplUp(end) if self.slot_migration.has_link(end.id) => {
-                match self.slot_migration.job_of(end.id) {
-                    Some(_) => self.reached_target(ctx, end.id),
-                    None => self.reached_source(ctx, end.id),
-                }
+                self.migration_link_up(ctx, end.id);
                 None
             }
             Input::ReplLost(end, loss) if self.slot_migration.has_link(end.id) => {
-                match self.slot_migration.job_of(end.id) {
-                    Some(at) if end.id.is_opener() => self.target_lost(ctx, at, loss),
-                    Some(at) => self.exporter_lost(ctx, at),
-                    None if end.id.is_opener() => self.source_lost(ctx, end.id, loss),
-                    None => self.destination_lost(ctx, end.id),
-                }
+                self.migration_link_lost(ctx, end.id, loss);
+                // Replication tracks every inbound link, so it has to see the loss too.
                 Some(input)
             }
             Input::TransferDone(number) if self.slot_migration.sends_keys_by(number) => {
@@ -281,16 +287,51 @@ impl Node {
         }
     }
 
+    /// Handles an established outbound link. In a Valkey job the source opens the link, and in a
+    /// Redis task the destination does.
+    fn migration_link_up(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        if self.slot_migration.job_of(link).is_some() {
+            self.reached_target(ctx, link);
+        } else {
+            self.reached_source(ctx, link);
+        }
+    }
+
+    fn migration_link_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
+        match self.slot_migration.job_of(link) {
+            Some(index) if link.is_opener() => self.target_lost(ctx, index, loss),
+            Some(index) => self.exporter_lost(ctx, index),
+            None if link.is_opener() => self.source_lost(ctx, link, loss),
+            None => self.destination_lost(ctx, link),
+        }
+    }
+
+    fn close_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        ctx.out.effects.push(Effect::ReplClose(link));
+        self.replication.callers.remove(&link);
+    }
+
     /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
-        match (self.slot_migration.job_of(link), message) {
-            (Some(at), message) if link.is_opener() => self.handle_target_message(ctx, at, message),
-            (Some(at), message) => self.handle_exporter_message(ctx, at, message),
-            (None, SlotMessage::Establish { id, slots, from }) => {
-                self.establish_import(ctx, link, (id, from), &slots);
+        // The link of a Valkey job is opened by the source, which starts with ESTABLISH.
+        if let Some(index) = self.slot_migration.job_of(link) {
+            if link.is_opener() {
+                self.handle_target_message(ctx, index, message);
+            } else {
+                self.handle_exporter_message(ctx, index, message);
             }
-            (None, message) if link.is_opener() => self.handle_source_message(ctx, link, message),
-            (None, message) => self.handle_destination_message(ctx, link, message),
+            return;
+        }
+        if let SlotMessage::Establish { id, slots, from } = message {
+            self.establish_import(ctx, link, id, from, &slots);
+            return;
+        }
+
+        // The links of a Redis task are opened by the destination.
+        if link.is_opener() {
+            self.handle_source_message(ctx, link, message);
+        } else {
+            self.handle_destination_message(ctx, link, message);
         }
     }
 
@@ -300,8 +341,10 @@ impl Node {
         if self.slot_migration.is_idle() {
             return;
         }
+
         self.jobs_step(ctx);
         self.trim_pending(ctx);
+
         let Some(task) = &self.slot_migration.task else { return };
         match (task.side, task.state) {
             (TaskSide::Destination, TaskState::New) => self.start_import(ctx),

@@ -11,18 +11,23 @@ impl Node {
     /// broadcasts the change.
     pub(super) fn take_over_slots(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let (id, slots, from) = (task.id, task.slots.clone(), task.source);
+        let id = task.id;
+        let slots = task.slots.clone();
+        let source = task.source;
+
         task.enter(ctx, TaskState::Takeover);
         if let Some(link) = task.main.take() {
             ctx.out.effects.push(Effect::ReplClose(link));
         }
         notice!(self, ctx, "Import task {id} is ready to takeover slots: {}", ranges(&slots));
+
         self.bus.take_slots(&slots, self.bus.myself);
         for (first, last) in slots.runs() {
-            ctx.out.notice(Notice::Imported { from, first, last });
+            ctx.out.notice(Notice::Imported { from: source, first, last });
         }
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
         self.bus.save_config(ctx, true);
+
         // The cluster state is not updated here, so `cluster_size` stays stale until the next
         // update.
         self.bus.defer(Todo::TELL_ALL);
@@ -36,13 +41,17 @@ impl Node {
             self.end_jobs_by_owner(ctx);
             return false;
         };
+
+        // Only the loss of exactly the task's slots can be its handoff. An overlap cancels it.
         if task.slots != *lost {
             if lost.iter().any(|slot| task.slots.contains(slot)) {
                 self.cancel_migration(ctx, "slots configuration updated");
             }
             return false;
         }
-        if (task.side, task.state) == (TaskSide::Source, TaskState::StreamEof) {
+
+        let awaits_takeover = task.side == TaskSide::Source && task.state == TaskState::StreamEof;
+        if awaits_takeover {
             self.complete_migration(ctx);
             self.slot_migration.trims.push(lost.clone());
         } else {
@@ -63,17 +72,20 @@ impl Node {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.error.clear();
         task.enter(ctx, TaskState::Completed);
+        if task.side == TaskSide::Source {
+            self.clients.paused_for_migration = false;
+        }
+
+        let title = task.side.title();
+        let id = task.id;
+        let slots = ranges(&task.slots);
         let keys: usize = task.slots.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
-        let (id, slots, side) = (task.id, ranges(&task.slots), task.side);
-        let did = match side {
+        let verb = match task.side {
             TaskSide::Destination => "imported",
             TaskSide::Source => "migrated",
         };
-        let title = side.title();
-        notice!(self, ctx, "{title} task {id} completed for slots: {slots} ({did} {keys} keys)");
-        if side == TaskSide::Source {
-            self.clients.paused_for_migration = false;
-        }
+        notice!(self, ctx, "{title} task {id} completed for slots: {slots} ({verb} {keys} keys)");
+
         self.propagate_task_state(ctx);
         self.archive_task();
     }

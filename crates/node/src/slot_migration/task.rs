@@ -19,7 +19,7 @@ pub(crate) enum TaskSide {
 
 impl TaskSide {
     /// Returns the operation name for `CLUSTER MIGRATION STATUS`.
-    const fn operation(self) -> &'static str {
+    pub(super) const fn operation(self) -> &'static str {
         match self {
             TaskSide::Destination => "import",
             TaskSide::Source => "migrate",
@@ -142,7 +142,8 @@ impl SlotTask {
         id: MigrationId,
         slots: SlotSet,
         side: TaskSide,
-        (source, destination): (NodeIx, NodeIx),
+        source: NodeIx,
+        destination: NodeIx,
         now: Millis,
     ) -> SlotTask {
         SlotTask {
@@ -176,28 +177,48 @@ impl SlotTask {
 
     /// Resets the task for another attempt.
     pub(super) fn retry(self) -> SlotTask {
-        let ends = (self.source, self.destination);
         SlotTask {
             error: self.error,
             retries: self.retries + 1,
             started: self.started,
-            ..SlotTask::new(self.id, self.slots, self.side, ends, self.created)
+            ..SlotTask::new(
+                self.id,
+                self.slots,
+                self.side,
+                self.source,
+                self.destination,
+                self.created,
+            )
         }
+    }
+
+    pub(super) fn has_link(&self, link: LinkId) -> bool {
+        self.main == Some(link) || self.channel == Some(link)
+    }
+
+    /// Returns true while the source forwards writes to the destination.
+    pub(super) fn is_streaming(&self) -> bool {
+        matches!(self.state, TaskState::SendBulkAndStream | TaskState::SendStream)
     }
 
     /// Returns the notice for the task's start or failure.
     pub(super) fn notice(&self, begins: bool) -> Notice {
-        let (from, to) = (self.source, self.destination);
-        Notice::SlotMigration { from, to, slots: self.slots.len(), begins }
+        Notice::SlotMigration {
+            from: self.source,
+            to: self.destination,
+            slots: self.slots.len(),
+            begins,
+        }
     }
 
+    /// Builds this task's entry in the reply to `CLUSTER MIGRATION STATUS`.
     fn reply(&self, ctx: &Ctx<'_>) -> Reply {
-        let time = |time: Option<Millis>| Reply::Int(time.map_or(-1, |time| time.0));
-        let pause = match (self.state, self.ended, self.paused) {
-            (TaskState::Completed, Some(ended), Some(paused)) => (ended - paused).0,
-            _ => 0,
+        let write_pause = match (self.state, self.ended, self.paused) {
+            (TaskState::Completed, Some(ended), Some(paused)) => ended - paused,
+            _ => Millis(0),
         };
-        let fields = [
+
+        Reply::map([
             ("id", Reply::bulk(self.id.to_string())),
             ("slots", Reply::bulk(ranges(&self.slots))),
             ("source", Reply::bulk(ctx.ids.id(self.source).to_string())),
@@ -207,11 +228,10 @@ impl SlotTask {
             ("last_error", Reply::bulk(self.error.as_str())),
             ("retries", Reply::Int(self.retries.into())),
             ("create_time", Reply::Int(self.created.0)),
-            ("start_time", time(self.started)),
-            ("end_time", time(self.ended)),
-            ("write_pause_ms", Reply::Int(pause)),
-        ];
-        Reply::map(fields)
+            ("start_time", Reply::Int(self.started.map_or(-1, |time| time.0))),
+            ("end_time", Reply::Int(self.ended.map_or(-1, |time| time.0))),
+            ("write_pause_ms", Reply::Int(write_pause.0)),
+        ])
     }
 }
 
