@@ -34,46 +34,61 @@ impl Node {
     /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
     #[inline(always)]
     pub(crate) fn flush_append_only_file(&mut self, ctx: &mut Ctx<'_>) {
-        match (self.config.appendonly, self.keys.has_journal()) {
-            (false, false) => {}
-            (false, true) => self.keys.end_journal(),
-            (true, false) => {
-                self.mark_synced(ctx.now);
-                self.server.storage.fsynced_offset = self.replication.history.offset;
+        // The journal records the unsynced writes, so it is only needed while the file is enabled.
+        if !self.config.appendonly {
+            if self.keys.has_journal() {
+                self.keys.end_journal();
             }
-            (true, true) if self.keys.is_changed() => self.sync_if_due(ctx),
-            (true, true) => {}
+            return;
+        }
+
+        if !self.keys.has_journal() {
+            // The file has just been enabled, or the keys have just been loaded.
+            self.mark_synced(ctx.now);
+            self.server.storage.fsynced_offset = self.replication.history.offset;
+        } else if self.keys.is_changed() {
+            self.sync_if_due(ctx);
         }
     }
 
     /// Returns the replication offset up to which the append-only file is synced, for WAITAOF.
     pub(crate) fn fsynced_offset(&self) -> Option<u64> {
+        if !self.config.appendonly || !self.keys.has_journal() {
+            return None;
+        }
+
         // Without unsynced writes, the file also covers the pings in the stream since the fsync.
-        let is_current = !self.keys.is_changed() && self.config.append_fsync != AppendFsync::No;
-        (self.config.appendonly && self.keys.has_journal()).then_some(match is_current {
-            true => self.replication.history.offset,
-            false => self.server.storage.fsynced_offset,
-        })
+        if !self.keys.is_changed() && self.config.append_fsync != AppendFsync::No {
+            Some(self.replication.history.offset)
+        } else {
+            Some(self.server.storage.fsynced_offset)
+        }
     }
 
+    /// Applies the `appendfsync` policy to a file that has unsynced writes.
     fn sync_if_due(&mut self, ctx: &mut Ctx<'_>) {
-        let syncs = &mut self.server.storage.syncs;
         let now = ctx.now;
-        syncs.dirty_since.get_or_insert(now);
+        let sync_state = &mut self.server.storage.syncs;
+        sync_state.dirty_since.get_or_insert(now);
+
         let policy = self.config.append_fsync;
-        let wants_sync = match policy {
+        let calls_fsync = match policy {
             AppendFsync::Always => self.keys.take_touched(),
-            AppendFsync::EverySecond => now.secs() > syncs.last,
+            AppendFsync::EverySecond => now.secs() > sync_state.last,
             AppendFsync::No => false,
         };
-        if wants_sync && policy == AppendFsync::Always {
-            ctx.out.effects.push(Effect::SyncKeys);
-        }
-        if syncs.is_written_back(now) || (wants_sync && self.process.disk_syncs) {
-            self.mark_synced(now);
-        }
-        if wants_sync {
+        if calls_fsync {
             self.server.storage.fsynced_offset = self.replication.history.offset;
+            // Only `always` makes the replies wait for the fsync.
+            if policy == AppendFsync::Always {
+                ctx.out.effects.push(Effect::SyncKeys);
+            }
+        }
+
+        // The writes become durable through the kernel's writeback, or through an fsync that the
+        // disk honours.
+        if sync_state.is_written_back(now) || (calls_fsync && self.process.disk_syncs) {
+            self.mark_synced(now);
         }
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::loading::key_delay;
-use crate::persistence::storage::dump_is_done;
+use crate::persistence::storage::dump_summary;
 use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::{ByRelease, Since};
@@ -101,20 +101,20 @@ impl Node {
         self.fork_with(ctx, ChildTask::Slots, dump)
     }
 
+    /// Forks a child that writes `dump`. Returns its PID and its startup time.
     fn fork_with(&mut self, ctx: &mut Ctx<'_>, task: ChildTask, dump: Arc<Dump>) -> (u32, Span) {
-        let (low, high) = match task {
-            ChildTask::Save | ChildTask::Stream | ChildTask::Slots => SAVE_BASE,
-            ChildTask::Rewrite => REWRITE_BASE,
-        };
-        let base = self.process.loop_draws.span(low, high);
-        let written = dump::handling_time(dump.bytes());
-        let runs =
-            base + written + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
+        let is_rewrite = task == ChildTask::Rewrite;
+        let (min_startup, max_startup) = if is_rewrite { REWRITE_BASE } else { SAVE_BASE };
+        let startup_time = self.process.loop_draws.span(min_startup, max_startup);
+        let write_time = dump::handling_time(dump.bytes())
+            + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
+
         self.server.stats.forks += 1;
         self.process.forks += 1;
         let pid = self.process.pid + self.process.forks;
+
         let storage = &mut self.server.storage;
-        if task == ChildTask::Rewrite {
+        if is_rewrite {
             storage.append_only_size.begin_rewrite(&dump, self.replication.history.offset);
         }
         storage.child = Some(Child {
@@ -122,18 +122,19 @@ impl Node {
             task,
             started: ctx.now.secs(),
             dirty_at_start: storage.dirty,
-            dump: (task != ChildTask::Rewrite).then_some(dump),
+            dump: if is_rewrite { None } else { Some(dump) },
             end: None,
         });
+
         match task {
             ChildTask::Save | ChildTask::Rewrite => {
-                ctx.out.effects.push(Effect::Fork { pid, runs })
+                ctx.out.effects.push(Effect::Fork { pid, runs: startup_time + write_time });
             }
-            ChildTask::Stream => self.begin_stream(ctx, base),
+            ChildTask::Stream => self.begin_stream(ctx, startup_time),
             // The slot migration schedules the child's output itself.
             ChildTask::Slots => {}
         }
-        (pid, base)
+        (pid, startup_time)
     }
 
     /// Forks a child that streams the dataset to replicas in the given format.
@@ -143,6 +144,8 @@ impl Node {
         let (pid, _) = self.fork_with(ctx, ChildTask::Stream, Arc::new(dump));
         let target = STREAM_TARGET.get(self.config.version.release());
         notice!(self, ctx, "Background RDB transfer started by pid {pid}{target}");
+
+        // An older format may have no encoding for some of the keys.
         if format != self.config.rdb_format() && !format.can_store(&self.keys) {
             let text = format!("Can't store key (db 0) in RDB version {}", format.version);
             self.child_log(ctx, pid, &text);
@@ -157,7 +160,7 @@ impl Node {
         if let Some(dump) = &child.dump
             && LOGS_DUMP_SUMMARY.is_in(self.config.version.release())
         {
-            self.child_log(ctx, pid, &dump_is_done(dump));
+            self.child_log(ctx, pid, &dump_summary(dump));
         }
         self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
         ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
@@ -213,10 +216,13 @@ impl Node {
 
     /// Handles a child's exit by committing its file and writing its final log lines.
     pub(crate) fn child_exit(&mut self, ctx: &mut Ctx<'_>, pid: u32) {
-        let child = self.server.storage.child.as_mut();
-        let runs = |child: &&mut Child| child.pid == pid && child.end.is_none();
-        let Some(child) = child.filter(runs) else { return };
+        // Ignore the scheduled exit of a child that has been killed in the meantime.
+        let Some(child) = &mut self.server.storage.child else { return };
+        if child.pid != pid || !child.is_running() {
+            return;
+        }
         child.end = Some(ChildEnd::Done);
+
         match child.task {
             ChildTask::Save => {
                 self.server.storage.file.clone_from(&child.dump);
@@ -250,8 +256,10 @@ impl Node {
 
     /// Reaps a child that has exited, and starts any save that was waiting for it.
     pub(crate) fn reap_child(&mut self, ctx: &mut Ctx<'_>) {
-        let ended = |child: &mut Child| child.end.is_some();
-        let Some(child) = self.server.storage.child.take_if(ended) else { return };
+        let Some(child) = self.server.storage.child.take_if(|child| !child.is_running()) else {
+            return;
+        };
+
         match child.task {
             ChildTask::Save => self.save_ended(ctx, child),
             ChildTask::Stream => self.stream_ended(ctx, &child),
@@ -270,6 +278,8 @@ impl Node {
             self.drop_replicas_without_dump(ctx);
             return;
         }
+
+        // The changes since the fork are not in the file.
         storage.dirty = storage.dirty.saturating_sub(child.dirty_at_start);
         storage.last_save = now;
         notice!(self, ctx, "Background saving terminated with success");
@@ -312,8 +322,8 @@ impl Node {
 
     /// Kills and reaps the AOF rewrite child, if there is one.
     pub(crate) fn kill_rewrite(&mut self, ctx: &mut Ctx<'_>) {
-        let rewrites = |child: &mut Child| child.task == ChildTask::Rewrite;
-        if let Some(child) = self.server.storage.child.take_if(rewrites) {
+        let killed = self.server.storage.child.take_if(|child| child.task == ChildTask::Rewrite);
+        if let Some(child) = killed {
             notice!(self, ctx, "Killing running AOF rewrite child: {}", child.pid);
         }
     }
@@ -321,11 +331,12 @@ impl Node {
     /// Kills a running `BGSAVE`, because the dataset being saved is about to be replaced with the
     /// master's dataset (A.9).
     pub(crate) fn kill_save_before_load(&mut self, ctx: &mut Ctx<'_>) {
-        let child = self.server.storage.child.as_ref();
-        let Some(pid) = child.filter(|child| child.task == ChildTask::Save).map(|child| child.pid)
-        else {
+        let Some(child) = &self.server.storage.child else { return };
+        if child.task != ChildTask::Save {
             return;
-        };
+        }
+
+        let pid = child.pid;
         notice!(
             self,
             ctx,

@@ -30,15 +30,15 @@ const POLL_INTERVAL: Span = Span::millis(100);
 pub struct Loading {
     dump: Arc<Dump>,
     /// The number of parts loaded so far.
-    done: usize,
+    parts_loaded: usize,
     /// The remainder of the host's extra load time, which passes before the first part.
     delay: Span,
     source: LoadSource,
     purpose: LoadPurpose,
     /// True if the transfer ends with an EOF mark, so that its length is not known in advance.
-    marked: bool,
+    has_eof_mark: bool,
     /// The keys that this load replaces.
-    before: Keyspace,
+    previous_keys: Keyspace,
     started: Wall,
     /// The Unix time, in seconds, of the last keepalive newline sent to the master.
     newline_at: i64,
@@ -55,7 +55,7 @@ enum LoadSource {
         /// The number of parts received so far.
         arrived: usize,
         /// True if the connection was lost, so that no more parts will arrive.
-        cut: bool,
+        is_lost: bool,
         /// True if the process is blocked waiting for the next part.
         reading: bool,
     },
@@ -87,8 +87,8 @@ impl Loading {
         if let LoadPurpose::Synchronize { link, .. } = &mut self.purpose {
             *link = LinkId::ENDED;
         }
-        if let LoadSource::Connection { cut, .. } = &mut self.source {
-            *cut = true;
+        if let LoadSource::Connection { is_lost, .. } = &mut self.source {
+            *is_lost = true;
         }
     }
 
@@ -99,29 +99,35 @@ impl Loading {
 
     /// Returns the number of bytes and keys loaded so far.
     fn progress(&self) -> DumpOffset {
-        self.dump.part_begins(self.done)
+        self.dump.part_begins(self.parts_loaded)
     }
 
     /// Returns the `loading_*` lines of `INFO persistence`.
     pub(crate) fn info(&self, now: i64) -> String {
         let loaded = self.progress().bytes;
-        let total = if self.marked { 0 } else { self.dump.bytes() };
+        let total = if self.has_eof_mark { 0 } else { self.dump.bytes() };
+
         // The size of a streamed RDB is unknown, so Redis estimates it from the master's memory
-        // use.
-        let (share, rest) = match total {
-            0 if loaded >= MEMORY_WHEN_CREATED => ("99.99".to_owned(), 1),
-            0 => (percentage(loaded, MEMORY_WHEN_CREATED), MEMORY_WHEN_CREATED - loaded),
-            _ => (percentage(loaded, total), total - loaded),
+        // use. If the estimate proves too low, the load is reported as almost complete.
+        let (percent, remaining) = if total > 0 {
+            (percentage(loaded, total), total - loaded)
+        } else if loaded < MEMORY_WHEN_CREATED {
+            (percentage(loaded, MEMORY_WHEN_CREATED), MEMORY_WHEN_CREATED - loaded)
+        } else {
+            ("99.99".to_owned(), 1)
         };
-        let eta = match now - self.started.secs() {
-            0 => 1,
-            elapsed => elapsed * rest as i64 / (loaded as i64 + 1),
-        };
+
+        let started = self.started.secs();
+        let elapsed = now - started;
+        let eta = if elapsed == 0 { 1 } else { elapsed * remaining as i64 / (loaded as i64 + 1) };
+
         format!(
-            "loading_start_time:{}\r\nloading_total_bytes:{total}\r\n\
-             loading_rdb_used_mem:{MEMORY_WHEN_CREATED}\r\nloading_loaded_bytes:{loaded}\r\n\
-             loading_loaded_perc:{share}\r\nloading_eta_seconds:{eta}\r\n",
-            self.started.secs(),
+            "loading_start_time:{started}\r\n\
+             loading_total_bytes:{total}\r\n\
+             loading_rdb_used_mem:{MEMORY_WHEN_CREATED}\r\n\
+             loading_loaded_bytes:{loaded}\r\n\
+             loading_loaded_perc:{percent}\r\n\
+             loading_eta_seconds:{eta}\r\n"
         )
     }
 
@@ -130,7 +136,7 @@ impl Loading {
     pub(crate) fn keys_on_disk(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
-            LoadPurpose::Synchronize { .. } => &self.before,
+            LoadPurpose::Synchronize { .. } => &self.previous_keys,
         }
     }
 
@@ -139,7 +145,7 @@ impl Loading {
     pub(crate) fn into_surviving_keys(self) -> Keyspace {
         match self.purpose {
             LoadPurpose::Start => Arc::unwrap_or_clone(self.dump).keys,
-            LoadPurpose::Synchronize { .. } => self.before,
+            LoadPurpose::Synchronize { .. } => self.previous_keys,
         }
     }
 }
@@ -177,21 +183,23 @@ impl Node {
 
     /// Starts loading the master's dataset in place of the current keys (A.9). For a diskless load,
     /// `arrived` is the number of parts received so far. Pass `None` to load from a file.
-    pub(crate) fn load_for_master(
+    pub(crate) fn begin_resync_load(
         &mut self,
         ctx: &mut Ctx<'_>,
-        (link, goal): (LinkId, Position),
+        link: LinkId,
+        goal: Position,
         dump: Arc<Dump>,
         arrived: Option<usize>,
     ) {
         let source = match arrived {
-            Some(arrived) => LoadSource::Connection { arrived, cut: false, reading: false },
+            Some(arrived) => LoadSource::Connection { arrived, is_lost: false, reading: false },
             None => LoadSource::File,
         };
         self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
     }
 
+    /// Sets the current keys aside and starts loading `dump` in their place.
     fn begin_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -202,26 +210,31 @@ impl Node {
         // The loaded keys replace the current keys, so only the difference in size needs to be
         // reserved.
         let growth = dump.keys.footprint().saturating_sub(self.keys.footprint());
-        if !self.reserve_or_die(ctx, growth) {
+        let is_alive = self.reserve_or_die(ctx, growth);
+        if !is_alive {
             return;
         }
+
         self.touch_watched_keys();
-        let present = std::mem::take(&mut self.keys);
-        // If this interrupts another load, the partially loaded keys are discarded.
-        let mut before = self.loading.take().map_or(present, |cut_short| cut_short.before);
+        let mut previous_keys = std::mem::take(&mut self.keys);
+        if let Some(interrupted) = self.loading.take() {
+            // The partially loaded keys of an interrupted load are discarded.
+            previous_keys = interrupted.previous_keys;
+        }
         if self.process.disk_syncs {
             // Redis syncs and closes the append-only file for the duration of the load.
-            before.end_journal();
+            previous_keys.end_journal();
         }
-        let is_instant = purpose != LoadPurpose::Start && dump.keys.total_len() == 0;
+
+        let is_empty_resync = purpose != LoadPurpose::Start && dump.keys.total_len() == 0;
         self.loading = Some(Loading {
             dump,
-            done: 0,
-            delay: if is_instant { Span::ZERO } else { self.process.host.load_time },
+            parts_loaded: 0,
+            delay: if is_empty_resync { Span::ZERO } else { self.process.host.load_time },
             source,
             purpose,
-            marked: self.replication.upstream.is_marked_transfer(),
-            before,
+            has_eof_mark: self.replication.upstream.is_marked_transfer(),
+            previous_keys,
             started: ctx.now,
             newline_at: 0,
             unread: Vec::new(),
@@ -231,43 +244,61 @@ impl Node {
 
     /// Loads the next part of the dataset, or waits for it to arrive.
     fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
-        let delay = self.config.key_load_delay;
-        let limit = Span::secs(self.config.repl_timeout.unsigned_abs());
         let Some(loading) = &mut self.loading else { return };
+
+        // The host's extra load time passes first, in slices between which events are handled.
         if loading.delay > Span::ZERO {
-            let takes = loading.delay.min(POLL_INTERVAL);
-            loading.delay = Span(loading.delay.0 - takes.0);
-            return ctx.out.effects.push(Effect::LoadFor(takes));
-        }
-        let part = loading.done;
-        let mut takes = key_delay(loading.dump.part(part).keys, delay);
-        match &mut loading.source {
-            LoadSource::File => {
-                takes = takes + dump::handling_time(loading.dump.part(part).bytes);
-            }
-            LoadSource::Connection { arrived, .. } if *arrived > part => {}
-            LoadSource::Connection { cut: true, .. } => return self.abort_loading(ctx),
-            LoadSource::Connection { reading, .. } => {
-                *reading = true;
-                if let LoadPurpose::Synchronize { link, .. } = loading.purpose {
-                    ctx.out.effects.push(Effect::ReadFrom(link, limit));
-                }
-                return;
-            }
-        }
-        loading.done += 1;
-        if !loading.dump.is_last(part) {
-            let (from, keys) = (loading.dump.part_begins(part).keys, loading.dump.part(part).keys);
-            self.keys.load_part(&loading.dump.keys, from, keys);
-            ctx.out.effects.push(Effect::LoadFor(takes));
+            let slice = loading.delay.min(POLL_INTERVAL);
+            loading.delay = Span(loading.delay.0 - slice.0);
+            ctx.out.effects.push(Effect::LoadFor(slice));
             return;
         }
-        if takes < MIN_SCHEDULED_DURATION {
-            takes = Span::ZERO;
-        } else {
-            ctx.out.effects.push(Effect::Sleep(takes));
+
+        // A diskless load that has used up the received parts blocks on the socket.
+        if let LoadSource::Connection { arrived, is_lost, reading } = &mut loading.source
+            && *arrived <= loading.parts_loaded
+        {
+            if *is_lost {
+                self.abort_loading(ctx);
+                return;
+            }
+            *reading = true;
+            if let LoadPurpose::Synchronize { link, .. } = loading.purpose {
+                let timeout = Span::secs(self.config.repl_timeout.unsigned_abs());
+                ctx.out.effects.push(Effect::ReadFrom(link, timeout));
+            }
+            return;
         }
-        self.finish_loading(ctx, takes);
+
+        self.load_available_part(ctx);
+    }
+
+    /// Loads the next part, and blocks the process for the time that this takes.
+    fn load_available_part(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(loading) = &mut self.loading else { return };
+        let part = loading.parts_loaded;
+        loading.parts_loaded += 1;
+
+        let size = loading.dump.part(part);
+        let mut duration = key_delay(size.keys, self.config.key_load_delay);
+        if loading.source == LoadSource::File {
+            duration = duration + dump::handling_time(size.bytes);
+        }
+
+        if !loading.dump.is_last(part) {
+            let first_key = loading.dump.part_begins(part).keys;
+            self.keys.load_part(&loading.dump.keys, first_key, size.keys);
+            ctx.out.effects.push(Effect::LoadFor(duration));
+            return;
+        }
+
+        // The keys of the last part are not added here, because `finish_loading` installs them all.
+        if duration < MIN_SCHEDULED_DURATION {
+            self.finish_loading(ctx, Span::ZERO);
+        } else {
+            ctx.out.effects.push(Effect::Sleep(duration));
+            self.finish_loading(ctx, duration);
+        }
     }
 
     /// Resumes loading after pending events have been processed.
@@ -279,11 +310,11 @@ impl Node {
 
     /// Treats a read timeout during a diskless load as a lost connection.
     pub(crate) fn read_timeout(&mut self, ctx: &mut Ctx<'_>) {
-        if let Some(Loading { source: LoadSource::Connection { reading, cut, .. }, .. }) =
-            &mut self.loading
-            && *reading
-        {
-            (*reading, *cut) = (false, true);
+        let Some(loading) = &mut self.loading else { return };
+        let LoadSource::Connection { reading, is_lost, .. } = &mut loading.source else { return };
+        if *reading {
+            *reading = false;
+            *is_lost = true;
             self.load_next_part(ctx);
         }
     }
@@ -303,27 +334,19 @@ impl Node {
 
     /// Handles a message that the master sends during a load. If the message is the next part of
     /// the dataset, it is consumed. Any other message is deferred.
-    ///
-    /// Returns the message unchanged if the node is not loading from `link`.
-    pub(crate) fn keep_while_loading(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        link: LinkId,
-        message: ReplMessage,
-    ) -> Option<ReplMessage> {
-        let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link)) else {
-            return Some(message);
-        };
+    pub(crate) fn receive_while_loading(&mut self, ctx: &mut Ctx<'_>, message: ReplMessage) {
+        let Some(loading) = &mut self.loading else { return };
+
         match (&mut loading.source, message) {
             (LoadSource::Connection { arrived, reading, .. }, ReplMessage::DumpPart(_, part)) => {
                 *arrived = part + 1;
-                if std::mem::take(reading) {
+                if *reading {
+                    *reading = false;
                     self.load_next_part(ctx);
                 }
             }
             (_, message) => loading.unread.push(Unread::Message(message)),
         }
-        None
     }
 
     pub(crate) fn is_loading_from(&self, link: LinkId) -> bool {
@@ -331,7 +354,7 @@ impl Node {
     }
 
     /// Handles the loss of the connection to the master during a load.
-    pub(crate) fn cut_while_loading(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
+    pub(crate) fn lost_while_loading(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
         let Some(loading) = &mut self.loading else { return };
         loading.disconnect();
         loading.unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
@@ -349,30 +372,38 @@ impl Node {
         }
     }
 
-    fn finish_loading(&mut self, ctx: &mut Ctx<'_>, took: Span) {
+    /// Installs the loaded keys, and continues the startup or the full resync.
+    fn finish_loading(&mut self, ctx: &mut Ctx<'_>, last_part_time: Span) {
         let Some(loading) = self.loading.take() else { return };
-        self.keys = match (loading.purpose, self.config.appendonly) {
+
+        if loading.is_at_start() && self.config.appendonly {
             // An append-only file is loaded by replaying its commands.
-            (LoadPurpose::Start, true) => loading.dump.keys.replayed(),
-            _ => loading.dump.keys.loaded(),
-        };
-        let is_file = !(loading.is_at_start() && self.config.appendonly);
-        if is_file && LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
-            let keys = self.keys.total_len();
-            notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, keys expired: 0.");
+            self.keys = loading.dump.keys.replayed();
+        } else {
+            self.keys = loading.dump.keys.loaded();
+            if LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
+                let keys = self.keys.total_len();
+                notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, keys expired: 0.");
+            }
         }
+
         match loading.purpose {
             LoadPurpose::Start => {
-                let in_all = Span::micros(ctx.now.0 - loading.started.0) + took;
-                self.loaded_at_start(ctx, &loading.dump, in_all);
+                let total_time = Span::micros(ctx.now.0 - loading.started.0) + last_part_time;
+                self.loaded_at_start(ctx, &loading.dump, total_time);
             }
             LoadPurpose::Synchronize { link, goal } => {
-                ctx.out.keys.replaced(DropCause::FullResync, || loading.before);
-                if self.replication.upstream.link() == Some(link) {
+                ctx.out.keys.replaced(DropCause::FullResync, || loading.previous_keys);
+                let has_same_master = self.replication.upstream.link() == Some(link);
+                if has_same_master {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
-                let file = (loading.source == LoadSource::File).then_some(&*loading.dump);
-                self.synchronized(ctx, (link, goal), file);
+
+                let file = match loading.source {
+                    LoadSource::File => Some(loading.dump.as_ref()),
+                    LoadSource::Connection { .. } => None,
+                };
+                self.finish_full_resync(ctx, link, goal, file);
                 self.process_deferred(ctx, link, loading.unread);
             }
         }
@@ -381,28 +412,31 @@ impl Node {
     /// Aborts a diskless load whose connection was lost.
     fn abort_loading(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = self.loading.take() else { return };
+
         let offset = loading.progress().bytes;
-        for text in [
-            "Short read or OOM loading DB. Unrecoverable error, aborting now.".to_owned(),
-            format!(
-                "Internal error in RDB reading offset {offset}, function at rdb.c:2626 -> Unexpected \
-                 EOF reading RDB file. Failure loading rdb format from socket, assuming connection \
-                 error, resuming operation."
-            ),
-            "Failed trying to load the MASTER synchronization DB from socket".to_owned(),
-        ] {
-            warning!(self, ctx, "{text}");
-        }
+        warning!(self, ctx, "Short read or OOM loading DB. Unrecoverable error, aborting now.");
+        warning!(
+            self,
+            ctx,
+            "Internal error in RDB reading offset {offset}, function at rdb.c:2626 -> Unexpected \
+             EOF reading RDB file. Failure loading rdb format from socket, assuming connection \
+             error, resuming operation."
+        );
+        warning!(self, ctx, "Failed trying to load the MASTER synchronization DB from socket");
+
+        // Reconnect, unless the node was reconfigured during the load.
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose
             && self.replication.upstream.link() == Some(link)
         {
             self.retry_upstream(ctx);
         }
+
+        // Discard the partially loaded keys. Only `swapdb` brings the previous ones back.
         self.empty_keys();
         if self.config.repl_diskless_load == DisklessLoad::SwapDb {
-            self.keys = loading.before;
+            self.keys = loading.previous_keys;
         } else {
-            ctx.out.keys.replaced(DropCause::FailedResync, || loading.before);
+            ctx.out.keys.replaced(DropCause::FailedResync, || loading.previous_keys);
         }
     }
 
@@ -412,8 +446,8 @@ impl Node {
         link: LinkId,
         unread: Vec<Unread>,
     ) {
-        for what in unread {
-            match what {
+        for event in unread {
+            match event {
                 Unread::Message(message) => self.upstream_message(ctx, link, message),
                 Unread::Lost(end, loss) => self.upstream_lost(ctx, end, loss),
             }
@@ -424,7 +458,7 @@ impl Node {
 impl Loading {
     /// Returns the dataset being loaded and the keys that it replaces.
     pub(crate) fn data(&self) -> (&Arc<Dump>, &Keyspace) {
-        (&self.dump, &self.before)
+        (&self.dump, &self.previous_keys)
     }
 }
 

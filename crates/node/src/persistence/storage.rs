@@ -74,8 +74,9 @@ pub(crate) const CLEANING: &str =
     "Cleaning slot migration log in anticipation of a load operation.";
 
 /// Returns the summary that Redis 8.4 and later log after writing an RDB.
-pub(crate) fn dump_is_done(dump: &Dump) -> String {
-    let (keys, bytes) = (dump.keys.total_len(), dump.bytes());
+pub(crate) fn dump_summary(dump: &Dump) -> String {
+    let keys = dump.keys.total_len();
+    let bytes = dump.bytes();
     format!("BGSAVE done, {keys} keys saved, 0 keys skipped, {bytes} bytes written.")
 }
 
@@ -132,9 +133,10 @@ impl Node {
 
     /// Exits at startup because the file on disk is unreadable. The file is left unchanged.
     fn refuse_dataset(&mut self, ctx: &mut Ctx<'_>, found: Keyspace, error: LoadError) {
-        let line = match self.config.appendonly {
-            true => "Error reading the RDB base file of the AOF, AOF loading aborted",
-            false => FATAL_LOAD_ERROR.get(self.config.version.release()),
+        let line = if self.config.appendonly {
+            "Error reading the RDB base file of the AOF, AOF loading aborted"
+        } else {
+            FATAL_LOAD_ERROR.get(self.config.version.release())
         };
         warning!(self, ctx, "{error}");
         warning!(self, ctx, "{line}");
@@ -144,45 +146,64 @@ impl Node {
 
     /// Loads the keys found on disk, before the node serves any client (§13.3.11).
     pub(crate) fn load_dataset(&mut self, ctx: &mut Ctx<'_>) {
-        let now = ctx.now.secs();
-        self.server.storage.last_save = now;
-        let is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
-        // Older releases do not look into the directory that holds a multi-part file.
-        let ignored = self.process.disk.keys.take_if(|keys| keys.is_multi_part && !is_multi_part);
+        self.server.storage.last_save = ctx.now.secs();
+
+        // Older releases do not look into the directory that holds a multi-part append-only file.
+        let uses_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
+        let ignored = self.process.disk.keys.take_if(|keys| keys.is_multi_part && !uses_multi_part);
         if let Some(ignored) = ignored {
             ctx.out.keys.replaced(DropCause::FileIgnored, || ignored);
         }
-        let Some(found) = self.process.disk.keys.take() else {
+
+        let Some(keys) = self.process.disk.keys.take() else {
             // A multi-part file starts with a base, even if there are no keys.
-            self.server.storage.aof_base = self.config.aof_base_format().filter(|_| is_multi_part);
-            return self.serve(ctx);
+            self.server.storage.aof_base =
+                if uses_multi_part { self.config.aof_base_format() } else { None };
+            self.serve(ctx);
+            return;
         };
-        if let Err(error) = self.check_format(&found) {
-            return self.refuse_dataset(ctx, found, error);
+        if let Err(error) = self.check_format(&keys) {
+            self.refuse_dataset(ctx, keys, error);
+            return;
         }
-        // The files do not record which shard a replica's data came from.
-        let is_known = !self.config.version.has(Rule::EmptyReplicasWait)
-            || !self.in_cluster_mode()
-            || self.bus.is_master();
-        self.replication.set_synced(is_known && !found.is_empty());
-        let dump = Arc::new(Dump::new(found));
+        self.replication.set_synced(self.trusts_data_on_disk() && !keys.is_empty());
+
+        let dump = Arc::new(Dump::new(keys));
         if self.config.appendonly {
-            self.server.storage.rewritten_at = dump.keys.saved_at;
-            self.server.storage.aof_base = dump.keys.format;
-            if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
-                // The ID is not recorded, so the offset only affects the rank in an election.
-                self.replication.history.offset = dump.keys.aof_offset;
-            }
-            self.server.storage.append_only_size = append_only::AofSize::found(&dump);
-            self.begin_append_only_file(ctx);
+            self.open_aof_at_start(ctx, &dump);
         } else {
-            if LOGS_CLEANING.is_in(self.config.version.release()) {
-                notice!(self, ctx, "{CLEANING}");
-            }
-            self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
-            self.server.storage.file = Some(Arc::clone(&dump));
+            self.open_rdb_at_start(ctx, &dump);
         }
         self.load_at_start(ctx, dump);
+    }
+
+    /// Returns true if the data on disk is assumed to belong to this node's shard. The files do not
+    /// record which shard a replica's data came from.
+    fn trusts_data_on_disk(&self) -> bool {
+        !self.config.version.has(Rule::EmptyReplicasWait)
+            || !self.in_cluster_mode()
+            || self.bus.is_master()
+    }
+
+    fn open_aof_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Dump) {
+        let storage = &mut self.server.storage;
+        storage.rewritten_at = dump.keys.saved_at;
+        storage.aof_base = dump.keys.format;
+        storage.append_only_size = append_only::AofSize::found(dump);
+
+        if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
+            // The ID is not recorded, so the offset only affects the rank in an election.
+            self.replication.history.offset = dump.keys.aof_offset;
+        }
+        self.begin_append_only_file(ctx);
+    }
+
+    fn open_rdb_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
+        if LOGS_CLEANING.is_in(self.config.version.release()) {
+            notice!(self, ctx, "{CLEANING}");
+        }
+        self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
+        self.server.storage.file = Some(Arc::clone(dump));
     }
 
     /// Logs the RDB preamble of the append-only file, which is present only after a rewrite.
@@ -200,9 +221,12 @@ impl Node {
     /// Completes startup after the dataset has been loaded.
     pub(crate) fn loaded_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, took: Span) {
         let from = if self.config.appendonly { "append only file" } else { "disk" };
-        let (seconds, millis) = (took.as_millis() / 1_000, took.as_millis() % 1_000);
+        let seconds = took.as_millis() / 1_000;
+        let millis = took.as_millis() % 1_000;
         notice!(self, ctx, "DB loaded from {from}: {seconds}.{millis:03} seconds");
-        if !self.config.appendonly {
+
+        let is_rdb = !self.config.appendonly;
+        if is_rdb {
             if let Some(position) = dump.keys.position {
                 self.resume_replication(ctx, position);
             }
@@ -393,29 +417,38 @@ impl Node {
         self.in_each_database(&mut |node| node.expire_selected(ctx));
     }
 
+    /// Deletes the expired hash fields and keys of the selected database.
     fn expire_selected(&mut self, ctx: &mut Ctx<'_>) {
-        let now = ctx.now.millis();
-        let expiring = self.keys.expiring();
-        if self.server.active_expire && self.keys.has_expired_fields(now) && self.is_master() {
-            self.expire_fields(ctx);
-        }
-        if !self.server.active_expire
-            || (expiring == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0)
-            // Use the cluster role, because a replica that has just started does not have a master
-            // configured yet.
-            || !self.is_master()
-            || self.clients.is_paused(now)
-        {
+        if !self.server.active_expire {
             return;
         }
-        let dead = self.expired_keys(now);
-        self.server.stats.note_stale(dead.len(), expiring);
-        for key in dead {
+        let now = ctx.now.millis();
+        let keys_with_ttl = self.keys.expiring();
+
+        if self.keys.has_expired_fields(now) && self.is_master() {
+            self.expire_fields(ctx);
+        }
+
+        // After the last TTL is gone, the cycle continues until its statistics have reached zero.
+        if keys_with_ttl == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0 {
+            return;
+        }
+        // Use the cluster role, because a replica that has just started does not have a master
+        // configured yet.
+        if !self.is_master() || self.clients.is_paused(now) {
+            return;
+        }
+
+        let expired = self.expired_keys(now);
+        self.server.stats.note_stale(expired.len(), keys_with_ttl);
+        for key in expired {
             self.expire(ctx, &key);
         }
-        let mean = self.keys.mean_deadline().map_or(0, |mean| (mean - now).0.max(0));
+
+        // The mean TTL is only tracked for database 0.
         if self.keys.selected() == 0 {
-            self.server.storage.mean_ttl = mean;
+            self.server.storage.mean_ttl =
+                self.keys.mean_deadline().map_or(0, |deadline| (deadline - now).0.max(0));
         }
     }
 
@@ -423,7 +456,7 @@ impl Node {
     pub(crate) fn save_final_snapshot(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
         if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
-            let text = dump_is_done(&self.dump(ctx));
+            let text = dump_summary(&self.dump(ctx));
             notice!(self, ctx, "{text}");
         }
         notice!(self, ctx, "DB saved on disk");
@@ -437,7 +470,8 @@ impl Node {
     /// Deletes the RDB file of a full resync if `rdb-del-sync-files` applies. `purpose` is the part
     /// of the log line that describes the file.
     pub(crate) fn delete_sync_file(&mut self, ctx: &mut Ctx<'_>, purpose: &str) {
-        if self.config.deletes_sync_files() && self.server.storage.file.take().is_some() {
+        if self.config.deletes_sync_files() && self.server.storage.file.is_some() {
+            self.server.storage.file = None;
             notice!(self, ctx, "Removing the RDB file {purpose}");
         }
     }
@@ -445,32 +479,39 @@ impl Node {
     /// Returns the keys left on disk after the process terminates. The result depends on how it
     /// terminated.
     #[must_use]
-    pub fn surviving_keys(mut self, death: Death) -> Option<Keyspace> {
+    pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
         if self.process.disk.keys.is_some() {
             // The process died before it loaded the keys.
             return self.process.disk.keys;
         }
         if self.config.appendonly {
-            let copied_in = self.written_in();
-            let written = match self.loading.take() {
-                Some(loading) => loading.into_surviving_keys(),
-                None => std::mem::take(&mut self.keys),
-            };
-            let mut keys = match death {
-                Death::PowerFailure(now) if !self.server.storage.syncs.is_written_back(now) => {
-                    written.rolled_back()
-                }
-                _ => written,
-            };
-            keys.end_journal();
-            keys.position = None;
-            self.label_append_only_file(&mut keys, copied_in);
-            return Some(keys);
+            return Some(self.surviving_aof_keys(death));
         }
         if death == Death::Shutdown && self.server.storage.save_at_exit {
             return Some(self.keys);
         }
         self.server.storage.file.map(|file| Arc::unwrap_or_clone(file).keys)
+    }
+
+    /// Returns the keys left in the append-only file after the process terminates.
+    fn surviving_aof_keys(mut self, death: Death) -> Keyspace {
+        let replication_id = self.aof_replication_id();
+        let mut keys = match self.loading.take() {
+            Some(loading) => loading.into_surviving_keys(),
+            None => std::mem::take(&mut self.keys),
+        };
+
+        // A power failure loses the writes that have not reached the disk.
+        if let Death::PowerFailure(now) = death
+            && !self.server.storage.syncs.is_written_back(now)
+        {
+            keys = keys.rolled_back();
+        }
+
+        keys.end_journal();
+        keys.position = None;
+        self.label_append_only_file(&mut keys, replication_id);
+        keys
     }
 
     /// Returns this process's copy of the data. During startup, that is the file on disk. During a
@@ -486,24 +527,21 @@ impl Node {
     /// Returns the keys that are currently on disk, as a backup would capture them.
     #[must_use]
     pub fn keys_on_disk(&self) -> Option<Keyspace> {
-        let storage = &self.server.storage;
-        if self.process.disk.keys.is_some() {
-            return self.process.disk.keys.clone();
+        if let Some(unloaded) = &self.process.disk.keys {
+            return Some(unloaded.clone());
         }
-        match self.config.appendonly {
-            true => {
-                let written = self.loading.as_ref().map_or(&self.keys, Loading::keys_on_disk);
-                let mut keys = written.without_journal();
-                self.label_append_only_file(&mut keys, self.written_in());
-                Some(keys)
-            }
-            false => storage.file.as_ref().map(|file| file.keys.clone()),
+        if !self.config.appendonly {
+            return self.server.storage.file.as_ref().map(|file| file.keys.clone());
         }
+
+        let mut keys = self.dataset().without_journal();
+        self.label_append_only_file(&mut keys, self.aof_replication_id());
+        Some(keys)
     }
 
     /// Returns the replication ID associated with the append-only file. After loading, this is the
     /// node's current replication ID.
-    fn written_in(&self) -> Option<ReplicationId> {
+    fn aof_replication_id(&self) -> Option<ReplicationId> {
         let at_start = self.loading.as_ref().filter(|loading| loading.is_at_start());
         match at_start {
             Some(loading) => loading.keys_on_disk().copied_in,

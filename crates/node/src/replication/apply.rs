@@ -1,7 +1,7 @@
 //! Connects replication to the rest of the node: input dispatch, clients and persistence.
 
 use crate::Node;
-use crate::clients::client::{Client, Pause};
+use crate::clients::client::Pause;
 use crate::clients::command::{Spec, redirect_blocked_clients};
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
@@ -25,10 +25,14 @@ impl Node {
                 self.replica_gone(ctx, end.id);
             }
             Input::ReplAccepted(end) => self.replica_accepted(ctx, end),
-            Input::ReplMessage(end, message) => match end.id.is_opener() {
-                true => self.upstream_message(ctx, end.id, message),
-                false => self.replica_message(ctx, end.id, message),
-            },
+            Input::ReplMessage(end, message) => {
+                // A replication link is always opened by the replica.
+                if end.id.is_opener() {
+                    self.upstream_message(ctx, end.id, message);
+                } else {
+                    self.replica_message(ctx, end.id, message);
+                }
+            }
             Input::TransferDone(number) => self.transfer_done(ctx, number),
             Input::ChildExit(pid) => self.child_exit(ctx, pid),
             _ => {}
@@ -38,29 +42,30 @@ impl Node {
     /// Logs a client disconnection for a lost link, if Redis counts that link as a client.
     fn log_link_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
-        let is_client = match link.is_opener() {
-            true => {
-                replication.upstream.link() == Some(link) && replication.upstream.is_connected()
-            }
-            false => replication.callers.contains_key(&link) || replication.replica(link).is_some(),
+        let is_client = if link.is_opener() {
+            // The master counts as a client only once the sync is complete.
+            replication.upstream.link() == Some(link) && replication.upstream.is_connected()
+        } else {
+            replication.callers.contains_key(&link) || replication.replica(link).is_some()
         };
         if !is_client {
             return;
         }
-        match loss {
-            LinkLoss::Reset => {
-                let why = loss_text(loss);
-                self.log(ctx, Level::Verbose, format_args!("Reading from client: {why}"));
-            }
-            _ => self.log(ctx, Level::Verbose, format_args!("Client closed connection")),
+
+        if loss == LinkLoss::Reset {
+            let error = loss_text(loss);
+            self.log(ctx, Level::Verbose, format_args!("Reading from client: {error}"));
+        } else {
+            self.log(ctx, Level::Verbose, format_args!("Client closed connection"));
         }
     }
 
     /// Resumes processing a replication link that was blocked by a client pause.
     pub(crate) fn resume_replication_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        match self.replication.upstream.link() == Some(link) {
-            true => self.resume_stream(ctx, link),
-            false => self.process_pending_replica(ctx, link),
+        if self.replication.upstream.link() == Some(link) {
+            self.resume_stream(ctx, link);
+        } else {
+            self.process_pending_replica(ctx, link);
         }
     }
 
@@ -107,21 +112,25 @@ impl Node {
     /// Disconnects blocked clients with an `UNBLOCKED` error, except those that are only waiting
     /// for a pause to end (§11.13). In cluster mode, Valkey 9 redirects them instead.
     pub(crate) fn disconnect_blocked_clients(&mut self, ctx: &mut Ctx<'_>) {
-        if self.in_cluster_mode() && REDIRECTS_BLOCKED_CLIENTS.is_in(self.config.version.release())
-        {
+        let release = self.config.version.release();
+        if self.in_cluster_mode() && REDIRECTS_BLOCKED_CLIENTS.is_in(release) {
             let clients = self.clients.iter().map(|(link, _)| link).collect();
-            return redirect_blocked_clients(self, ctx, clients);
+            redirect_blocked_clients(self, ctx, clients);
+            return;
         }
-        for client in self.clients.waiting.clone() {
-            let waits = |client: &Client| client.block.as_ref().is_some_and(|it| !it.is_pause());
-            if !self.clients.get(client).is_some_and(waits) {
+
+        for link in self.clients.waiting.clone() {
+            let Some(client) = self.clients.get(link) else { continue };
+            let Some(block) = &client.block else { continue };
+            if block.is_pause() {
                 continue;
             }
+
             let error = "UNBLOCKED force unblock from blocking operation, instance state changed \
                          (master -> replica?)";
-            self.clients.send(ctx, client, Reply::Error(error.to_owned()), true);
-            ctx.out.effects.push(Effect::CloseClient(client));
-            self.clients.remove(client);
+            self.clients.send(ctx, link, Reply::Error(error.to_owned()), true);
+            ctx.out.effects.push(Effect::CloseClient(link));
+            self.clients.remove(link);
         }
     }
 }

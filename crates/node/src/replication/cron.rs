@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::effect::{Ctx, LinkId};
 use crate::persistence::child::ChildTask;
-use crate::replication::downstream::{Replica, ReplicaStage};
+use crate::replication::downstream::ReplicaStage;
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::rules::Since;
@@ -20,6 +20,7 @@ impl Node {
         if let Upstream::Connected { link, .. } = self.replication.upstream {
             self.acknowledge(ctx, link);
         }
+
         self.ping_replicas(ctx);
         self.keep_waiting_replicas_alive(ctx);
         self.drop_silent_replicas(ctx);
@@ -37,6 +38,7 @@ impl Node {
         if ctx.now.secs() - last_io <= self.config.repl_timeout {
             return;
         }
+
         match self.replication.upstream {
             Upstream::Connecting { .. } | Upstream::Handshake { .. } => {
                 warning!(self, ctx, "Timeout connecting to the MASTER...");
@@ -64,13 +66,15 @@ impl Node {
     /// master.
     fn ping_replicas(&mut self, ctx: &mut Ctx<'_>) {
         let period = self.config.repl_ping_replica_period;
-        let is_due = match PINGS_ONLY_AN_IDLE_STREAM.is_in(self.config.version.release()) {
-            true => self.unix_now() >= self.replication.fed_at + period,
-            false => self.replication.cron_loops % period == 0,
+        let is_due = if PINGS_ONLY_AN_IDLE_STREAM.is_in(self.config.version.release()) {
+            self.unix_now() >= self.replication.fed_at + period
+        } else {
+            self.replication.cron_loops % period == 0
         };
         if !is_due || self.replication.replicas.is_empty() {
             return;
         }
+
         let waits_for_equal_offsets =
             self.bus.manual_failover.in_progress() && self.clients_paused();
         if !waits_for_equal_offsets && self.replication.master.is_none() {
@@ -78,15 +82,19 @@ impl Node {
         }
     }
 
+    /// Sends a newline to the replicas that are waiting for an RDB, so that they do not time out.
     fn keep_waiting_replicas_alive(&self, ctx: &mut Ctx<'_>) {
-        let streams = self.server.storage.running(ChildTask::Stream).is_some();
-        let waits = |replica: &&Replica| match replica.stage {
-            // During a diskless sync, the replica is already receiving data.
-            ReplicaStage::Saving(_) => !streams,
-            stage => stage == ReplicaStage::WaitSave,
-        };
-        for replica in self.replication.replicas.iter().filter(waits) {
-            replica.send(ctx, ReplMessage::Newline);
+        let is_diskless = self.server.storage.running(ChildTask::Stream).is_some();
+        for replica in &self.replication.replicas {
+            let is_waiting = match replica.stage {
+                ReplicaStage::WaitSave => true,
+                // During a diskless sync, the replica is already receiving data.
+                ReplicaStage::Saving(_) => !is_diskless,
+                _ => false,
+            };
+            if is_waiting {
+                replica.send(ctx, ReplMessage::Newline);
+            }
         }
     }
 
@@ -124,12 +132,13 @@ impl Node {
         let ttl = self.config.repl_backlog_ttl;
         let idle = self.unix_now() - self.replication.alone_since;
         let replication = &mut self.replication;
-        let useless = replication.replicas.is_empty()
+        let is_unused = replication.replicas.is_empty()
             && replication.history.backlog.is_some()
             && replication.master.is_none();
-        if !useless || ttl == 0 || idle <= ttl {
+        if !is_unused || ttl == 0 || idle <= ttl {
             return;
         }
+
         replication.history.restart(&mut replication.draws);
         replication.history.backlog = None;
         notice!(

@@ -47,7 +47,7 @@ impl Node {
         let FinishedDownload { goal, dump, unread } = download;
         notice!(self, ctx, "Replica main thread detected RDB download completion in Bio thread");
         notice!(self, ctx, "Loading the RDB and finalizing primary-replica sync...");
-        self.load_from_master(ctx, (link, goal), dump, None);
+        self.load_from_master(ctx, link, goal, dump, None);
         self.process_deferred(ctx, link, unread);
     }
 }

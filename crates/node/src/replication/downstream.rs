@@ -17,6 +17,7 @@ use crate::replication::Replication;
 use crate::replication::history::FullResyncReason;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
+use sim_store::id::NodeIx;
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
 use sim_store::rules::Since;
@@ -98,9 +99,12 @@ impl ReplicaStage {
             ReplicaStage::Streamed | ReplicaStage::Online => "online",
         }
     }
-}
 
-impl ReplicaStage {
+    /// Returns true while a child is writing the RDB for this replica.
+    pub(super) const fn is_saving(self) -> bool {
+        matches!(self, ReplicaStage::Saving(_))
+    }
+
     /// Returns true once the whole RDB has been sent.
     pub(crate) const fn is_online(self) -> bool {
         matches!(self, ReplicaStage::Streamed | ReplicaStage::Online)
@@ -126,6 +130,11 @@ impl Replica {
             sending: None,
             requested_at: unix_now,
         }
+    }
+
+    /// Returns the seconds since the last acknowledgement, or 0 during a full resync.
+    pub(crate) fn lag(&self, unix_now: i64) -> i64 {
+        if self.stage.is_online() { unix_now - self.ack_time } else { 0 }
     }
 
     /// Returns the announced address, or else the connection's IP.
@@ -165,19 +174,38 @@ impl Replication {
     }
 }
 
+fn needs_auth(message: &ReplMessage) -> bool {
+    !matches!(
+        message,
+        ReplMessage::Login(..)
+            | ReplMessage::Ack(_)
+            | ReplMessage::AckAndFsync(..)
+            | ReplMessage::Newline
+    )
+}
+
+/// Returns the node that the replica expects at this address, if the message names one.
+fn expected_master(message: &ReplMessage) -> Option<NodeIx> {
+    match *message {
+        ReplMessage::CapabilitiesFor(master) => Some(master),
+        ReplMessage::CapabilitiesAndVersion(_, master) => master,
+        _ => None,
+    }
+}
+
 impl Node {
     /// Removes a connected or pending replica after its link has closed (A.10).
     pub(crate) fn replica_gone(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.replication.callers.remove(&link);
-        if let Some(at) = self.replication.replicas.iter().position(|other| other.link == link) {
-            self.remove_replica_at(ctx, at);
+        if let Some(index) = self.replication.replicas.iter().position(|other| other.link == link) {
+            self.remove_replica_at(ctx, index);
         }
     }
 
-    fn remove_replica_at(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        let replica = &self.replication.replicas[at];
+    fn remove_replica_at(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let replica = &self.replication.replicas[index];
         warning!(self, ctx, "Connection with replica {replica} lost.");
-        self.replication.replicas.remove(at);
+        self.replication.replicas.remove(index);
         if self.replication.replicas.is_empty() {
             self.replication.alone_since = self.unix_now();
         }
@@ -200,79 +228,105 @@ impl Node {
 
     /// Executes a command from a connected or pending replica.
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
-        let expects_reply = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
-        let loading = expects_reply && self.is_loading();
-        let refused =
-            loading || matches!(message, ReplMessage::Psync(_)) && self.replication.lacks_master();
-        if let Some(name) = message.command() {
-            self.count_command(ctx, command::known(name), refused);
-            self.replication.note_command(link, name);
+        if let Err(error) = self.admit_replica_command(ctx, link, &message) {
+            self.send_replica_error(ctx, link, error);
+            return;
         }
-        if loading {
-            return self.send_replica_error(ctx, link, LOADING);
-        }
-        let needs_auth = !matches!(
-            message,
-            ReplMessage::Login(..)
-                | ReplMessage::Ack(_)
-                | ReplMessage::AckAndFsync(..)
-                | ReplMessage::Newline
-        );
-        if needs_auth && !self.is_link_authenticated(link) {
-            return self.send_replica_error(ctx, link, NOT_AUTHENTICATED);
-        }
-        let answer = match message {
-            ReplMessage::Login(None, _) if self.clients.acl.lacks_default_password() => {
-                return self.send_replica_error(ctx, link, NO_PASSWORD_CONFIGURED);
+
+        match message {
+            ReplMessage::Ping => {
+                ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("PONG")));
             }
             ReplMessage::Login(user, password) => {
-                let user = user.as_deref().map_or(DEFAULT_USER, str::as_bytes);
-                if !self.clients.acl.authenticate(user, password.as_bytes()) {
-                    return self.send_replica_error(ctx, link, BAD_PASSWORD);
-                }
-                if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.has_logged_in = true;
-                }
-                ReplMessage::Fine("OK")
+                self.handle_replica_auth(ctx, link, user.as_deref(), &password);
             }
-            ReplMessage::Ping => ReplMessage::Fine("PONG"),
-            ReplMessage::ListeningPort(port) => {
-                if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.port = port;
-                }
-                ReplMessage::Fine("OK")
-            }
-            ReplMessage::Address(address) => {
-                if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.announced = Some(address);
-                }
-                ReplMessage::Fine("OK")
-            }
-            ReplMessage::CapabilitiesFor(node)
-            | ReplMessage::CapabilitiesAndVersion(_, Some(node))
-                if node != self.bus.table.node(self.bus.myself) =>
-            {
-                return self.send_replica_error(ctx, link, ANOTHER_NODE);
-            }
-            ReplMessage::Capabilities | ReplMessage::CapabilitiesFor(_) => ReplMessage::Fine("OK"),
-            ReplMessage::CapabilitiesAndVersion(release, _) => {
-                if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.release = Some(release);
-                }
-                ReplMessage::Fine("OK")
-            }
-            ReplMessage::Psync(known) => return self.handle_psync(ctx, link, known),
-            ReplMessage::Ack(offset) => return self.replica_acknowledged(ctx, link, offset),
+            ReplMessage::ListeningPort(_)
+            | ReplMessage::Address(_)
+            | ReplMessage::Capabilities
+            | ReplMessage::CapabilitiesFor(_)
+            | ReplMessage::CapabilitiesAndVersion(..) => self.handle_replconf(ctx, link, message),
+            ReplMessage::Psync(position) => self.handle_psync(ctx, link, position),
+            ReplMessage::Ack(offset) => self.replica_acknowledged(ctx, link, offset),
             ReplMessage::AckAndFsync(offset, fsynced) => {
                 if let Some(replica) = self.replication.replica_mut(link) {
                     replica.fsynced = replica.fsynced.max(fsynced);
                 }
-                return self.replica_acknowledged(ctx, link, offset);
+                self.replica_acknowledged(ctx, link, offset);
             }
-            ReplMessage::Newline => return self.record_ack(link, 0),
-            _ => return,
-        };
-        ctx.out.effects.push(Effect::ReplSend(link, answer));
+            // A loading replica sends newlines, which only refresh the time of its last ACK.
+            ReplMessage::Newline => self.record_ack(link, 0),
+            _ => {}
+        }
+    }
+
+    /// Counts a replica's command in the statistics, and checks that it may run.
+    fn admit_replica_command(
+        &mut self,
+        ctx: &Ctx<'_>,
+        link: LinkId,
+        message: &ReplMessage,
+    ) -> Result<(), &'static str> {
+        let is_psync = matches!(message, ReplMessage::Psync(_));
+        let is_ping = matches!(message, ReplMessage::Ping);
+        let refused_while_loading = (is_ping || is_psync) && self.is_loading();
+
+        if let Some(name) = message.command() {
+            let will_fail = refused_while_loading || (is_psync && self.replication.lacks_master());
+            self.count_command(ctx, command::known(name), will_fail);
+            self.replication.note_command(link, name);
+        }
+
+        if refused_while_loading {
+            return Err(LOADING);
+        }
+        if needs_auth(message) && !self.is_link_authenticated(link) {
+            return Err(NOT_AUTHENTICATED);
+        }
+        Ok(())
+    }
+
+    /// Handles `AUTH [user] password` from a replica.
+    fn handle_replica_auth(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        user: Option<&str>,
+        password: &str,
+    ) {
+        if user.is_none() && self.clients.acl.lacks_default_password() {
+            self.send_replica_error(ctx, link, NO_PASSWORD_CONFIGURED);
+            return;
+        }
+        let user = user.map_or(DEFAULT_USER, str::as_bytes);
+        if !self.clients.acl.authenticate(user, password.as_bytes()) {
+            self.send_replica_error(ctx, link, BAD_PASSWORD);
+            return;
+        }
+
+        if let Some(pending) = self.replication.callers.get_mut(&link) {
+            pending.has_logged_in = true;
+        }
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("OK")));
+    }
+
+    /// Records an option that a replica announces with REPLCONF during the handshake.
+    fn handle_replconf(&mut self, ctx: &mut Ctx<'_>, link: LinkId, option: ReplMessage) {
+        if let Some(expected) = expected_master(&option)
+            && expected != self.bus.table.node(self.bus.myself)
+        {
+            self.send_replica_error(ctx, link, ANOTHER_NODE);
+            return;
+        }
+
+        if let Some(pending) = self.replication.callers.get_mut(&link) {
+            match option {
+                ReplMessage::ListeningPort(port) => pending.port = port,
+                ReplMessage::Address(address) => pending.announced = Some(address),
+                ReplMessage::CapabilitiesAndVersion(release, _) => pending.release = Some(release),
+                _ => {}
+            }
+        }
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("OK")));
     }
 
     fn send_replica_error(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
@@ -294,64 +348,74 @@ impl Node {
     }
 
     /// Handles PSYNC by starting a partial or full resync (A.8).
-    fn handle_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
+    fn handle_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, position: Option<Position>) {
         if self.replication.lacks_master() {
-            return self.send_replica_error(ctx, link, NO_MASTER_LINK);
+            self.send_replica_error(ctx, link, NO_MASTER_LINK);
+            return;
         }
-        let Some(caller) = self.replication.callers.remove(&link) else { return };
-        let replica = Replica::new(link, caller, self.unix_now());
+
+        let Some(pending) = self.replication.callers.remove(&link) else { return };
+        let replica = Replica::new(link, pending, self.unix_now());
         notice!(self, ctx, "Replica {replica} asks for synchronization");
-        match self.replication.history.can_continue(known) {
-            Ok(missing) => {
+
+        match self.replication.history.can_continue(position) {
+            Ok(missing_bytes) => {
                 self.server.stats.sync_partial += 1;
-                self.partial_resync(ctx, replica, missing);
+                self.partial_resync(ctx, replica, missing_bytes);
             }
-            Err(refusal) => {
-                self.server.stats.sync_refused += u64::from(known.is_some());
+            Err(reason) => {
+                // Without a position, the replica did not request a partial resync.
+                if position.is_some() {
+                    self.server.stats.sync_refused += 1;
+                }
                 self.server.stats.sync_full += 1;
-                self.log_refusal(ctx, &replica, known, refusal);
+                self.log_full_resync_reason(ctx, &replica, position, reason);
                 self.full_resync(ctx, replica);
             }
         }
     }
 
     /// Performs a partial resync by sending the missing part of the backlog.
-    fn partial_resync(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
+    fn partial_resync(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing_bytes: u64) {
         let history = &self.replication.history;
-        let (link, known) = (replica.link, history.offset - missing);
-        let effects = &mut ctx.out.effects;
-        effects.push(Effect::ReplSend(link, ReplMessage::Continue(history.id)));
-        for command in history.after(known) {
-            effects.push(Effect::ReplSend(link, ReplMessage::Command(command.clone())));
+        let replica_offset = history.offset - missing_bytes;
+
+        replica.send(ctx, ReplMessage::Continue(history.id));
+        for command in history.after(replica_offset) {
+            replica.send(ctx, ReplMessage::Command(command.clone()));
         }
         notice!(
             self,
             ctx,
-            "Partial resynchronization request from {replica} accepted. Sending {missing} \
+            "Partial resynchronization request from {replica} accepted. Sending {missing_bytes} \
              bytes of backlog starting from offset {}.",
-            known + 1
+            replica_offset + 1
         );
+
         replica.stage = ReplicaStage::Online;
         self.replication.replicas.push(replica);
         self.count_good_replicas();
     }
 
-    fn log_refusal(
+    /// Logs why a replica at `position` cannot resync partially.
+    fn log_full_resync_reason(
         &self,
         ctx: &mut Ctx<'_>,
         replica: &Replica,
-        known: Option<Position>,
-        refusal: FullResyncReason,
+        position: Option<Position>,
+        reason: FullResyncReason,
     ) {
         let history = &self.replication.history;
-        let wanted = known.map_or(0, |known| known.offset + 1);
-        match (refusal, known) {
-            (FullResyncReason::Mismatch, Some(known)) => notice!(
+        // PSYNC requests the first byte that the replica does not have.
+        let wanted = position.map_or(0, |position| position.offset + 1);
+
+        match (reason, position) {
+            (FullResyncReason::Mismatch, Some(position)) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Replication ID mismatch (Replica \
                  asked for '{}', my replication IDs are '{}' and '{}')",
-                known.id,
+                position.id,
                 history.id,
                 history.former_text()
             ),
@@ -397,15 +461,17 @@ impl Node {
         slot: Option<Slot>,
         args: impl Into<Arc<Args>>,
     ) {
-        if self.records_writes() {
-            self.announce_transaction(ctx);
-            let write = Write::new(args, slot).in_database(self.keys.selected());
-            self.feed_migration(ctx, &write);
-            if self.config.appendonly {
-                self.server.storage.append_only_size.grow(&write, ctx.now.millis());
-            }
-            self.add_to_stream(ctx, StreamCommand::Write(write));
+        if !self.records_writes() {
+            return;
         }
+        self.announce_transaction(ctx);
+
+        let write = Write::new(args, slot).in_database(self.keys.selected());
+        self.feed_migration(ctx, &write);
+        if self.config.appendonly {
+            self.server.storage.append_only_size.grow(&write, ctx.now.millis());
+        }
+        self.add_to_stream(ctx, StreamCommand::Write(write));
     }
 
     /// Propagates a command such as `PUBLISH` to the replicas but not to the append-only file.
@@ -431,16 +497,21 @@ impl Node {
             || self.slot_migration.is_exporting()
     }
 
+    /// Appends a command to a master's stream, preceded by `SELECT` if necessary.
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         if !self.replication.has_stream() {
             // The offset also identifies the writes that WAITAOF waits for.
-            let counts = COUNTS_WRITES_WITHOUT_BACKLOG.is_in(self.config.version.release());
-            self.replication.history.offset +=
-                u64::from(counts && self.replication.master.is_none());
+            let release = self.config.version.release();
+            if COUNTS_WRITES_WITHOUT_BACKLOG.is_in(release) && self.replication.master.is_none() {
+                self.replication.history.offset += 1;
+            }
             return;
         }
-        let (history, database) = (&mut self.replication.history, self.keys.selected());
-        if std::mem::take(&mut history.select_pending) || history.selected != database {
+
+        let database = self.keys.selected();
+        let history = &mut self.replication.history;
+        if history.select_pending || history.selected != database {
+            history.select_pending = false;
             history.selected = database;
             self.feed(ctx, StreamCommand::select(database));
         }
@@ -453,8 +524,10 @@ impl Node {
         if self.replication.master.is_none() {
             self.replication.fed_at = self.unix_now();
         }
+
         for replica in &mut self.replication.replicas {
             match replica.stage {
+                // The replica's snapshot has not been taken yet, so it will include this command.
                 ReplicaStage::WaitSave => {}
                 ReplicaStage::Saving(_) | ReplicaStage::SendBulk(_) | ReplicaStage::Streamed => {
                     replica.held_back.push(command.clone());
@@ -469,7 +542,7 @@ impl Node {
 
     /// Returns the number of replicas that have acknowledged `offset`, for `WAIT`.
     pub(crate) fn acknowledged_by(&self, offset: u64) -> i64 {
-        self.replication.online().filter(|one| one.acknowledged >= offset).count() as i64
+        self.replication.online().filter(|replica| replica.acknowledged >= offset).count() as i64
     }
 
     /// Sends `REPLCONF GETACK` for a shutdown or for clients blocked in `WAIT`. The request is
@@ -487,8 +560,10 @@ impl Node {
     /// Recounts the replicas whose last acknowledgement is within `min-replicas-max-lag`.
     pub(crate) fn count_good_replicas(&mut self) {
         self.clients.admission.is_stale = true;
-        let (unix_now, max_lag) = (self.unix_now(), self.config.min_replicas_max_lag);
-        let good = self.replication.online().filter(|one| unix_now - one.ack_time <= max_lag);
+
+        let now = self.unix_now();
+        let max_lag = self.config.min_replicas_max_lag;
+        let good = self.replication.online().filter(|replica| now - replica.ack_time <= max_lag);
         self.replication.good_replicas = good.count() as u32;
     }
 

@@ -10,7 +10,7 @@ use crate::Node;
 use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
-use crate::wire::replication::{ReplMessage, StreamCommand};
+use crate::wire::replication::{ReplMessage, StreamCommand, Write};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rules::Since;
 
@@ -53,7 +53,7 @@ impl ReceivedCommand {
         self.spec.is_some_and(|spec| spec.name == name)
     }
 
-    fn traits(&self) -> CommandFlags {
+    fn flags(&self) -> CommandFlags {
         self.spec.map_or(CommandFlags(0), |spec| spec.flags)
     }
 }
@@ -65,7 +65,11 @@ impl StreamBuffer {
     }
 
     pub(crate) fn holds_back_writes(&self) -> bool {
-        self.held_back.iter().any(|command| command.traits().any(CommandFlags::WRITE))
+        self.held_back.iter().any(|command| command.flags().any(CommandFlags::WRITE))
+    }
+
+    fn in_transaction(&self) -> bool {
+        !self.transaction.is_empty()
     }
 
     /// Returns the number of commands queued in an open transaction, or `None` outside one.
@@ -75,9 +79,9 @@ impl StreamBuffer {
 
     /// Returns the flags of a command. For `EXEC`, the result includes the flags of all queued
     /// commands.
-    fn traits(&self, arrived: &ReceivedCommand) -> CommandFlags {
-        let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
-        queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
+    fn flags(&self, received: &ReceivedCommand) -> CommandFlags {
+        let queued = if received.is("exec") { self.transaction.as_slice() } else { &[] };
+        queued.iter().fold(received.flags(), |flags, queued| flags | queued.flags())
     }
 }
 
@@ -89,19 +93,20 @@ impl Node {
         link: LinkId,
         command: StreamCommand,
     ) {
-        let arrived = ReceivedCommand::new(command);
+        let received = ReceivedCommand::new(command);
         let incoming = &mut self.replication.incoming;
         if incoming.is_held_back() {
-            incoming.held_back.push_back(arrived);
+            incoming.held_back.push_back(received);
         } else {
-            self.apply_or_hold_back(ctx, link, arrived);
+            self.apply_or_hold_back(ctx, link, received);
         }
     }
 
     /// Applies queued commands until one is blocked by a pause.
     pub(super) fn resume_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        while let Some(arrived) = self.replication.incoming.held_back.pop_front() {
-            if !self.apply_or_hold_back(ctx, link, arrived) {
+        while let Some(received) = self.replication.incoming.held_back.pop_front() {
+            let was_processed = self.apply_or_hold_back(ctx, link, received);
+            if !was_processed {
                 break;
             }
         }
@@ -113,62 +118,94 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        mut arrived: ReceivedCommand,
+        received: ReceivedCommand,
     ) -> bool {
-        if let Some(spec) = arrived.spec {
+        if let Some(spec) = received.spec {
             self.replication.master_client.last_command = spec.name;
         }
-        let in_transaction = self.replication.incoming.queued().is_some();
-        if self.clients.effective_pause().is_some()
-            && self.is_paused_for(link, self.replication.incoming.traits(&arrived))
-        {
-            let counts_early = !COUNTS_ONLY_APPLIED.is_in(self.config.version.release());
-            if counts_early && !in_transaction && !arrived.counted {
-                arrived.counted = true;
-                self.advance_offset(ctx, arrived.command.clone());
-            }
-            self.replication.incoming.held_back.push_front(arrived);
-            self.clients.waiting.push(link);
+
+        let is_blocked = self.clients.effective_pause().is_some()
+            && self.is_paused_for(link, self.replication.incoming.flags(&received));
+        if is_blocked {
+            self.hold_back_replicated(ctx, link, received);
             return false;
         }
-        if !in_transaction && !arrived.is("multi") {
-            self.execute_replicated(ctx, link, arrived);
+
+        if !self.replication.incoming.in_transaction() && !received.is("multi") {
+            self.execute_replicated(ctx, link, received);
             return true;
         }
-        let ends = arrived.is("exec");
-        self.replication.incoming.transaction.push(arrived);
-        if ends {
-            for arrived in std::mem::take(&mut self.replication.incoming.transaction) {
-                self.execute_replicated(ctx, link, arrived);
+
+        // A transaction is executed as a whole once its EXEC has arrived.
+        let is_exec = received.is("exec");
+        self.replication.incoming.transaction.push(received);
+        if is_exec {
+            for queued in std::mem::take(&mut self.replication.incoming.transaction) {
+                self.execute_replicated(ctx, link, queued);
             }
         }
         true
     }
 
-    fn execute_replicated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
-        if let Some(spec) = arrived.spec {
+    /// Puts a command that is blocked by a client pause at the front of the queue.
+    fn hold_back_replicated(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        mut received: ReceivedCommand,
+    ) {
+        let counts_early = !COUNTS_ONLY_APPLIED.is_in(self.config.version.release());
+        if counts_early && !self.replication.incoming.in_transaction() && !received.counted {
+            received.counted = true;
+            self.advance_offset(ctx, received.command.clone());
+        }
+
+        self.replication.incoming.held_back.push_front(received);
+        self.clients.waiting.push(link);
+    }
+
+    /// Executes a command from the master's stream and advances the replication offset past it.
+    fn execute_replicated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, received: ReceivedCommand) {
+        if let Some(spec) = received.spec {
             self.count_command(ctx, spec, false);
         }
-        let dirty = self.server.storage.dirty;
-        match (&arrived.command, arrived.spec) {
-            (StreamCommand::GetAck, _) => self.acknowledge(ctx, link),
-            (StreamCommand::Write(write), Some(spec))
-                if !arrived.is("multi") && !arrived.is("exec") =>
-            {
-                self.apply_from_master(ctx, link, spec, write);
+
+        match &received.command {
+            StreamCommand::GetAck => self.acknowledge(ctx, link),
+            StreamCommand::Write(write) => {
+                self.execute_replicated_write(ctx, link, received.spec, write)
             }
-            (StreamCommand::Write(write), None) => self.apply_trimslots(ctx, write.args()),
-            _ => {}
+            StreamCommand::Ping | StreamCommand::Select => {}
         }
-        let frames = arrived.is("multi") || arrived.is("exec");
-        if let StreamCommand::Write(write) = &arrived.command
-            && self.config.appendonly
-            && (frames || self.server.storage.dirty > dirty)
-        {
+
+        if !received.counted {
+            self.advance_offset(ctx, received.command);
+        }
+    }
+
+    /// Applies a write from the master to the dataset and the append-only file.
+    #[inline]
+    fn execute_replicated_write(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        spec: Option<&'static Spec>,
+        write: &Write,
+    ) {
+        let is_multi_or_exec = spec.is_some_and(|spec| matches!(spec.name, "multi" | "exec"));
+        let dirty_before = self.server.storage.dirty;
+
+        match spec {
+            // The caller has already grouped the commands of the transaction.
+            Some(_) if is_multi_or_exec => {}
+            Some(spec) => self.apply_from_master(ctx, link, spec, write),
+            // TRIMSLOTS has no spec, because it is not modelled as a client command.
+            None => self.apply_trimslots(ctx, write.args()),
+        }
+
+        let changed_data = self.server.storage.dirty > dirty_before;
+        if self.config.appendonly && (is_multi_or_exec || changed_data) {
             self.server.storage.append_only_size.grow(write, ctx.now.millis());
-        }
-        if !arrived.counted {
-            self.advance_offset(ctx, arrived.command);
         }
     }
 

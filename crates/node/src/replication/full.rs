@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::{Ctx, Effect};
+use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{Position, ReplMessage};
@@ -14,21 +14,26 @@ use sim_store::keys::rdb::RdbFormat;
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
     pub(super) fn full_resync(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
-        let (is_client, format) = (replica.is_client, self.format_for(&replica));
+        let format = self.format_for(&replica);
+        // A diskless transfer cannot be joined once it has started, so it waits for more replicas.
+        let is_delayed = self.config.repl_diskless_sync
+            && self.config.repl_diskless_sync_delay > 0
+            && !replica.is_client;
+
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         self.offer_rdb_channel(ctx);
-        match self.server.storage.child.as_ref().map(|child| child.task) {
+
+        // If the save does not start here, `start_pending_save` starts it later.
+        let running_child = self.server.storage.child.as_ref().map(|child| child.task);
+        match running_child {
             Some(ChildTask::Save) => self.attach_to_save(ctx, format),
             Some(ChildTask::Stream | ChildTask::Slots) => notice!(
                 self,
                 ctx,
                 "Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC"
             ),
-            _ if self.config.repl_diskless_sync
-                && self.config.repl_diskless_sync_delay > 0
-                && !is_client =>
-            {
+            None | Some(ChildTask::Rewrite) if is_delayed => {
                 notice!(self, ctx, "Delay next BGSAVE for diskless SYNC");
             }
             None => self.save_for_replicas(ctx, format),
@@ -45,23 +50,20 @@ impl Node {
     /// the log. The RDB is actually sent on the main link, before the replication stream.
     fn offer_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(replica) = self.replication.replicas.last() else { return };
-        if !self.config.version.release().has_rdb_channel()
-            || !self.config.repl_diskless_sync
-            || replica.is_client
-        {
+        let release = self.config.version.release();
+        if !release.has_rdb_channel() || !self.config.repl_diskless_sync || replica.is_client {
             return;
         }
+
         replica.send(ctx, ReplMessage::Fine("RDBCHANNELSYNC"));
-        for text in [
-            format!(
-                "Replica {replica} is capable of rdb channel synchronization, and partial sync isn't \
-                 possible. Full sync will continue with dedicated rdb channel."
-            ),
-            format!("Replica {replica} asks for synchronization"),
-            format!("Full resync requested by replica {replica} (rdb-channel)"),
-        ] {
-            notice!(self, ctx, "{text}");
-        }
+        notice!(
+            self,
+            ctx,
+            "Replica {replica} is capable of rdb channel synchronization, and partial sync isn't \
+             possible. Full sync will continue with dedicated rdb channel."
+        );
+        notice!(self, ctx, "Replica {replica} asks for synchronization");
+        notice!(self, ctx, "Full resync requested by replica {replica} (rdb-channel)");
     }
 
     /// Creates the backlog and a new replication ID when the first replica connects.
@@ -84,37 +86,54 @@ impl Node {
 
     /// Attaches the newest replica to another replica's running save, if there is one.
     fn attach_to_save(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
-        // A `SYNC` client can only share a save with other `SYNC` clients.
-        let is_client = self.replication.replicas.last().is_some_and(|newest| newest.is_client);
-        let earlier = self.replication.replicas.iter().find_map(|other| match other.stage {
-            ReplicaStage::Saving(position) if other.is_client || !is_client => {
-                Some((position, other.held_back.clone()))
-            }
-            _ => None,
-        });
-        match earlier.filter(|_| format == self.config.rdb_format()) {
-            Some((position, held_back)) => {
-                if let Some(replica) = self.replication.replicas.last_mut() {
-                    replica.held_back = held_back;
-                }
-                let last = self.replication.replicas.len() - 1;
-                self.announce_dump(ctx, last, position);
-                notice!(self, ctx, "Waiting for end of BGSAVE for SYNC");
-            }
-            None => notice!(
+        let newest = self.replication.replicas.len() - 1;
+        let Some((sibling, position)) =
+            self.shareable_save(&self.replication.replicas[newest], format)
+        else {
+            notice!(
                 self,
                 ctx,
-                "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for \
-                 SYNC"
-            ),
+                "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for SYNC"
+            );
+            return;
+        };
+
+        // The new replica also needs the commands that have been buffered since the fork.
+        self.replication.replicas[newest].held_back = sibling.held_back.clone();
+        self.announce_full_resync(ctx, newest, position);
+        notice!(self, ctx, "Waiting for end of BGSAVE for SYNC");
+    }
+
+    /// Finds a replica whose running save can also serve `newcomer`. Returns that replica and the
+    /// replication position of the snapshot.
+    fn shareable_save(
+        &self,
+        newcomer: &Replica,
+        format: RdbFormat,
+    ) -> Option<(&Replica, Position)> {
+        // A file on disk always has this server's own format.
+        if format != self.config.rdb_format() {
+            return None;
         }
+
+        for replica in &self.replication.replicas {
+            // A `SYNC` client can only share a save with other `SYNC` clients.
+            if newcomer.is_client && !replica.is_client {
+                continue;
+            }
+            if let ReplicaStage::Saving(position) = replica.stage {
+                return Some((replica, position));
+            }
+        }
+        None
     }
 
     /// Returns the format in which a replica receives the RDB.
     fn format_for(&self, replica: &Replica) -> RdbFormat {
-        match replica.is_client {
-            true => self.config.rdb_format(),
-            false => RdbFormat::for_replica(self.config.version.release(), replica.release),
+        if replica.is_client {
+            self.config.rdb_format()
+        } else {
+            RdbFormat::for_replica(self.config.version.release(), replica.release)
         }
     }
 
@@ -131,57 +150,71 @@ impl Node {
     /// (`shouldStartChildReplication`). A diskless sync first waits for more replicas, until
     /// `repl-diskless-sync-delay` or `repl-diskless-sync-max-replicas` is reached.
     pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
-        let mut replicas = self.replication.replicas.iter();
-        let first = replicas.find(|replica| replica.stage == ReplicaStage::WaitSave);
-        let (Some(first), None) = (first, &self.server.storage.child) else { return };
-        let format = self.format_for(first);
-        let limit = self.config.diskless_sync_max_replicas();
-        if !self.config.repl_diskless_sync
-            || limit.is_some_and(|limit| self.awaiting_save(format).count() >= limit)
-            || self.unix_now() - first.requested_at >= self.config.repl_diskless_sync_delay
-        {
-            self.save_for_replicas(ctx, format);
+        if self.server.storage.child.is_some() {
+            return;
         }
+        let replicas = &self.replication.replicas;
+        let Some(oldest) = replicas.iter().find(|replica| replica.stage == ReplicaStage::WaitSave)
+        else {
+            return;
+        };
+        let format = self.format_for(oldest);
+
+        if self.config.repl_diskless_sync {
+            let max_replicas = self.config.diskless_sync_max_replicas();
+            let has_enough_replicas =
+                max_replicas.is_some_and(|max| self.awaiting_save(format).count() >= max);
+            let waited = self.unix_now() - oldest.requested_at;
+            if !has_enough_replicas && waited < self.config.repl_diskless_sync_delay {
+                return;
+            }
+        }
+
+        self.save_for_replicas(ctx, format);
     }
 
     /// Starts a background save for the replicas that are waiting for an RDB in this format
     /// (`startBgsaveForReplication`).
     fn save_for_replicas(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
         // An older format is never written to disk. Clients that sent `SYNC` need a file.
-        let streams = (self.config.repl_diskless_sync || format != self.config.rdb_format())
-            && !self.awaiting_save(format).any(|replica| replica.is_client);
-        let has_channel = streams && self.config.version.release().has_rdb_channel();
-        let target = match streams {
-            true if has_channel => "replicas sockets (rdb-channel)",
-            true => "replicas sockets",
-            false => "disk",
-        };
-        notice!(self, ctx, "Starting BGSAVE for SYNC with target: {target}");
-        if has_channel {
-            for replica in self.awaiting_save(format) {
-                notice!(
-                    self,
-                    ctx,
-                    "Starting to deliver RDB and replication stream to replica: {replica}"
-                );
-            }
-        }
-        if streams {
+        let prefers_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
+        let needs_file = self.awaiting_save(format).any(|replica| replica.is_client);
+
+        if prefers_diskless && !needs_file {
+            self.log_diskless_save(ctx, format);
             self.stream_in_background(ctx, format);
         } else {
+            notice!(self, ctx, "Starting BGSAVE for SYNC with target: disk");
             self.save_in_background(ctx, false);
             self.server.storage.is_file_for_replicas = true;
         }
+
         let position = self.replication.history.position();
-        for at in 0..self.replication.replicas.len() {
-            if self.awaits_save(&self.replication.replicas[at], format) {
-                self.announce_dump(ctx, at, position);
+        for index in 0..self.replication.replicas.len() {
+            if self.awaits_save(&self.replication.replicas[index], format) {
+                self.announce_full_resync(ctx, index, position);
             }
         }
     }
 
-    fn announce_dump(&mut self, ctx: &mut Ctx<'_>, at: usize, position: Position) {
-        let replica = &mut self.replication.replicas[at];
+    fn log_diskless_save(&self, ctx: &mut Ctx<'_>, format: RdbFormat) {
+        if !self.config.version.release().has_rdb_channel() {
+            notice!(self, ctx, "Starting BGSAVE for SYNC with target: replicas sockets");
+            return;
+        }
+
+        notice!(self, ctx, "Starting BGSAVE for SYNC with target: replicas sockets (rdb-channel)");
+        for replica in self.awaiting_save(format) {
+            notice!(
+                self,
+                ctx,
+                "Starting to deliver RDB and replication stream to replica: {replica}"
+            );
+        }
+    }
+
+    fn announce_full_resync(&mut self, ctx: &mut Ctx<'_>, index: usize, position: Position) {
+        let replica = &mut self.replication.replicas[index];
         debug_assert_eq!(replica.stage, ReplicaStage::WaitSave, "the sync has already started");
         replica.stage = ReplicaStage::Saving(position);
         self.replication.history.select_pending = true;
@@ -190,67 +223,69 @@ impl Node {
 
     /// Disconnects the replicas that were waiting on a save that was killed, so that they retry.
     pub(crate) fn drop_replicas_without_dump(&mut self, ctx: &mut Ctx<'_>) {
-        let waiting = |replica: &&Replica| matches!(replica.stage, ReplicaStage::Saving(_));
-        let replicas = self.replication.replicas.iter().filter(waiting);
-        for link in replicas.map(|replica| replica.link).collect::<Vec<_>>() {
+        for link in self.recipients_of_save() {
             self.drop_replica(ctx, link);
             warning!(self, ctx, "SYNC failed. BGSAVE child returned an error");
         }
     }
 
+    /// Returns the links of the replicas for which the child is writing its RDB.
+    pub(super) fn recipients_of_save(&self) -> Vec<LinkId> {
+        let replicas = self.replication.replicas.iter();
+        replicas.filter(|replica| replica.stage.is_saving()).map(|replica| replica.link).collect()
+    }
+
     /// Starts sending a finished RDB to the replicas that are waiting for it.
     pub(crate) fn send_dump(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
-        for at in 0..self.replication.replicas.len() {
-            let replica = &mut self.replication.replicas[at];
-            if matches!(replica.stage, ReplicaStage::Saving(_)) {
+        for index in 0..self.replication.replicas.len() {
+            let replica = &mut self.replication.replicas[index];
+            if replica.stage.is_saving() {
                 replica.send(ctx, ReplMessage::DumpSize(dump.bytes()));
                 replica.sending = Some(DataSetTransfer { dump: Arc::clone(dump), part: 0 });
-                self.send_part(ctx, at);
+                self.send_part(ctx, index);
             }
         }
     }
 
     /// Starts sending the next part of the RDB to a replica.
-    fn send_part(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        let replica = &mut self.replication.replicas[at];
+    fn send_part(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let replica = &mut self.replication.replicas[index];
         let Some(DataSetTransfer { dump, part }) = &replica.sending else { return };
         let takes = dump::handling_time(dump.part(*part).bytes);
         if takes < MIN_SCHEDULED_DURATION {
-            return self.part_sent(ctx, at);
+            return self.part_sent(ctx, index);
         }
         let number = self.replication.next_transfer();
-        self.replication.replicas[at].stage = ReplicaStage::SendBulk(number);
+        self.replication.replicas[index].stage = ReplicaStage::SendBulk(number);
         ctx.out.effects.push(Effect::Transfer { number, takes });
     }
 
     /// Handles the completion of one part of an RDB transfer.
     pub(super) fn transfer_done(&mut self, ctx: &mut Ctx<'_>, number: u32) {
-        let mut replicas = self.replication.replicas.iter();
-        if let Some(at) =
-            replicas.position(|replica| replica.stage == ReplicaStage::SendBulk(number))
-        {
-            self.part_sent(ctx, at);
-        } else {
-            self.stream_next_part(ctx, number);
+        let stage = ReplicaStage::SendBulk(number);
+        match self.replication.replicas.iter().position(|replica| replica.stage == stage) {
+            Some(index) => self.part_sent(ctx, index),
+            // A diskless transfer belongs to no single replica.
+            None => self.stream_next_part(ctx, number),
         }
     }
 
-    fn part_sent(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        let replica = &mut self.replication.replicas[at];
+    fn part_sent(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+        let replica = &mut self.replication.replicas[index];
         let Some(DataSetTransfer { dump, part }) = replica.sending.take() else { return };
         replica.send(ctx, ReplMessage::DumpPart(Arc::clone(&dump), part));
         if dump.is_last(part) {
-            self.put_online(ctx, at);
+            self.put_online(ctx, index);
         } else {
             replica.sending = Some(DataSetTransfer { dump, part: part + 1 });
-            self.send_part(ctx, at);
+            self.send_part(ctx, index);
         }
     }
 
     /// Flushes the buffered stream to a replica that has received the RDB, and marks it as online.
-    pub(super) fn put_online(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+    pub(super) fn put_online(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let unix_now = self.unix_now();
-        let replica = &mut self.replication.replicas[at];
+        let replica = &mut self.replication.replicas[index];
         for command in std::mem::take(&mut replica.held_back) {
             replica.send(ctx, ReplMessage::Command(command));
         }
@@ -258,7 +293,7 @@ impl Node {
         replica.stage = ReplicaStage::Online;
         replica.ack_time = unix_now;
         self.count_good_replicas();
-        let replica = &self.replication.replicas[at];
+        let replica = &self.replication.replicas[index];
         notice!(self, ctx, "Synchronization with replica {replica} succeeded");
     }
 }

@@ -13,7 +13,6 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::position::ReplicationId;
 use sim_store::rules::version::Release;
 use sim_store::rules::{Rule, Since};
-use sim_store::text::log::Level;
 
 const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
 const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
@@ -29,6 +28,18 @@ fn is_valid_ping_reply(answer: &ReplMessage) -> bool {
     }
 }
 
+impl HandshakeStep {
+    /// Returns the name of the option, if this step is a REPLCONF command.
+    fn replconf_option(self) -> Option<&'static str> {
+        match self {
+            HandshakeStep::ListeningPort => Some("listening-port"),
+            HandshakeStep::Address => Some("ip-address"),
+            HandshakeStep::Capabilities => Some("capa"),
+            _ => None,
+        }
+    }
+}
+
 impl Config {
     /// Returns the release that a replica announces to its master, if it announces one.
     pub(super) fn announced_release(&self) -> Option<Release> {
@@ -41,211 +52,250 @@ impl Config {
             0 => self.port,
             announced => announced,
         };
-        let address = self.replica_announce_ip.as_str();
-        (port, (!address.is_empty()).then(|| address.into()))
+        let address = match self.replica_announce_ip.as_str() {
+            "" => None,
+            announced => Some(announced.into()),
+        };
+        (port, address)
     }
 }
 
 impl Node {
     /// Handles a connection loss during the handshake. Redis 6.2 treats the read error as a reply
     /// and carries on, so the handshake only fails at the next step that cannot tolerate an error.
-    pub(super) fn handshake_cut(
+    pub(super) fn lost_during_handshake(
         &mut self,
         ctx: &mut Ctx<'_>,
-        awaits: HandshakeStep,
+        step: HandshakeStep,
         loss: LinkLoss,
     ) {
-        let why = loss_text(loss);
         self.replication.upstream = Upstream::Waiting;
         if NOTICES_MISSING_REPLIES.is_in(self.config.version.release()) {
-            return self.answer_missing(ctx, awaits, loss);
+            self.log_missing_reply(ctx, step, loss);
+            return;
         }
-        match awaits {
-            HandshakeStep::Login => {
-                warning!(self, ctx, "Unable to AUTH to MASTER: -Reading from master: {why}");
-            }
+
+        let error = loss_text(loss);
+        match step {
             HandshakeStep::Ping => warning!(
                 self,
                 ctx,
-                "Error reply to PING from master: '-Reading from master: {why}'"
+                "Error reply to PING from master: '-Reading from master: {error}'"
             ),
+            HandshakeStep::Login => {
+                warning!(self, ctx, "Unable to AUTH to MASTER: -Reading from master: {error}");
+            }
+
+            // REPLCONF errors are not fatal, so each of the remaining replies fails in turn.
             HandshakeStep::ListeningPort => {
-                self.replconf_cut(ctx, "listening-port", why);
+                self.log_replconf_read_error(ctx, "listening-port", error);
                 if !self.config.replica_announce_ip.is_empty() {
-                    self.replconf_cut(ctx, "ip-address", why);
+                    self.log_replconf_read_error(ctx, "ip-address", error);
                 }
-                self.capabilities_cut(ctx, loss);
+                self.lost_awaiting_capabilities(ctx, loss);
             }
             HandshakeStep::Address => {
-                self.replconf_cut(ctx, "ip-address", why);
-                self.capabilities_cut(ctx, loss);
+                self.log_replconf_read_error(ctx, "ip-address", error);
+                self.lost_awaiting_capabilities(ctx, loss);
             }
-            HandshakeStep::Capabilities => self.capabilities_cut(ctx, loss),
-            HandshakeStep::Psync | HandshakeStep::RdbChannel => self.psync_cut(ctx, loss, 1),
+            HandshakeStep::Capabilities => self.lost_awaiting_capabilities(ctx, loss),
+
+            HandshakeStep::Psync | HandshakeStep::RdbChannel => self.lost_awaiting_psync(ctx, loss),
         }
     }
 
     /// Handles a connection loss during the handshake in Redis 7.0 and later. These versions detect
     /// the missing reply and retry a second later.
-    fn answer_missing(&mut self, ctx: &mut Ctx<'_>, awaits: HandshakeStep, loss: LinkLoss) {
-        let why = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
-        warning!(self, ctx, "Failed to read response from the server: {why}");
-        let then = match awaits {
-            HandshakeStep::Psync | HandshakeStep::RdbChannel => {
-                "Master did not reply to PSYNC, will try later"
-            }
-            _ if OMITS_HANDSHAKE_WARNING.is_in(self.config.version.release()) => return,
-            _ => "Master did not respond to command during SYNC handshake",
-        };
-        warning!(self, ctx, "{then}");
+    fn log_missing_reply(&self, ctx: &mut Ctx<'_>, step: HandshakeStep, loss: LinkLoss) {
+        let error = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
+        warning!(self, ctx, "Failed to read response from the server: {error}");
+
+        if matches!(step, HandshakeStep::Psync | HandshakeStep::RdbChannel) {
+            warning!(self, ctx, "Master did not reply to PSYNC, will try later");
+        } else if !OMITS_HANDSHAKE_WARNING.is_in(self.config.version.release()) {
+            warning!(self, ctx, "Master did not respond to command during SYNC handshake");
+        }
     }
 
-    fn replconf_cut(&self, ctx: &mut Ctx<'_>, option: &str, why: &str) {
-        self.replconf_refused(ctx, option, &format!("Reading from master: {why}"));
+    fn log_replconf_read_error(&self, ctx: &mut Ctx<'_>, option: &str, why: &str) {
+        self.log_replconf_error(ctx, option, &format!("Reading from master: {why}"));
     }
 
-    fn replconf_refused(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
+    fn log_replconf_error(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
         notice!(self, ctx, "(Non critical) Master does not understand REPLCONF {option}: -{error}");
     }
 
-    fn capabilities_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
-        self.replconf_cut(ctx, "capa", loss_text(loss));
-        self.log_request(ctx);
-        if loss != LinkLoss::Reset {
-            // The kernel accepts one more write to a connection that the peer has closed.
-            return self.psync_cut(ctx, loss, 0);
-        }
-        for text in [
-            "Unable to send PSYNC to master: -Writing to master: Success",
-            "Sending command to master in replication handshake: Write error sending the PSYNC \
-             command.",
-        ] {
-            warning!(self, ctx, "{text}");
+    /// Handles a read error on the last REPLCONF reply, after which Redis 6.2 still sends PSYNC.
+    fn lost_awaiting_capabilities(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        self.log_replconf_read_error(ctx, "capa", loss_text(loss));
+        self.log_psync_request(ctx);
+
+        if loss == LinkLoss::Reset {
+            warning!(self, ctx, "Unable to send PSYNC to master: -Writing to master: Success");
+            warning!(
+                self,
+                ctx,
+                "Sending command to master in replication handshake: Write error sending the PSYNC \
+                 command."
+            );
+        } else {
+            // The kernel accepts one more write to a connection that the peer has closed, so
+            // writing PSYNC succeeds and writing SYNC fails.
+            self.fall_back_to_sync(ctx, loss);
+            warning!(self, ctx, "I/O error writing to MASTER: Broken pipe");
         }
     }
 
-    /// Handles a read error while waiting for the PSYNC reply. `writes_left` is the number of
-    /// further writes that will succeed on the closed connection. After a reset, none will.
-    fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
-        let why = loss_text(loss);
-        warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {why}");
-        self.discard_cached_master(ctx);
-        self.void_history(ctx);
-        notice!(self, ctx, "Retrying with SYNC...");
-        if loss == LinkLoss::Reset || writes_left == 0 {
+    /// Handles a read error while waiting for the PSYNC reply.
+    fn lost_awaiting_psync(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        self.fall_back_to_sync(ctx, loss);
+
+        // Unless the connection was reset, writing SYNC succeeds and only the next read fails.
+        if loss == LinkLoss::Reset {
             warning!(self, ctx, "I/O error writing to MASTER: Broken pipe");
         } else {
-            self.transfer_cut(ctx, loss);
+            self.lost_awaiting_rdb(ctx, loss);
         }
     }
 
+    /// Gives up on a partial resync, because Redis 6.2 mistakes a read error for a rejected PSYNC.
+    fn fall_back_to_sync(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        let error = loss_text(loss);
+        warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {error}");
+        self.discard_cached_master(ctx);
+        self.discard_history(ctx);
+        notice!(self, ctx, "Retrying with SYNC...");
+    }
+
+    /// Handles the master's reply to the command of the current handshake step.
     pub(super) fn handshake_message(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        awaits: HandshakeStep,
-        message: ReplMessage,
+        step: HandshakeStep,
+        reply: ReplMessage,
     ) {
-        let option = match awaits {
-            HandshakeStep::ListeningPort => Some("listening-port"),
-            HandshakeStep::Address => Some("ip-address"),
-            HandshakeStep::Capabilities => Some("capa"),
-            _ => None,
-        };
-        let message = match (option, message) {
-            (_, ReplMessage::Refused(ANOTHER_NODE)) => {
-                warning!(self, ctx, "Another node answers at the address of my master");
-                return self.close_upstream(ctx);
+        if matches!(reply, ReplMessage::Refused(ANOTHER_NODE)) {
+            warning!(self, ctx, "Another node answers at the address of my master");
+            self.close_upstream(ctx);
+            return;
+        }
+
+        match step {
+            HandshakeStep::Ping => self.handle_ping_reply(ctx, link, &reply),
+            HandshakeStep::Login => self.handle_login_reply(ctx, &reply),
+            HandshakeStep::ListeningPort | HandshakeStep::Address | HandshakeStep::Capabilities => {
+                self.handle_replconf_reply(ctx, link, step, &reply);
             }
-            (Some(option), ReplMessage::Refused(error)) => {
-                self.replconf_refused(ctx, option, error);
-                ReplMessage::Fine("")
+            HandshakeStep::Psync | HandshakeStep::RdbChannel => {
+                self.handle_psync_reply(ctx, link, step, &reply);
             }
-            (_, message) => message,
-        };
-        let next = match (awaits, message) {
-            (HandshakeStep::Ping, answer) if is_valid_ping_reply(&answer) => {
-                notice!(self, ctx, "Master replied to PING, replication can continue...");
-                match self.send_replconf(ctx, link) {
-                    true => HandshakeStep::Login,
-                    false => HandshakeStep::ListeningPort,
-                }
-            }
-            (HandshakeStep::Login, ReplMessage::Fine(_)) => HandshakeStep::ListeningPort,
-            (HandshakeStep::Login, ReplMessage::Refused(error)) => {
-                warning!(self, ctx, "Unable to AUTH to MASTER: -{error}");
-                return self.close_upstream(ctx);
-            }
-            (HandshakeStep::ListeningPort, ReplMessage::Fine(_))
-                if !self.config.replica_announce_ip.is_empty() =>
-            {
-                HandshakeStep::Address
-            }
-            (HandshakeStep::ListeningPort | HandshakeStep::Address, ReplMessage::Fine(_)) => {
-                HandshakeStep::Capabilities
-            }
-            (HandshakeStep::Capabilities, ReplMessage::Fine(_)) => {
-                self.send_psync(ctx, link);
-                HandshakeStep::Psync
-            }
-            (HandshakeStep::Psync, ReplMessage::Fine(_))
-                if self.config.version.release().has_rdb_channel() =>
-            {
-                notice!(self, ctx, "PSYNC is not possible, initialize RDB channel.");
-                HandshakeStep::RdbChannel
-            }
-            (HandshakeStep::Psync | HandshakeStep::RdbChannel, answer) => {
-                return self.psync_answered(ctx, link, answer, awaits);
-            }
-            (_, ReplMessage::Refused(error)) => {
-                warning!(self, ctx, "Error reply to PING from master: '-{error}'");
-                return self.close_upstream(ctx);
-            }
-            _ => return,
-        };
+        }
+    }
+
+    fn await_reply_to(&mut self, step: HandshakeStep) {
         if let Upstream::Handshake { awaits, .. } = &mut self.replication.upstream {
-            *awaits = next;
+            *awaits = step;
+        }
+    }
+
+    fn handle_ping_reply(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reply: &ReplMessage) {
+        if !is_valid_ping_reply(reply) {
+            if let ReplMessage::Refused(error) = reply {
+                warning!(self, ctx, "Error reply to PING from master: '-{error}'");
+                self.close_upstream(ctx);
+            }
+            return;
+        }
+        notice!(self, ctx, "Master replied to PING, replication can continue...");
+
+        // AUTH and the REPLCONF commands are pipelined.
+        if let Some(login) = self.master_login() {
+            ctx.out.effects.push(Effect::ReplSend(link, login));
+            self.await_reply_to(HandshakeStep::Login);
+        } else {
+            self.await_reply_to(HandshakeStep::ListeningPort);
+        }
+        self.send_replconf(ctx, link);
+    }
+
+    fn handle_login_reply(&mut self, ctx: &mut Ctx<'_>, reply: &ReplMessage) {
+        match reply {
+            ReplMessage::Fine(_) => self.await_reply_to(HandshakeStep::ListeningPort),
+            ReplMessage::Refused(error) => {
+                warning!(self, ctx, "Unable to AUTH to MASTER: -{error}");
+                self.close_upstream(ctx);
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles the reply to one of the pipelined REPLCONF commands, and sends PSYNC after the last.
+    fn handle_replconf_reply(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        step: HandshakeStep,
+        reply: &ReplMessage,
+    ) {
+        let Some(option) = step.replconf_option() else { return };
+        match reply {
+            ReplMessage::Fine(_) => {}
+            // The handshake continues even if the master rejects an option.
+            ReplMessage::Refused(error) => self.log_replconf_error(ctx, option, error),
+            _ => return,
+        }
+
+        let announces_address = !self.config.replica_announce_ip.is_empty();
+        if step == HandshakeStep::Capabilities {
+            self.send_psync(ctx, link);
+            self.await_reply_to(HandshakeStep::Psync);
+        } else if step == HandshakeStep::ListeningPort && announces_address {
+            self.await_reply_to(HandshakeStep::Address);
+        } else {
+            self.await_reply_to(HandshakeStep::Capabilities);
         }
     }
 
     /// Returns the AUTH command for `masteruser` and `masterauth`, if a password is configured.
     pub(crate) fn master_login(&self) -> Option<ReplMessage> {
-        let secret = |name| {
-            let text = self.config.get(name).filter(|text| !text.is_empty());
-            text.map(|text| Arc::<str>::from(text.as_str()))
-        };
-        Some(ReplMessage::Login(secret("masteruser"), secret("masterauth")?))
+        let password = self.config.get("masterauth").filter(|password| !password.is_empty())?;
+        let user = self.config.get("masteruser").filter(|user| !user.is_empty());
+        Some(ReplMessage::Login(user.map(Arc::from), Arc::from(password)))
     }
 
-    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was sent.
-    fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
+    /// Announces this replica's port, address and capabilities to the master.
+    fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) {
         let (port, address) = self.config.announced_as_replica();
-        let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
-        let login = self.master_login();
-        let has_password = login.is_some();
-        login.into_iter().for_each(&mut send);
-        send(ReplMessage::ListeningPort(port));
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::ListeningPort(port)));
         if let Some(address) = address {
-            send(ReplMessage::Address(address));
+            ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Address(address)));
         }
+
+        // Naming the master lets a different node at the same address refuse the sync.
         let names_master =
             self.in_cluster_mode() && self.config.version.has(Rule::ReplicasKnowTheirMaster);
-        let master = if names_master { self.bus.my_master() } else { None };
-        send(match (self.config.announced_release(), master.map(|it| self.bus.table.node(it))) {
+        let master = if names_master {
+            self.bus.my_master().map(|master| self.bus.table.node(master))
+        } else {
+            None
+        };
+
+        let capabilities = match (self.config.announced_release(), master) {
             (Some(release), master) => ReplMessage::CapabilitiesAndVersion(release, master),
             (None, Some(master)) => ReplMessage::CapabilitiesFor(master),
             (None, None) => ReplMessage::Capabilities,
-        });
-        has_password
+        };
+        ctx.out.effects.push(Effect::ReplSend(link, capabilities));
     }
 
     fn send_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        self.log_request(ctx);
+        self.log_psync_request(ctx);
         let known = self.replication.cached_master;
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Psync(known)));
     }
 
-    fn log_request(&self, ctx: &mut Ctx<'_>) {
+    fn log_psync_request(&self, ctx: &mut Ctx<'_>) {
         match self.replication.cached_master {
             Some(Position { id, offset }) => notice!(
                 self,
@@ -257,41 +307,30 @@ impl Node {
         }
     }
 
-    fn psync_answered(
+    /// Starts the kind of resync that the master has chosen, or closes the link on an error.
+    fn handle_psync_reply(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        answer: ReplMessage,
-        awaits: HandshakeStep,
+        step: HandshakeStep,
+        reply: &ReplMessage,
     ) {
-        match answer {
-            ReplMessage::FullResync(goal) => {
-                let has_channel = awaits == HandshakeStep::RdbChannel;
-                if has_channel {
-                    notice!(
-                        self,
-                        ctx,
-                        "Starting to receive RDB and replication stream in parallel."
-                    );
-                } else {
-                    notice!(self, ctx, "Full resync from master: {}:{}", goal.id, goal.offset);
-                }
-                if !self.config.version.release().keeps_history_while_syncing() {
-                    self.discard_cached_master(ctx);
-                    self.void_history(ctx);
-                }
-                let last_io = self.unix_now();
-                self.replication.upstream =
-                    Upstream::Transfer { link, last_io, goal, size: None, read: 0, has_channel };
-            }
+        let supports_channel = self.config.version.release().has_rdb_channel();
+        let has_channel = step == HandshakeStep::RdbChannel;
+
+        match *reply {
             ReplMessage::Continue(id) => self.continue_stream(ctx, link, id),
-            ReplMessage::Refused(NOT_AUTHENTICATED) => {
-                let (warning, error) = (Level::Warning, NOT_AUTHENTICATED);
-                let text = format_args!("Unexpected reply to PSYNC from master: -{error}");
-                self.log(ctx, warning, text);
+            ReplMessage::FullResync(position) => self.await_rdb(ctx, link, position, has_channel),
+            // The master offers an RDB channel. `+FULLRESYNC` follows once its save has started.
+            ReplMessage::Fine(_) if supports_channel && !has_channel => {
+                notice!(self, ctx, "PSYNC is not possible, initialize RDB channel.");
+                self.await_reply_to(HandshakeStep::RdbChannel);
+            }
+            // Redis falls back to SYNC, which fails with the same error.
+            ReplMessage::Refused(error @ NOT_AUTHENTICATED) => {
+                warning!(self, ctx, "Unexpected reply to PSYNC from master: -{error}");
                 notice!(self, ctx, "Retrying with SYNC...");
-                let text = format_args!("MASTER aborted replication with an error: {error}");
-                self.log(ctx, warning, text);
+                warning!(self, ctx, "MASTER aborted replication with an error: {error}");
                 self.close_upstream(ctx);
             }
             ReplMessage::Refused(error) => {
@@ -306,29 +345,44 @@ impl Node {
         }
     }
 
+    /// Handles `+FULLRESYNC`, which announces an RDB at the replication position `goal`.
+    fn await_rdb(&mut self, ctx: &mut Ctx<'_>, link: LinkId, goal: Position, has_channel: bool) {
+        if has_channel {
+            notice!(self, ctx, "Starting to receive RDB and replication stream in parallel.");
+        } else {
+            notice!(self, ctx, "Full resync from master: {}:{}", goal.id, goal.offset);
+        }
+
+        if !self.config.version.release().keeps_history_while_syncing() {
+            self.discard_cached_master(ctx);
+            self.discard_history(ctx);
+        }
+
+        let last_io = self.unix_now();
+        self.replication.upstream =
+            Upstream::Transfer { link, last_io, goal, size: None, read: 0, has_channel };
+    }
+
     /// Handles `+CONTINUE`, which starts a partial resync (A.8).
     fn continue_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, id: ReplicationId) {
-        let Some(mut known) = self.replication.cached_master.take() else { return };
-        notice!(self, ctx, "Successful partial resynchronization with master.");
-        if id != known.id {
-            warning!(self, ctx, "Master replication ID changed to {id}");
-            let history = &mut self.replication.history;
-            history.former = Some((known.id, history.offset + 1));
-            history.id = id;
-            known.id = id;
-            self.drop_replicas(ctx);
-        }
-        let last_io = self.unix_now();
-        let size = self.config.repl_backlog_size;
+        let Some(cached) = self.replication.cached_master.take() else { return };
         debug_assert!(
             matches!(self.replication.upstream, Upstream::Handshake { .. }),
             "a partial resync must follow a handshake"
         );
-        self.replication.upstream = Upstream::Connected { link, last_io, known };
-        self.replication.has_synced = true;
-        self.replication.has_old_offset = false;
-        self.replication.down_since = 0;
-        self.replication.history.ensure_backlog(size);
+        notice!(self, ctx, "Successful partial resynchronization with master.");
+
+        if id != cached.id {
+            warning!(self, ctx, "Master replication ID changed to {id}");
+
+            // The old ID stays valid up to this offset. Sub-replicas must learn the new one.
+            let history = &mut self.replication.history;
+            history.former = Some((cached.id, history.offset + 1));
+            history.id = id;
+            self.drop_replicas(ctx);
+        }
+
+        self.mark_upstream_connected(link, Position { id, offset: cached.offset });
         notice!(self, ctx, "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
     }
 }

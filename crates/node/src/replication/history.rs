@@ -133,19 +133,22 @@ impl History {
     /// Returns the reason why a full resync is needed.
     pub fn can_continue(&self, known: Option<Position>) -> Result<u64, FullResyncReason> {
         let Some(known) = known else { return Err(FullResyncReason::Asked) };
-        let wanted = known.offset + 1;
+        let first_missing = known.offset + 1;
+
+        // The secondary ID is accepted too, up to the offset at which it was replaced.
         if known.id != self.id {
-            match self.former {
-                Some((id, limit)) if id == known.id && wanted > limit => {
-                    return Err(FullResyncReason::BeyondFormer { limit });
-                }
-                Some((id, _)) if id == known.id => {}
+            let limit = match self.former {
+                Some((id, limit)) if id == known.id => limit,
                 _ => return Err(FullResyncReason::Mismatch),
+            };
+            if first_missing > limit {
+                return Err(FullResyncReason::BeyondFormer { limit });
             }
         }
-        let remembered = self.backlog.is_some();
-        if !remembered || wanted < self.first_byte() || wanted > self.offset + 1 {
-            return Err(FullResyncReason::NoBacklog { ahead: known.offset > self.offset });
+
+        let ahead = known.offset > self.offset;
+        if self.backlog.is_none() || first_missing < self.first_byte() || ahead {
+            return Err(FullResyncReason::NoBacklog { ahead });
         }
         Ok(self.offset - known.offset)
     }

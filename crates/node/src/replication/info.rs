@@ -1,6 +1,6 @@
 //! The replication section of `INFO`, and the reply to `ROLE` (A.1, A.2).
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use crate::Node;
 use crate::replication::upstream::Upstream;
@@ -11,119 +11,121 @@ use sim_store::text::number::percentage;
 const REPLICA_LINE_SUFFIX: ByRelease<&str> =
     ByRelease("", &[(Since::redis(8, 10), ",io-thread=0"), (Since::VALKEY, ",type=replica")]);
 
+/// The `name:value` lines of an `INFO` section.
+#[derive(Default)]
+struct InfoLines(String);
+
+impl InfoLines {
+    fn add(&mut self, name: &str, value: impl Display) {
+        let _ = write!(self.0, "{name}:{value}\r\n");
+    }
+}
+
 impl Node {
     /// Returns the `Replication` section of `INFO`, without its heading (A.2).
     pub(crate) fn replication_info(&self) -> String {
-        let mut text = String::new();
-        let mut line = |name: &str, value: &dyn std::fmt::Display| {
-            let _ = write!(text, "{name}:{value}\r\n");
-        };
-        line("role", &if self.replication.master.is_some() { "slave" } else { "master" });
-        if self.replication.master.is_some() {
-            self.upstream_info(&mut line);
-        }
-        self.downstream_info(&mut line);
-        self.history_info(&mut line);
-        text
+        let mut info = InfoLines::default();
+        info.add("role", if self.replication.master.is_some() { "slave" } else { "master" });
+        self.upstream_info(&mut info);
+        self.downstream_info(&mut info);
+        self.history_info(&mut info);
+        info.0
     }
 
-    fn upstream_info(&self, line: &mut dyn FnMut(&str, &dyn std::fmt::Display)) {
+    /// Adds the fields that only a replica reports.
+    fn upstream_info(&self, info: &mut InfoLines) {
         let replication = &self.replication;
         let Some(master) = replication.master else { return };
-        let upstream = &replication.upstream;
-        let connected = upstream.is_connected();
-        let silence = if connected { replication.silence(self.unix_now()) } else { -1 };
-        line("master_host", &master.ip_text());
-        line("master_port", &master.port);
-        line("master_link_status", &if connected { "up" } else { "down" });
-        line("master_last_io_seconds_ago", &silence);
-        let transfers = matches!(upstream, Upstream::Transfer { .. });
-        line("master_sync_in_progress", &u8::from(transfers));
+        let is_connected = replication.upstream.is_connected();
+        let is_syncing = matches!(replication.upstream, Upstream::Transfer { .. });
+        let silence = if is_connected { replication.silence(self.unix_now()) } else { -1 };
+
+        info.add("master_host", master.ip_text());
+        info.add("master_port", master.port);
+        info.add("master_link_status", if is_connected { "up" } else { "down" });
+        info.add("master_last_io_seconds_ago", silence);
+        info.add("master_sync_in_progress", u8::from(is_syncing));
+
         // If there is no current or cached master, `INFO` reports an offset of 1, whereas the bus
         // reports 0.
-        let knows = connected || replication.cached_master.is_some();
-        let offset = if knows { replication.processed_offset() } else { 1 };
-        line("slave_repl_offset", &offset);
-        if let Upstream::Transfer { size, read, last_io, .. } = *upstream {
-            let total = size.map_or(-1, |bytes| bytes as i64);
-            line("master_sync_total_bytes", &total);
-            line("master_sync_read_bytes", &read);
-            line("master_sync_left_bytes", &(total - read as i64));
-            let share = match size {
-                // Redis divides 0 bytes by the unknown size of -1, which gives negative zero.
-                None => "-0.00".to_owned(),
-                Some(size) => percentage(read, size),
-            };
-            line("master_sync_perc", &share);
-            line("master_sync_last_io_seconds_ago", &(self.unix_now() - last_io));
+        let has_offset = is_connected || replication.cached_master.is_some();
+        info.add("slave_repl_offset", if has_offset { replication.processed_offset() } else { 1 });
+
+        self.transfer_info(info);
+        if !is_connected {
+            let was_never_up = replication.down_since == 0;
+            let down_for = if was_never_up { -1 } else { self.unix_now() - replication.down_since };
+            info.add("master_link_down_since_seconds", down_for);
         }
-        if !connected {
-            let down = match replication.down_since {
-                0 => -1,
-                since => self.unix_now() - since,
-            };
-            line("master_link_down_since_seconds", &down);
-        }
-        line("slave_priority", &self.config.replica_priority);
-        line("slave_read_only", &u8::from(self.config.replica_read_only));
-        let announced = self.config.get("replica-announced").is_some_and(|value| value == "yes");
-        line("replica_announced", &u8::from(announced));
+
+        let is_announced = self.config.get("replica-announced").is_some_and(|value| value == "yes");
+        info.add("slave_priority", self.config.replica_priority);
+        info.add("slave_read_only", u8::from(self.config.replica_read_only));
+        info.add("replica_announced", u8::from(is_announced));
     }
 
-    fn downstream_info(&self, line: &mut dyn FnMut(&str, &dyn std::fmt::Display)) {
+    /// Adds the progress of the RDB transfer from the master, if there is one.
+    fn transfer_info(&self, info: &mut InfoLines) {
+        let Upstream::Transfer { size, read, last_io, .. } = self.replication.upstream else {
+            return;
+        };
+        let total = size.map_or(-1, |bytes| bytes as i64);
+        let percent = match size {
+            // Redis divides 0 bytes by the unknown size of -1, which gives negative zero.
+            None => "-0.00".to_owned(),
+            Some(size) => percentage(read, size),
+        };
+
+        info.add("master_sync_total_bytes", total);
+        info.add("master_sync_read_bytes", read);
+        info.add("master_sync_left_bytes", total - read as i64);
+        info.add("master_sync_perc", percent);
+        info.add("master_sync_last_io_seconds_ago", self.unix_now() - last_io);
+    }
+
+    /// Adds the number of connected replicas, and a line for each of them.
+    fn downstream_info(&self, info: &mut InfoLines) {
         let replication = &self.replication;
-        line("connected_slaves", &replication.replicas.len());
+        info.add("connected_slaves", replication.replicas.len());
         if self.config.min_replicas_to_write > 0 && self.config.min_replicas_max_lag > 0 {
-            line("min_slaves_good_slaves", &replication.good_replicas);
+            info.add("min_slaves_good_slaves", replication.good_replicas);
         }
+
+        let suffix = REPLICA_LINE_SUFFIX.get(self.config.version.release());
         for (number, replica) in replication.replicas.iter().enumerate() {
-            let online = replica.stage.is_online();
-            let lag = if online { self.unix_now() - replica.ack_time } else { 0 };
-            let text = format!(
-                "ip={},port={},state={},offset={},lag={lag}",
+            let fields = format!(
+                "ip={},port={},state={},offset={},lag={}{suffix}",
                 replica.address(),
                 replica.port,
                 replica.stage.name(),
                 replica.acknowledged,
+                replica.lag(self.unix_now()),
             );
-            let more = REPLICA_LINE_SUFFIX.get(self.config.version.release());
-            line(&format!("slave{number}"), &(text + more));
+            info.add(&format!("slave{number}"), fields);
         }
     }
 
-    fn history_info(&self, line: &mut dyn FnMut(&str, &dyn std::fmt::Display)) {
+    fn history_info(&self, info: &mut InfoLines) {
         let history = &self.replication.history;
-        line("master_failover_state", &"no-failover");
-        line("master_replid", &history.id);
-        line("master_replid2", &history.former_text());
-        line("master_repl_offset", &history.offset);
-        line("second_repl_offset", &history.former.map_or(-1, |(_, limit)| limit as i64));
-        line("repl_backlog_active", &u8::from(history.backlog.is_some()));
-        line("repl_backlog_size", &self.config.repl_backlog_size);
-        let held = history.backlog.as_ref().map(|backlog| backlog.held());
-        line("repl_backlog_first_byte_offset", &held.map_or(0, |_| history.first_byte()));
-        line("repl_backlog_histlen", &held.unwrap_or(0));
+        info.add("master_failover_state", "no-failover");
+        info.add("master_replid", history.id);
+        info.add("master_replid2", history.former_text());
+        info.add("master_repl_offset", history.offset);
+        info.add("second_repl_offset", history.former.map_or(-1, |(_, limit)| limit as i64));
+
+        let backlog = history.backlog.as_ref();
+        let first_byte = if backlog.is_some() { history.first_byte() } else { 0 };
+        info.add("repl_backlog_active", u8::from(backlog.is_some()));
+        info.add("repl_backlog_size", self.config.repl_backlog_size);
+        info.add("repl_backlog_first_byte_offset", first_byte);
+        info.add("repl_backlog_histlen", backlog.map_or(0, |backlog| backlog.held()));
     }
 
     /// Builds the reply to `ROLE`.
     pub(crate) fn role_reply(&self) -> Reply {
-        let replication = &self.replication;
-        let Some(master) = replication.master else {
-            let replicas = replication.online().map(|replica| {
-                Reply::Array(vec![
-                    Reply::bulk(replica.address()),
-                    Reply::bulk(replica.port.to_string()),
-                    Reply::bulk(replica.acknowledged.to_string()),
-                ])
-            });
-            let offset = Reply::Int(replication.history.offset as i64);
-            return Reply::Array(vec![
-                Reply::bulk("master"),
-                offset,
-                Reply::Array(replicas.collect()),
-            ]);
-        };
-        let (state, known) = match replication.upstream {
+        let Some(master) = self.replication.master else { return self.master_role_reply() };
+
+        let (state, offset) = match self.replication.upstream {
             Upstream::Idle => ("none", -1),
             Upstream::Waiting => ("connect", -1),
             Upstream::Connecting { .. } => ("connecting", -1),
@@ -136,7 +138,19 @@ impl Node {
             Reply::bulk(master.ip_text()),
             Reply::Int(i64::from(master.port)),
             Reply::bulk(state),
-            Reply::Int(known),
+            Reply::Int(offset),
         ])
+    }
+
+    fn master_role_reply(&self) -> Reply {
+        let replicas = self.replication.online().map(|replica| {
+            Reply::Array(vec![
+                Reply::bulk(replica.address()),
+                Reply::bulk(replica.port.to_string()),
+                Reply::bulk(replica.acknowledged.to_string()),
+            ])
+        });
+        let offset = Reply::Int(self.replication.history.offset as i64);
+        Reply::Array(vec![Reply::bulk("master"), offset, Reply::Array(replicas.collect())])
     }
 }

@@ -66,14 +66,16 @@ impl Node {
         link: LinkId,
         message: ReplMessage,
     ) {
-        if let Some(caller) = self.replication.callers.get_mut(&link) {
-            let waits = !caller.held_back.is_empty();
-            caller.held_back.push_back(message);
-            if !waits {
-                self.process_pending_replica(ctx, link);
-            }
-        } else {
+        // After PSYNC, a replica is no longer subject to client pauses.
+        let Some(pending) = self.replication.callers.get_mut(&link) else {
             self.answer_replica(ctx, link, message);
+            return;
+        };
+
+        let is_blocked = !pending.held_back.is_empty();
+        pending.held_back.push_back(message);
+        if !is_blocked {
+            self.process_pending_replica(ctx, link);
         }
     }
 

@@ -44,41 +44,56 @@ impl Node {
         if self.is_loading() {
             return None;
         }
-        let unix_now = self.unix_now();
-        let registration =
-            Registration { last_command: "replconf", ..self.clients.register(unix_now) };
-        let mut caller = PendingReplica::new(end.remote_ip, registration);
-        (caller.port, caller.announced) = replica_config.announced_as_replica();
-        caller.release = replica_config.announced_release();
-        let replica = Replica::new(end.id, caller, unix_now);
-        self.replication.replicas.push(replica);
+
+        self.add_replica_after_handshake(end, replica_config);
         self.begin_backlog(ctx);
+
+        // A disk-based sync would have left an RDB file behind.
         let format = replica_config.sync_format(&self.config);
         let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
         let leaves_file = !is_diskless && !self.config.deletes_sync_files();
         if leaves_file && self.server.storage.file.is_none() {
             self.server.storage.file = Some(Arc::new(self.dump(ctx)));
         }
-        // A long-running replica would have received PINGs by now. This matters in the versions
-        // that assume that a replica with offset 0 is empty, and in those that could otherwise
-        // resync the replica partially from the file of this sync.
-        let needs_ping = [&self.config, replica_config]
-            .iter()
-            .any(|config| OFFSET_ZERO_MEANS_EMPTY.is_in(config.version.release()))
-            || self.config.version.has(Rule::DelaysAreShort)
-            || leaves_file && self.config.version.has(Rule::RestartedMastersKeepHistory);
-        if needs_ping && self.replication.history.offset == 0 {
+
+        // A long-running replica would have received PINGs by now.
+        if self.replication.history.offset == 0
+            && self.needs_nonzero_offset(replica_config, leaves_file)
+        {
             self.replication.history.feed(&StreamCommand::Ping);
         }
+
         let mut dump = self.dump(ctx);
         dump.keys.format = Some(format);
         self.server.stats.sync_full += 1;
-        let acknowledged = self.replication.history.offset;
+
         if let Some(replica) = self.replication.replicas.last_mut() {
-            (replica.stage, replica.acknowledged) = (ReplicaStage::Online, acknowledged);
+            replica.stage = ReplicaStage::Online;
+            replica.acknowledged = self.replication.history.offset;
         }
         self.count_good_replicas();
         Some(Arc::new(dump))
+    }
+
+    /// Adds a replica with the options that it would have announced in the handshake.
+    fn add_replica_after_handshake(&mut self, end: &LinkEnd, replica_config: &Config) {
+        let now = self.unix_now();
+        let registration = Registration { last_command: "replconf", ..self.clients.register(now) };
+
+        let mut pending = PendingReplica::new(end.remote_ip, registration);
+        (pending.port, pending.announced) = replica_config.announced_as_replica();
+        pending.release = replica_config.announced_release();
+        self.replication.replicas.push(Replica::new(end.id, pending, now));
+    }
+
+    /// Returns true in the versions that assume that a replica with offset 0 is empty, and in those
+    /// that could otherwise resync the replica partially from the file of its first sync.
+    fn needs_nonzero_offset(&self, replica_config: &Config, leaves_file: bool) -> bool {
+        let version = self.config.version;
+        OFFSET_ZERO_MEANS_EMPTY.is_in(version.release())
+            || OFFSET_ZERO_MEANS_EMPTY.is_in(replica_config.version.release())
+            || version.has(Rule::DelaysAreShort)
+            || (leaves_file && version.has(Rule::RestartedMastersKeepHistory))
     }
 
     /// Records the replication offsets that the other members would have announced on the bus.
@@ -93,9 +108,9 @@ impl Node {
 
     /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.
     pub fn settle_upstream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
-        let (Some(master), Some(position)) = (self.bus.my_master(), dump.keys.position) else {
-            return;
-        };
+        let Some(master) = self.bus.my_master() else { return };
+        let Some(position) = dump.keys.position else { return };
+
         self.replication.master = Some(ctx.ids.endpoint(self.bus.table.endpoint(master)));
         self.keys = dump.keys.loaded();
         let is_diskless = self.config.repl_diskless_load != DisklessLoad::Disabled;

@@ -28,20 +28,24 @@ impl Node {
         if self.replication.lacks_master() {
             return Err(NO_MASTER_LINK);
         }
-        let registration = self.clients.get(client).map(|it| it.registration).unwrap_or_default();
-        let caller = PendingReplica::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
-        let asking = Replica { is_client: true, ..Replica::new(client, caller, self.unix_now()) };
-        notice!(self, ctx, "Replica {asking} asks for synchronization");
+
+        let registration =
+            self.clients.get(client).map(|client| client.registration).unwrap_or_default();
+        let pending = PendingReplica::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
+        let replica = Replica { is_client: true, ..Replica::new(client, pending, self.unix_now()) };
+
+        notice!(self, ctx, "Replica {replica} asks for synchronization");
         self.server.stats.sync_full += 1;
-        self.full_resync(ctx, asking);
+        self.full_resync(ctx, replica);
         Ok(())
     }
 
     /// Returns the error for `PSYNC` from a client, which is not modelled.
     pub(crate) fn psync_refusal(&self) -> CommandError {
-        match self.replication.lacks_master() {
-            true => CommandError::fixed(NO_MASTER_LINK),
-            false => CommandError::not_modelled("psync"),
+        if self.replication.lacks_master() {
+            CommandError::fixed(NO_MASTER_LINK)
+        } else {
+            CommandError::not_modelled("psync")
         }
     }
 }

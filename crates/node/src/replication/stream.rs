@@ -10,7 +10,7 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
-use crate::replication::downstream::{Replica, ReplicaStage};
+use crate::replication::downstream::ReplicaStage;
 use crate::wire::replication::ReplMessage;
 use sim_store::keys::dump::{self, Dump, DumpOffset};
 use sim_store::time::Span;
@@ -24,23 +24,35 @@ pub(crate) struct Streaming {
     part: Option<usize>,
 }
 
+/// Returns true if an ACK puts a replica in this stage online.
+fn awaits_first_ack(stage: ReplicaStage, has_rdb_channel: bool) -> bool {
+    match stage {
+        ReplicaStage::Streamed => true,
+        // With an RDB channel, the replica goes online even before the child is reaped.
+        ReplicaStage::Saving(_) => has_rdb_channel,
+        _ => false,
+    }
+}
+
 impl Node {
     /// Starts a diskless transfer. `starts_in` is the time that the child takes to start.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
-        let Some(dump) = self.streamed() else { return };
+        let Some(dump) = self.streamed_dump() else { return };
         let takes = starts_in + self.write_duration(dump.first_block());
         self.write_next(ctx, None, takes);
     }
 
     /// Returns the RDB that a running child is streaming to replicas.
-    fn streamed(&self) -> Option<Arc<Dump>> {
-        let child = self.server.storage.child.as_ref();
-        child.filter(|child| child.task == ChildTask::Stream && child.is_running())?.dump.clone()
+    fn streamed_dump(&self) -> Option<Arc<Dump>> {
+        let child = self.server.storage.child.as_ref()?;
+        if child.task != ChildTask::Stream || !child.is_running() {
+            return None;
+        }
+        child.dump.clone()
     }
 
-    fn write_duration(&self, what: DumpOffset) -> Span {
-        let delay = key_delay(what.keys, self.config.rdb_key_save_delay);
-        delay + dump::handling_time(what.bytes)
+    fn write_duration(&self, size: DumpOffset) -> Span {
+        key_delay(size.keys, self.config.rdb_key_save_delay) + dump::handling_time(size.bytes)
     }
 
     fn write_next(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, takes: Span) {
@@ -51,61 +63,68 @@ impl Node {
 
     /// Forwards the part that the child has just written, and starts the next one.
     pub(super) fn stream_next_part(&mut self, ctx: &mut Ctx<'_>, number: u32) {
-        let part = match self.replication.streaming {
-            Some(Streaming { number: current, part }) if current == number => part,
-            _ => return,
-        };
-        let Some(dump) = self.streamed() else { return };
-        let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
-        if links.is_empty() {
-            warning!(self, ctx, "Diskless rdb transfer, last replica dropped, killing fork child.");
-            return self.kill_save();
+        let Some(streaming) = &self.replication.streaming else { return };
+        if streaming.number != number {
+            return;
         }
-        for link in &links {
-            let message = match part {
+        let written_part = streaming.part;
+        let Some(dump) = self.streamed_dump() else { return };
+
+        let recipients = self.recipients_of_save();
+        if recipients.is_empty() {
+            warning!(self, ctx, "Diskless rdb transfer, last replica dropped, killing fork child.");
+            self.kill_save();
+            return;
+        }
+
+        for &link in &recipients {
+            let message = match written_part {
+                // The first block is sent on its own, ahead of part 0.
                 None => ReplMessage::DumpBegins(Arc::clone(&dump)),
                 Some(part) => ReplMessage::DumpPart(Arc::clone(&dump), part),
             };
-            ctx.out.effects.push(Effect::ReplSend(*link, message));
+            ctx.out.effects.push(Effect::ReplSend(link, message));
         }
-        let next = part.map_or(0, |part| part + 1);
-        if next < dump.marks().len() {
-            let mut what = dump.part(next);
-            if part.is_none() {
-                let written = dump.first_block();
-                what = DumpOffset {
-                    bytes: what.bytes - written.bytes,
-                    keys: what.keys - written.keys,
-                };
-            }
-            return self.write_next(ctx, Some(next), self.write_duration(what));
+
+        let next_part = written_part.map_or(0, |part| part + 1);
+        let part_count = dump.marks().len();
+        if next_part < part_count {
+            self.write_part(ctx, &dump, next_part);
+        } else {
+            self.end_diskless_transfer(ctx, recipients.len());
         }
-        self.replication.streaming = None;
-        self.release_stream(ctx);
-        if self.config.version.release().has_rdb_channel() {
-            // With an RDB channel there is no pipe, because the child writes to the sockets
-            // directly.
-            return;
-        }
-        let up = links.len();
-        warning!(
-            self,
-            ctx,
-            "Diskless rdb transfer, done reading from pipe, {up} replicas still up."
-        );
     }
 
-    fn streamed_to(&self) -> impl Iterator<Item = &Replica> {
-        let waits = |replica: &&Replica| matches!(replica.stage, ReplicaStage::Saving(_));
-        self.replication.replicas.iter().filter(waits)
+    fn write_part(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, part: usize) {
+        let mut size = dump.part(part);
+        if part == 0 {
+            // The first block of this part has already been written.
+            let written = dump.first_block();
+            size.bytes -= written.bytes;
+            size.keys -= written.keys;
+        }
+        self.write_next(ctx, Some(part), self.write_duration(size));
+    }
+
+    fn end_diskless_transfer(&mut self, ctx: &mut Ctx<'_>, replicas: usize) {
+        self.replication.streaming = None;
+        self.release_stream(ctx);
+
+        // With an RDB channel there is no pipe, because the child writes to the sockets directly.
+        if !self.config.version.release().has_rdb_channel() {
+            warning!(
+                self,
+                ctx,
+                "Diskless rdb transfer, done reading from pipe, {replicas} replicas still up."
+            );
+        }
     }
 
     /// Makes the replicas of a finished diskless sync wait for their first ACK before streaming
     /// starts.
     pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
         let unix_now = self.unix_now();
-        let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
-        for link in links {
+        for link in self.recipients_of_save() {
             let Some(replica) = self.replication.replica_mut(link) else { continue };
             replica.stage = ReplicaStage::Streamed;
             replica.ack_time = unix_now;
@@ -124,20 +143,23 @@ impl Node {
     /// the child may have exited but not yet been reaped.
     pub(super) fn finish_diskless_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let has_channel = self.config.version.release().has_rdb_channel();
-        let stage = self.replication.replica(link).map(|replica| replica.stage);
-        if matches!(stage, Some(ReplicaStage::Saving(_))) && !has_channel {
+
+        // Reaping the child moves its replicas to `Streamed`, or drops them if it was killed.
+        let is_saving =
+            self.replication.replica(link).is_some_and(|replica| replica.stage.is_saving());
+        if is_saving && !has_channel {
             self.reap_child(ctx);
         }
-        let streamed = |replica: &Replica| {
-            let is_sent = matches!(replica.stage, ReplicaStage::Saving(_)) && has_channel;
-            replica.link == link && (replica.stage == ReplicaStage::Streamed || is_sent)
-        };
-        if let Some(at) = self.replication.replicas.iter().position(streamed) {
-            if has_channel {
-                let replica = &self.replication.replicas[at];
-                notice!(self, ctx, "Connection with replica (rdbchannel) {replica} lost.");
-            }
-            self.put_online(ctx, at);
+
+        let replicas = &self.replication.replicas;
+        let index = replicas.iter().position(|replica| {
+            replica.link == link && awaits_first_ack(replica.stage, has_channel)
+        });
+        let Some(index) = index else { return };
+
+        if has_channel {
+            notice!(self, ctx, "Connection with replica (rdbchannel) {} lost.", replicas[index]);
         }
+        self.put_online(ctx, index);
     }
 }

@@ -19,13 +19,13 @@ const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 0);
 
 const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
 const LOADING: &str = "MASTER <-> REPLICA sync: Loading DB in memory";
-const CHECKED: &str = "RDB signature and version check passed. Flushing old data";
+const HEADER_CHECK_PASSED: &str = "RDB signature and version check passed. Flushing old data";
 const FROM_MASTER: &str = "obtained from the master. This replica has persistence disabled";
 const LOAD_LINES: ByRelease<&[&str]> = ByRelease(
     &[FLUSHING, LOADING],
     &[
         (Since::redis(8, 0), &[LOADING, FLUSHING]),
-        (Since::valkey(9, 0), &[LOADING, CLEANING, CHECKED]),
+        (Since::valkey(9, 0), &[LOADING, CLEANING, HEADER_CHECK_PASSED]),
     ],
 );
 
@@ -40,60 +40,74 @@ impl Node {
         let Upstream::Transfer { goal, size, read, .. } = &mut self.replication.upstream else {
             return;
         };
-        let goal = *goal;
+        let position = *goal;
+
         match message {
             ReplMessage::DumpSize(bytes) => {
                 *size = Some(bytes);
-                let text = format!("receiving {bytes} bytes from master");
-                self.log_transfer(ctx, &text);
+                self.log_transfer(ctx, &format!("receiving {bytes} bytes from master"));
             }
             ReplMessage::DumpBegins(dump) => {
+                // A size of 0 stands for a streamed RDB, which ends with an EOF mark.
                 *size = Some(0);
                 self.log_transfer(ctx, "receiving streamed RDB from master with EOF");
                 if self.loads_from_connection() {
-                    self.load_from_master(ctx, (link, goal), dump, Some(0));
+                    let parts_received = 0;
+                    self.load_from_master(ctx, link, position, dump, Some(parts_received));
                 }
             }
             ReplMessage::DumpPart(dump, part) => {
                 *read += dump.part(part).bytes;
+
+                // A diskless load starts at once. Otherwise the whole file has to arrive first.
                 if self.loads_from_connection() {
-                    self.load_from_master(ctx, (link, goal), dump, Some(part + 1));
-                } else if dump.is_last(part) && self.downloads_in_a_thread() {
-                    self.finish_download(ctx, goal, dump);
+                    let parts_received = part + 1;
+                    self.load_from_master(ctx, link, position, dump, Some(parts_received));
                 } else if dump.is_last(part) {
-                    self.load_from_master(ctx, (link, goal), dump, None);
+                    if self.downloads_in_a_thread() {
+                        self.finish_download(ctx, position, dump);
+                    } else {
+                        self.load_from_master(ctx, link, position, dump, None);
+                    }
                 }
             }
             _ => {}
         }
     }
 
-    fn log_transfer(&self, ctx: &mut Ctx<'_>, what: &str) {
-        let to = if self.loads_from_connection() { "to parser" } else { "to disk" };
-        let mut writer = "";
+    fn log_transfer(&self, ctx: &mut Ctx<'_>, action: &str) {
+        let target = if self.loads_from_connection() { "parser" } else { "disk" };
         if self.downloads_in_a_thread() {
             notice!(self, ctx, "Replica main thread creating Bio thread to save RDB to disk");
-            writer = "Replica bio thread: ";
+            notice!(self, ctx, "Replica bio thread: MASTER <-> REPLICA sync: {action} to {target}");
+        } else {
+            notice!(self, ctx, "MASTER <-> REPLICA sync: {action} to {target}");
         }
-        notice!(self, ctx, "{writer}MASTER <-> REPLICA sync: {what} {to}");
     }
 
     /// Logs that the RDB is about to be loaded, and discards the state that depends on the old
     /// dataset. `is_readable` is false if the load is going to fail.
     fn prepare_for_load(&mut self, ctx: &mut Ctx<'_>, is_readable: bool) {
         let release = self.config.version.release();
+
         // With `swapdb`, the old dataset and its history stay valid if the load fails.
-        let swaps = self.config.repl_diskless_load == DisklessLoad::SwapDb;
-        if release.keeps_history_while_syncing() && (is_readable || !swaps) {
+        let keeps_dataset = !is_readable && self.config.repl_diskless_load == DisklessLoad::SwapDb;
+        // The other releases have already discarded the history, at the start of the sync.
+        if release.keeps_history_while_syncing() && !keeps_dataset {
             self.discard_cached_master(ctx);
-            self.void_history(ctx);
+            self.discard_history(ctx);
         }
-        let (first, rest) = LOAD_LINES.get(release).split_at(1);
-        notice!(self, ctx, "{}", first[0]);
+
+        // Stopping the append-only file may log a line, which comes second.
+        let log_lines = LOAD_LINES.get(release);
+        notice!(self, ctx, "{}", log_lines[0]);
         self.stop_append_only(ctx);
         self.slot_migration.forget_slot_jobs();
-        for text in rest.iter().filter(|&&text| is_readable || text != CHECKED) {
-            notice!(self, ctx, "{text}");
+        for &line in &log_lines[1..] {
+            if line == HEADER_CHECK_PASSED && !is_readable {
+                continue;
+            }
+            notice!(self, ctx, "{line}");
         }
     }
 
@@ -106,24 +120,29 @@ impl Node {
         }
     }
 
-    /// Starts loading the master's RDB. `arrived` is the number of parts received in a diskless
-    /// load, or `None` to load from a file.
+    /// Starts loading the master's RDB, which was taken at `position`. `parts_received` is the
+    /// progress of the transfer in a diskless load, or `None` to load from a file.
     pub(super) fn load_from_master(
         &mut self,
         ctx: &mut Ctx<'_>,
-        target: (LinkId, Position),
+        link: LinkId,
+        position: Position,
         dump: Arc<Dump>,
-        arrived: Option<usize>,
+        parts_received: Option<usize>,
     ) {
-        let check = self.check_format(&dump.keys);
-        self.prepare_for_load(ctx, check.is_ok());
-        if arrived.is_none() {
+        let format_check = self.check_format(&dump.keys);
+        self.prepare_for_load(ctx, format_check.is_ok());
+
+        // A received file replaces this node's RDB file, even if it cannot be loaded.
+        let is_diskless = parts_received.is_some();
+        if !is_diskless {
             self.kill_save_before_load(ctx);
             self.server.storage.file = Some(Arc::clone(&dump));
         }
-        match check {
-            Ok(()) => self.load_for_master(ctx, target, dump, arrived),
-            Err(error) => self.fail_load(ctx, error, arrived.is_some()),
+
+        match format_check {
+            Ok(()) => self.begin_resync_load(ctx, link, position, dump, parts_received),
+            Err(error) => self.fail_load(ctx, error, is_diskless),
         }
     }
 
@@ -137,9 +156,11 @@ impl Node {
             ctx,
             "Failed trying to load the MASTER synchronization DB from {source}, check server logs."
         );
-        let keeps_keys = self.config.repl_diskless_load == DisklessLoad::SwapDb
-            || error.is_in_header()
-                && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());
+
+        let failed_before_flush =
+            error.is_in_header() && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());
+        let keeps_keys =
+            failed_before_flush || self.config.repl_diskless_load == DisklessLoad::SwapDb;
         if !keeps_keys {
             self.drop_dataset(ctx, DropCause::FailedResync);
         }
@@ -151,25 +172,18 @@ impl Node {
 
     /// Marks the link as connected and starts applying the stream from position `known`.
     pub(super) fn follow_from(&mut self, link: LinkId, known: Position) {
-        let last_io = self.unix_now();
-        let size = self.config.repl_backlog_size;
-        let master_client = self.clients.register(last_io);
-        let replication = &mut self.replication;
-        replication.master_client = master_client;
-        replication.upstream = Upstream::Connected { link, last_io, known };
-        replication.has_synced = true;
-        replication.has_old_offset = false;
-        replication.down_since = 0;
-        replication.history.adopt(known);
-        replication.history.ensure_backlog(size);
+        self.replication.master_client = self.clients.register(self.unix_now());
+        self.replication.history.adopt(known);
+        self.mark_upstream_connected(link, known);
     }
 
     /// Completes a full resync once the RDB has been loaded. `file` is the RDB, unless it was loaded
     /// directly from the socket.
-    pub(crate) fn synchronized(
+    pub(crate) fn finish_full_resync(
         &mut self,
         ctx: &mut Ctx<'_>,
-        (link, goal): (LinkId, Position),
+        link: LinkId,
+        position: Position,
         file: Option<&Dump>,
     ) {
         ctx.out.notice(Notice::Loaded);
@@ -178,11 +192,13 @@ impl Node {
             // The node was reconfigured during the load.
             return;
         }
-        let marked = self.replication.upstream.is_marked_transfer();
-        let has_channel = self.replication.upstream.has_channel();
-        self.follow_from(link, goal);
+
+        let had_eof_mark = self.replication.upstream.is_marked_transfer();
+        let had_rdb_channel = self.replication.upstream.has_channel();
+        self.follow_from(link, position);
+
         notice!(self, ctx, "MASTER <-> REPLICA sync: Finished with success");
-        if has_channel {
+        if had_rdb_channel {
             // The simulator buffers the stream on the master, so the replica's buffer is always
             // empty.
             for text in [
@@ -192,19 +208,23 @@ impl Node {
                 notice!(self, ctx, "MASTER <-> REPLICA sync: {text}");
             }
         }
-        let release = self.config.version.release();
-        if marked || ALWAYS_ACKNOWLEDGES_LOAD.is_in(release) {
-            // The master sends nothing after the EOF mark until it receives an ACK.
+
+        // The master sends nothing after the EOF mark until it receives an ACK.
+        if had_eof_mark || ALWAYS_ACKNOWLEDGES_LOAD.is_in(self.config.version.release()) {
             self.acknowledge(ctx, link);
         }
-        if !self.config.appendonly {
-            return;
+
+        if self.config.appendonly {
+            self.restart_aof_after_sync(ctx, file);
         }
-        let may_reuse =
-            REUSES_RDB_AS_AOF_BASE.is_in(release) && self.config.aof_base_format().is_some();
-        match file.filter(|_| may_reuse) {
-            Some(file) => self.adopt_aof_base(ctx, file),
-            None => self.start_append_only(ctx),
+    }
+
+    fn restart_aof_after_sync(&mut self, ctx: &mut Ctx<'_>, file: Option<&Dump>) {
+        let may_reuse = REUSES_RDB_AS_AOF_BASE.is_in(self.config.version.release())
+            && self.config.aof_base_format().is_some();
+        match file {
+            Some(file) if may_reuse => self.adopt_aof_base(ctx, file),
+            _ => self.start_append_only(ctx),
         }
     }
 }

@@ -147,9 +147,12 @@ impl Node {
 
     /// Starts replicating `master`. A partial resync is attempted only if `keeps_history` is true.
     pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
+        let was_master = self.replication.master.is_none();
+
         // Clear the master's address before dropping the old link. This prevents a reconnect. It
         // also makes the log lines use the master role character, as in Redis (§13.1).
-        let was_master = self.replication.master.take().is_none();
+        self.replication.master = None;
+
         // If the link is up, cache its position so that we can try a partial resync with the new
         // master.
         if self.replication.upstream.is_connected() {
@@ -157,16 +160,21 @@ impl Node {
             self.cache_master(ctx, keeps_history);
         }
         self.disconnect_blocked_clients(ctx);
+
         self.replication.master = Some(master);
         if !self.config.version.release().keeps_history_while_syncing() {
             self.drop_replicas(ctx);
         }
+
         // Abort any handshake or transfer in progress.
         self.close_upstream(ctx);
+
+        // A former master requests a partial resync from its own position.
         if was_master && keeps_history {
             self.discard_cached_master(ctx);
             self.cache_myself(ctx);
         }
+
         self.replication.upstream = Upstream::Waiting;
         self.connect_upstream(ctx, "Connecting to MASTER", "");
     }
@@ -187,9 +195,11 @@ impl Node {
 
     /// Stops replicating and switches to a new replication ID (`replicationUnsetMaster`, A.6).
     pub(crate) fn unfollow(&mut self, ctx: &mut Ctx<'_>) {
-        if self.replication.master.take().is_none() {
+        if self.replication.master.is_none() {
             return;
         }
+        self.replication.master = None;
+
         // Redis caches the master and then immediately discards it, and both steps are logged. Any
         // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
@@ -198,31 +208,48 @@ impl Node {
         }
         self.discard_cached_master(ctx);
         self.close_upstream(ctx);
-        let replication = &mut self.replication;
-        let old = replication.history.id;
-        let new = ReplicationId::random(&mut replication.draws);
-        replication.history.rename(new);
-        let limit = replication.history.offset + 1;
+
+        // This node's replicas have to reconnect to learn the new ID.
+        self.shift_replication_id(ctx);
+        self.drop_replicas(ctx);
+
+        self.replication.upstream = Upstream::Idle;
+        self.replication.history.select_pending = true;
+        self.replication.alone_since = self.unix_now();
+        self.replication.down_since = 0;
+    }
+
+    /// Generates a new replication ID and keeps the old one as the secondary ID.
+    fn shift_replication_id(&mut self, ctx: &mut Ctx<'_>) {
+        let old = self.replication.history.id;
+        let new = ReplicationId::random(&mut self.replication.draws);
+        self.replication.history.rename(new);
+
+        let limit = self.replication.history.offset + 1;
         warning!(
             self,
             ctx,
             "Setting secondary replication ID to {old}, valid up to offset: {limit}. \
              New replication ID is {new}"
         );
-        self.drop_replicas(ctx);
-        let unix_now = self.unix_now();
+    }
+
+    /// Records that a full or partial resync has brought this replica to `position`.
+    pub(super) fn mark_upstream_connected(&mut self, link: LinkId, position: Position) {
+        let last_io = self.unix_now();
         let replication = &mut self.replication;
-        replication.upstream = Upstream::Idle;
-        replication.history.select_pending = true;
-        replication.alone_since = unix_now;
+        replication.upstream = Upstream::Connected { link, last_io, known: position };
+        replication.has_synced = true;
+        replication.has_old_offset = false;
         replication.down_since = 0;
+        replication.history.ensure_backlog(self.config.repl_backlog_size);
     }
 
     /// Connects to the master. The log line consists of `why`, the master's address and `suffix`.
     pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, why: &str, suffix: &str) {
         let Some(to) = self.replication.master else { return };
-        let (ip, port) = (to.ip_text(), to.port);
-        notice!(self, ctx, "{why} {ip}:{port}{suffix}");
+        notice!(self, ctx, "{why} {}:{}{suffix}", to.ip_text(), to.port);
+
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
         self.replication.upstream = Upstream::Connecting { link, last_io: self.unix_now() };
@@ -237,18 +264,20 @@ impl Node {
 
     /// Closes the link to the master, whatever its state.
     pub(crate) fn close_upstream(&mut self, ctx: &mut Ctx<'_>) {
-        if let Some(link) = self.replication.upstream.link() {
-            if self.replication.upstream.has_channel() {
-                notice!(self, ctx, "Aborting rdb channel sync");
-            }
-            self.stop_reading_from(link);
-            self.replication.download = None;
-            if link != LinkId::ENDED {
-                ctx.out.effects.push(Effect::ReplClose(link));
-            }
-            if !self.replication.upstream.is_connected() {
-                self.replication.upstream = Upstream::Waiting;
-            }
+        let Some(link) = self.replication.upstream.link() else { return };
+        if self.replication.upstream.has_channel() {
+            notice!(self, ctx, "Aborting rdb channel sync");
+        }
+
+        self.stop_reading_from(link);
+        self.replication.download = None;
+        if link != LinkId::ENDED {
+            ctx.out.effects.push(Effect::ReplClose(link));
+        }
+
+        // An established link keeps its state until `cache_master` has read its position.
+        if !self.replication.upstream.is_connected() {
+            self.replication.upstream = Upstream::Waiting;
         }
     }
 
@@ -264,14 +293,14 @@ impl Node {
         self.connect_upstream(ctx, "Reconnecting to MASTER", "");
     }
 
-    fn cache_master(&mut self, ctx: &mut Ctx<'_>, is_useful: bool) {
+    fn cache_master(&mut self, ctx: &mut Ctx<'_>, keeps_history: bool) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
         self.replication.has_dropped_writes = incoming.holds_back_writes();
         warning!(self, ctx, "Connection with master lost.");
         // If a client pause has blocked the stream, the offset includes a command that was never
         // executed. Such an offset must not be cached (§8.5.3b).
-        if is_useful && !incoming.is_held_back() {
+        if keeps_history && !incoming.is_held_back() {
             notice!(self, ctx, "Caching the disconnected master state.");
             self.replication.cached_master = Some(known);
         }
@@ -310,7 +339,7 @@ impl Node {
             *link = LinkId::ENDED;
         }
         if self.is_loading_from(end.id) {
-            return self.cut_while_loading(ctx, end, loss);
+            return self.lost_while_loading(ctx, end, loss);
         }
         if let Some(unread) = self.unread_after_download() {
             return unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
@@ -322,13 +351,13 @@ impl Node {
                 warning!(self, ctx, "Error condition on socket for SYNC: {why}");
                 self.replication.upstream = Upstream::Waiting;
             }
-            Upstream::Handshake { awaits, .. } => self.handshake_cut(ctx, awaits, loss),
+            Upstream::Handshake { awaits, .. } => self.lost_during_handshake(ctx, awaits, loss),
             Upstream::Transfer { .. } if self.downloads_in_a_thread() => {
                 // The main thread reconnects when the next replication cron notices the failure.
                 warning!(self, ctx, "Replica bio thread: Error downloading RDB");
                 self.replication.upstream = Upstream::Waiting;
             }
-            Upstream::Transfer { size: None, .. } => self.transfer_cut(ctx, loss),
+            Upstream::Transfer { size: None, .. } => self.lost_awaiting_rdb(ctx, loss),
             Upstream::Transfer { .. } => {
                 let why = if loss == LinkLoss::Reset { why } else { "connection lost" };
                 warning!(self, ctx, "I/O error trying to sync with MASTER: {why}");
@@ -340,14 +369,14 @@ impl Node {
     }
 
     /// Handles a connection that was lost while waiting for the RDB.
-    pub(super) fn transfer_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+    pub(super) fn lost_awaiting_rdb(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
         let why = loss_text(loss);
         warning!(self, ctx, "I/O error reading bulk count from MASTER: {why}");
         self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
     }
 
     /// Drops the sub-replicas and the backlog, because the dataset is about to be replaced (A.9).
-    pub(super) fn void_history(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn discard_history(&mut self, ctx: &mut Ctx<'_>) {
         self.drop_replicas(ctx);
         self.replication.history.backlog = None;
     }
@@ -362,21 +391,30 @@ impl Node {
         if self.replication.upstream.link() != Some(link) {
             return;
         }
+
+        // Messages that follow the RDB are deferred until it has been loaded.
         if let Some(unread) = self.unread_after_download() {
-            return unread.push(Unread::Message(message));
+            unread.push(Unread::Message(message));
+            return;
         }
-        let Some(message) = self.keep_while_loading(ctx, link, message) else { return };
+        if self.is_loading_from(link) {
+            self.receive_while_loading(ctx, message);
+            return;
+        }
+
         let unix_now = self.unix_now();
         self.replication.upstream.touch(unix_now);
-        match (self.replication.upstream.clone(), message) {
-            (Upstream::Handshake { awaits, .. }, message) => {
-                self.handshake_message(ctx, link, awaits, message);
+        match self.replication.upstream {
+            Upstream::Handshake { awaits, .. } => {
+                self.handshake_message(ctx, link, awaits, message)
             }
-            (Upstream::Transfer { .. }, message) => self.transfer_message(ctx, link, message),
-            (Upstream::Connected { .. }, ReplMessage::Command(command)) => {
-                self.follow_stream(ctx, link, command);
+            Upstream::Transfer { .. } => self.transfer_message(ctx, link, message),
+            Upstream::Connected { .. } => {
+                if let ReplMessage::Command(command) = message {
+                    self.follow_stream(ctx, link, command);
+                }
             }
-            _ => {}
+            Upstream::Idle | Upstream::Waiting | Upstream::Connecting { .. } => {}
         }
     }
 }

@@ -16,8 +16,15 @@ pub(crate) struct AofSize {
     pub(crate) offset: u64,
     /// True once a `SELECT` has been written to the file.
     selected: bool,
-    /// The snapshot size and the starting file size of the rewrite in progress, if any.
-    rewriting: Option<(u64, u64)>,
+    /// The rewrite in progress, if any.
+    rewriting: Option<RewriteStart>,
+}
+
+/// The sizes at the start of a rewrite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct RewriteStart {
+    snapshot_bytes: u64,
+    file_bytes: u64,
 }
 
 impl AofSize {
@@ -31,7 +38,8 @@ impl AofSize {
     /// Accounts for an appended write.
     pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
         let before = self.current;
-        if !std::mem::replace(&mut self.selected, true) {
+        if !self.selected {
+            self.selected = true;
             self.current += StreamCommand::Select.wire_bytes();
         }
         self.current += bytes_in_file(write, now);
@@ -41,44 +49,55 @@ impl AofSize {
     /// Records the start of a rewrite at the given replication offset.
     pub(crate) fn begin_rewrite(&mut self, dump: &Dump, offset: u64) {
         self.offset = offset;
-        self.rewriting = Some((dump.bytes_of_keys(), self.current));
+        self.rewriting =
+            Some(RewriteStart { snapshot_bytes: dump.bytes_of_keys(), file_bytes: self.current });
     }
 
     /// Records the end of a rewrite. The new file holds the snapshot plus the writes made since it
     /// was taken.
     pub(crate) fn end_rewrite(&mut self) {
-        if let Some((keys, before)) = self.rewriting {
-            let size = keys + self.current.saturating_sub(before);
-            *self =
-                AofSize { current: size, base: size, offset: self.offset, ..AofSize::default() };
-        }
+        let Some(start) = self.rewriting else { return };
+        let size = start.snapshot_bytes + self.current.saturating_sub(start.file_bytes);
+        *self = AofSize { current: size, base: size, offset: self.offset, ..AofSize::default() };
     }
 }
 
 /// Returns the number of bytes that a write takes up in the file. TTLs are stored as absolute times
 /// in milliseconds.
 fn bytes_in_file(write: &Write, now: Millis) -> u64 {
-    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-    let date_bytes = |number: &[u8], unit: i64, from: Millis| {
-        let span = number::parse(number).unwrap_or_default().saturating_mul(unit);
-        digits(from.0.saturating_add(span).unsigned_abs())
-    };
+    const MILLISECONDS: i64 = 1;
+    const SECONDS: i64 = 1_000;
+    const UNIX_EPOCH: Millis = Millis(0);
+
     match write.args().as_slice() {
-        [set, key, value, px, span] if is(set, "set") && is(px, "px") => {
-            let date = date_bytes(span, 1, now);
-            command_bytes([set.len(), key.len(), value.len(), "PXAT".len(), date])
+        // SET with PX is stored as SET with PXAT.
+        [name, key, value, option, ttl]
+            if name.eq_ignore_ascii_case(b"set") && option.eq_ignore_ascii_case(b"px") =>
+        {
+            let deadline_len = deadline_digits(now, ttl, MILLISECONDS);
+            command_bytes([name.len(), key.len(), value.len(), "PXAT".len(), deadline_len])
         }
-        [name, key, number] => {
-            let date = match () {
-                () if is(name, "expire") => date_bytes(number, 1_000, now),
-                () if is(name, "pexpire") => date_bytes(number, 1, now),
-                () if is(name, "expireat") => date_bytes(number, 1_000, Millis(0)),
-                () => return write.wire_bytes(),
+        // The EXPIRE family is stored as PEXPIREAT.
+        [name, key, time] => {
+            let deadline_len = if name.eq_ignore_ascii_case(b"expire") {
+                deadline_digits(now, time, SECONDS)
+            } else if name.eq_ignore_ascii_case(b"pexpire") {
+                deadline_digits(now, time, MILLISECONDS)
+            } else if name.eq_ignore_ascii_case(b"expireat") {
+                deadline_digits(UNIX_EPOCH, time, SECONDS)
+            } else {
+                return write.wire_bytes();
             };
-            command_bytes(["PEXPIREAT".len(), key.len(), date])
+            command_bytes(["PEXPIREAT".len(), key.len(), deadline_len])
         }
         _ => write.wire_bytes(),
     }
+}
+
+/// Returns the number of digits in the time that lies `amount` units after `start`.
+fn deadline_digits(start: Millis, amount: &[u8], unit_millis: i64) -> usize {
+    let millis = number::parse(amount).unwrap_or_default().saturating_mul(unit_millis);
+    digits(start.0.saturating_add(millis).unsigned_abs())
 }
 
 #[cfg(test)]

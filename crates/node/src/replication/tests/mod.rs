@@ -45,9 +45,10 @@ fn masked(lines: &[String]) -> Vec<String> {
     let mask_word = |word: &str| {
         let hex = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
         let hex = hex.split(':').next().unwrap_or_default();
-        match hex.len() == 40 && hex != sim_store::keys::position::ReplicationId::NONE {
-            true => word.replace(hex, "ID"),
-            false => word.to_owned(),
+        if hex.len() == 40 && hex != sim_store::keys::position::ReplicationId::NONE {
+            word.replace(hex, "ID")
+        } else {
+            word.to_owned()
         }
     };
     let mask = |line: &String| {
