@@ -97,21 +97,18 @@ impl Node {
     /// (§0.1, §0.4).
     pub fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         self.invalidate_idle_cron(&input);
-        let sent_before = ctx.out.effects.len();
+        let first_new_effect = ctx.out.effects.len();
         let mut keeps_reading = false;
+
         // The most common inputs own no heap data, so skip the destructor. It accounts for 1% of
         // the run time.
         let input = ManuallyDrop::new(input);
         match *input {
+            // The event loop does not run yet during startup.
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
-                // A pending config save must finish before any message is sent. The save can
-                // therefore be postponed only if handling this packet produced no outgoing
-                // messages.
-                let can_wait = packet.kind == MessageType::Fail
-                    && self.config.version.has(Rule::FailureActsAtOnce);
-                keeps_reading = ctx.out.reads_on && (can_wait || !self.bus.must_save());
+                keeps_reading = ctx.out.reads_on && self.can_postpone_before_sleep(packet.kind);
             }
             // `serverCron` does not run during a load or a busy script (15.37).
             Input::Tick if self.is_loading() || self.clients.scripts.is_busy() => {}
@@ -124,30 +121,52 @@ impl Node {
                 self.dispatch(ManuallyDrop::into_inner(input), ctx);
             }
         }
+
         if self.process.stage == BootStage::Ended {
             Node::discard_effects_after_exit(ctx);
         } else if keeps_reading {
+            // More input is pending in this iteration, so `beforeSleep` runs after that.
             ctx.out.owes_rest = true;
         } else if !self.is_loading() {
-            self.before_sleep(ctx);
-            self.slot_migration_step(ctx);
-            command::before_sleep(self, ctx);
-            self.flush_append_only_file(ctx);
-            if self.config.appendonly && self.has_aof_waiter() {
-                // The fsync may have ended a WAITAOF. Redis then runs its event loop again.
-                command::before_sleep(self, ctx);
-                self.flush_append_only_file(ctx);
-            }
+            self.end_iteration(ctx);
         }
-        self.count_output(ctx, sent_before);
+
+        self.count_output(ctx, first_new_effect);
         if !ctx.out.frames {
             effect::unframe::unframe(&mut ctx.out.effects);
         }
-        if ctx.out.beliefs {
+
+        let has_view_observer = ctx.out.beliefs;
+        if has_view_observer {
             self.publish_view(ctx, !keeps_reading);
         } else if cfg!(debug_assertions) {
             // A copy of an observed node no longer publishes, which the audit must allow for.
             self.clients.admission.is_stale = true;
+        }
+    }
+
+    /// Returns true if more input may be read after a packet of this kind, before `beforeSleep`.
+    #[inline(always)]
+    fn can_postpone_before_sleep(&self, kind: MessageType) -> bool {
+        // A pending config save must finish before any message is sent. The save can therefore be
+        // postponed only if handling this packet produced no outgoing messages.
+        let save_can_wait =
+            kind == MessageType::Fail && self.config.version.has(Rule::FailureActsAtOnce);
+        save_can_wait || !self.bus.must_save()
+    }
+
+    /// Runs the `beforeSleep` work of every subsystem.
+    #[inline(always)]
+    fn end_iteration(&mut self, ctx: &mut Ctx<'_>) {
+        self.before_sleep(ctx);
+        self.slot_migration_step(ctx);
+        command::before_sleep(self, ctx);
+        self.flush_append_only_file(ctx);
+
+        if self.config.appendonly && self.has_aof_waiter() {
+            // The fsync may have ended a WAITAOF. Redis then runs its event loop again.
+            command::before_sleep(self, ctx);
+            self.flush_append_only_file(ctx);
         }
     }
 
@@ -173,6 +192,7 @@ impl Node {
     #[inline(always)]
     fn dispatch(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         match input {
+            // `handle` does all of the work for these inputs.
             Input::BootStep
             | Input::Packet(..)
             | Input::Tick
@@ -182,6 +202,8 @@ impl Node {
             Input::ReadTimeout => self.read_timeout(ctx),
             Input::LinkUp(end) => self.with_bus(ctx, |bus, ctx| bus.link_up(ctx, &end)),
             Input::Accepted(end) => self.with_bus(ctx, |bus, ctx| bus.link_accepted(ctx, &end)),
+
+            // Slot migrations use replication links too, and see their inputs first.
             Input::ReplUp(_)
             | Input::ReplLost(..)
             | Input::ReplAccepted(_)
@@ -192,13 +214,18 @@ impl Node {
                     self.handle_replication(ctx, input);
                 }
             }
-            Input::ClientPort(client, port) => drop(self.clients.ports.insert(client, port)),
+
+            Input::ClientPort(client, port) => {
+                self.clients.ports.insert(client, port);
+            }
             Input::ClientAccepted(client) => self.client_accepted(ctx, client),
             Input::Command(client, args) => {
                 self.process.cached_time = ctx.now.millis();
                 self.clients.current = Some(client);
                 let pending_before = self.bus.pending_meets();
                 command::execute(self, client, &args, ctx);
+
+                // If the command started a CLUSTER MEET, log it along with the requesting client.
                 if self.bus.pending_meets() > pending_before {
                     let client = self.requester();
                     self.with_bus(ctx, |bus, ctx| bus.log_meet(ctx, pending_before, &client));
@@ -243,19 +270,27 @@ impl Node {
 
     /// Runs the periodic tasks in the same order as `serverCron` (§0.1.4).
     fn server_cron(&mut self, ctx: &mut Ctx<'_>) {
-        if self.try_peers_only_cron(ctx) {
+        let took_fast_path = self.try_peers_only_cron(ctx);
+        if took_fast_path {
             return;
         }
         self.clients.admission.is_stale = true;
-        let stall = ctx.now.millis() - self.process.cached_time;
-        if stall > STALL_THRESHOLD {
-            self.bus.note_stall(ctx.now.millis());
-            ctx.out.view_notice(|| Notice::Stalled(stall));
+
+        let now = ctx.now.millis();
+        let elapsed = now - self.process.cached_time;
+        if elapsed > STALL_THRESHOLD {
+            self.bus.note_stall(now);
+            ctx.out.view_notice(|| Notice::Stalled(elapsed));
         }
-        self.process.cached_time = ctx.now.millis();
-        if self.is_shutting_down() && self.shutdown_cron(ctx) == ShutdownState::Done {
-            return;
+        self.process.cached_time = now;
+
+        if self.is_shutting_down() {
+            let state = self.shutdown_cron(ctx);
+            if state == ShutdownState::Done {
+                return;
+            }
         }
+
         if self.logs(ctx, Level::Verbose) && self.run_with_period(REPORT_PERIOD) {
             self.log_stats(ctx);
         }
@@ -267,6 +302,7 @@ impl Node {
             self.with_bus(ctx, Bus::cluster_cron);
             self.slot_migration_cron(ctx);
         }
+
         self.process.cron_loops += 1;
         self.plan_idle_crons();
     }
@@ -275,16 +311,20 @@ impl Node {
     fn log_stats(&self, ctx: &mut Ctx<'_>) {
         /// The initial size of a Redis hash table, which doubles whenever it fills up.
         const INITIAL_HT_SIZE: usize = 4;
-        let (keys, expiring) = (self.keys.len(), self.keys.expiring());
+
+        let keys = self.keys.len();
         if keys > 0 {
+            let expiring = self.keys.expiring();
             let slots = keys.next_power_of_two().max(INITIAL_HT_SIZE);
             let text = format_args!("DB 0: {keys} keys ({expiring} volatile) in {slots} slots HT.");
             self.log(ctx, Level::Verbose, text);
         }
+
         if !self.logs(ctx, Level::Debug) {
             return;
         }
-        let (clients, replicas) = (self.connected_clients(), self.replication.replicas.len());
+        let clients = self.connected_clients();
+        let replicas = self.replication.replicas.len();
         let text = format_args!(
             "{clients} clients connected ({replicas} replicas), {} bytes in use",
             self.used_memory()

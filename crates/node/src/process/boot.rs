@@ -14,7 +14,6 @@ use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
-use crate::table::PeerIx;
 use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
@@ -66,6 +65,13 @@ enum Fatal {
     Port,
 }
 
+impl Boot {
+    /// Returns this process's random stream for `purpose`.
+    pub(super) fn stream(&self, purpose: Purpose) -> Stream {
+        self.seed.stream(purpose, self.subject, self.incarnation)
+    }
+}
+
 impl Node {
     /// Replaces the random streams that affect protocol timing.
     pub fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
@@ -93,21 +99,20 @@ impl Node {
     /// [`Listen`](Effect::Listen).
     #[must_use]
     pub fn start(mut boot: Boot, ctx: &mut Ctx<'_>) -> Node {
-        let stream = |purpose| boot.seed.stream(purpose, boot.subject, boot.incarnation);
-        let order_seed = stream(Purpose::TableOrder).bits();
         let bus = Bus::new(
             boot.config.rules(),
-            order_seed,
-            stream(Purpose::Gossip),
-            stream(Purpose::Identity),
-            stream(Purpose::Election),
+            boot.stream(Purpose::TableOrder).bits(),
+            boot.stream(Purpose::Gossip),
+            boot.stream(Purpose::Identity),
+            boot.stream(Purpose::Election),
         );
-        let mut replication = Replication::new(stream(Purpose::Replication));
+        let mut replication = Replication::new(boot.stream(Purpose::Replication));
         replication.fed_at = ctx.now.secs();
         let server = Server::new(&boot);
         let process = Process::new(&mut boot, ctx.now.millis());
         let password = boot.config.get("requirepass").unwrap_or_default();
         let clients = Clients::of(boot.config.version.release(), &password);
+
         let mut node = Node {
             process,
             config: boot.config,
@@ -120,61 +125,69 @@ impl Node {
             loading: None,
             memory: super::memory::MemoryShare::default(),
         };
-        let (version, pid) = (node.config.version, node.process.pid);
-        if version.release().logs_node_names() {
-            node.log_early_warnings(ctx);
-        }
-        node.log_as_child(ctx, "oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo".to_owned());
-        node.log_as_child(
-            ctx,
-            format!(
-                "Redis version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
-            ),
-        );
+
+        node.log_banner(ctx);
         node.enter(ctx, BootStage::ReadingConfig, stage_durations::READING_CONFIG);
         node
+    }
+
+    /// Returns true since Redis 7.2, which logs its warnings and its port earlier during startup.
+    fn has_newer_startup_log(&self) -> bool {
+        self.config.version.release().logs_node_names()
+    }
+
+    fn log_banner(&self, ctx: &mut Ctx<'_>) {
+        if self.has_newer_startup_log() {
+            self.log_early_warnings(ctx);
+        }
+
+        let version = self.config.version;
+        let pid = self.process.pid;
+        let build = format!(
+            "Redis version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
+        );
+        self.log_early(ctx, "oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo".to_owned());
+        self.log_early(ctx, build);
     }
 
     /// Runs the next startup stage.
     pub(crate) fn boot_step(&mut self, ctx: &mut Ctx<'_>) {
         match self.process.stage {
             BootStage::ReadingConfig => {
-                self.log_as_child(ctx, "Configuration loaded".to_owned());
+                self.log_early(ctx, "Configuration loaded".to_owned());
                 self.enter(ctx, BootStage::SettingUp, stage_durations::SETTING_UP);
             }
-            BootStage::SettingUp => {
-                self.set_up(ctx);
-                if !self.can_listen(ctx) {
-                    return self.abort_startup(ctx, &Fatal::Address);
-                }
-                if self.config.version.release().logs_node_names() {
-                    self.log_port(ctx);
-                }
-                match self.config.mode {
-                    Mode::Cluster => {
-                        self.enter(
-                            ctx,
-                            BootStage::ReadingNodesConf,
-                            stage_durations::READING_NODES_CONF,
-                        );
-                    }
-                    Mode::Standalone => {
-                        self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS)
-                    }
-                }
-            }
+            BootStage::SettingUp => self.run_setup_stage(ctx),
             BootStage::ReadingNodesConf => match self.read_nodes_conf(ctx) {
-                Ok(pace) => self.enter(ctx, BootStage::OpeningPorts, pace),
+                Ok(duration) => self.enter(ctx, BootStage::OpeningPorts, duration),
                 Err(fatal) => self.abort_startup(ctx, &fatal),
             },
             BootStage::OpeningPorts => {
                 self.open_ports(ctx);
                 self.enter(ctx, BootStage::LoadingKeys, stage_durations::LOADING_KEYS);
             }
-            BootStage::LoadingKeys => {
-                self.load_dataset(ctx);
-            }
+            BootStage::LoadingKeys => self.load_dataset(ctx),
             BootStage::Running | BootStage::Ended => {}
+        }
+    }
+
+    fn run_setup_stage(&mut self, ctx: &mut Ctx<'_>) {
+        self.set_up(ctx);
+        if !self.can_listen(ctx) {
+            self.abort_startup(ctx, &Fatal::Address);
+            return;
+        }
+        if self.has_newer_startup_log() {
+            self.log_port(ctx);
+        }
+
+        match self.config.mode {
+            Mode::Cluster => {
+                self.enter(ctx, BootStage::ReadingNodesConf, stage_durations::READING_NODES_CONF);
+            }
+            Mode::Standalone => {
+                self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS);
+            }
         }
     }
 
@@ -183,6 +196,7 @@ impl Node {
         if self.in_cluster_mode() {
             self.verify_keys(ctx);
         }
+
         notice!(self, ctx, "Ready to accept connections");
         if WARNS_OF_MISSING_AUTH.is_in(self.config.version.release())
             && self.config.get("protected-mode").as_deref() == Some("yes")
@@ -194,8 +208,10 @@ impl Node {
                  local client."
             );
         }
+
         debug_assert_ne!(self.process.stage, BootStage::Ended, "the process has already ended");
         self.process.stage = BootStage::Running;
+        // After a long load, the ports are already open.
         if !self.process.listens {
             ctx.out.effects.push(Effect::Listen);
         }
@@ -209,7 +225,7 @@ impl Node {
         ctx.out.effects.push(Effect::BootStepIn(pause));
     }
 
-    fn log_as_child(&self, ctx: &mut Ctx<'_>, text: String) {
+    fn log_early(&self, ctx: &mut Ctx<'_>, text: String) {
         if self.logs(ctx, Level::Warning) {
             let role = EARLY_LOG_ROLE.get(self.config.version.release());
             self.log_as(ctx, role, Level::Warning, text);
@@ -223,13 +239,13 @@ impl Node {
         if self.config.forbids_select() {
             let text =
                 "WARNING: Changing databases number from 16 to 1 since we are in cluster mode";
-            self.log_as_child(ctx, text.to_owned());
+            self.log_early(ctx, text.to_owned());
         }
         if self.in_cluster_mode() && WARNS_OF_MISSING_AUTH.is_in(release) {
-            self.log_as_child(ctx, OPEN_BUS_WARNING.to_owned());
+            self.log_early(ctx, OPEN_BUS_WARNING.to_owned());
         }
         if self.process.host.overcommit_warning {
-            self.log_as_child(ctx, OVERCOMMIT_WARNING.to_owned());
+            self.log_early(ctx, OVERCOMMIT_WARNING.to_owned());
         }
     }
 
@@ -256,38 +272,38 @@ impl Node {
     /// of the next stage.
     fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), Fatal> {
         let now = ctx.now.millis();
-        let text = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
-        let formed = self.process.disk.formed.take();
-        let pace = match (text, formed) {
-            (Some(text), _) => {
-                let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
-                self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
-                self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
-                self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
-                self.return_to_cluster(ctx)
-            }
-            (None, Some(cluster)) => {
-                let me = self.process.given_id;
-                self.bus.join_formed(ctx.ids, &cluster, me, now).map_err(Fatal::NodesConf)?;
-                self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
-                self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
-                self.return_to_cluster(ctx)
-            }
-            (None, None) => {
-                let given_id = self.process.given_id;
-                self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
-                stage_durations::FIRST_SAVE
-            }
+        let given_id = self.process.given_id;
+        let nodes_conf = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
+        let preformed_cluster = self.process.disk.formed.take();
+
+        let duration = if let Some(text) = nodes_conf {
+            let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
+            self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
+            self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
+            self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
+            self.return_to_cluster(ctx)
+        } else if let Some(cluster) = preformed_cluster {
+            self.bus.join_formed(ctx.ids, &cluster, given_id, now).map_err(Fatal::NodesConf)?;
+            self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
+            self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
+            self.return_to_cluster(ctx)
+        } else {
+            self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
+            stage_durations::FIRST_SAVE
         };
+
         if self.config.port > MAX_PORT {
             return Err(Fatal::Port);
         }
-        match ctx.out.beliefs {
-            true => self.publish_view(ctx, true),
-            false => self.bus.announce_all(ctx),
+
+        let has_view_observer = ctx.out.beliefs;
+        if has_view_observer {
+            self.publish_view(ctx, true);
+        } else {
+            self.bus.announce_all(ctx);
         }
         self.with_bus(ctx, Bus::take_configured_ports);
-        Ok(pace)
+        Ok(duration)
     }
 
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
@@ -298,23 +314,32 @@ impl Node {
             // The previous process may have died before it synced the file.
             self.bus.save_config(ctx, true);
         }
-        let (me, table) = (self.bus.myself, &self.bus.table);
-        // A newly promoted master may still see its old master as a master without slots, rather
-        // than as its replica.
-        let may_follow = |&node: &PeerIx| {
-            node != me && table.flags(node).is_master() && !self.bus.owns_slots(node)
-        };
-        let defers_to_replica = self.process.is_restarted
-            && self.bus.owns_slots(me)
-            && (!table.replicas(me).is_empty() || table.order().iter().any(may_follow))
-            && self.bus.rules.version.has(Rule::RestartedMastersGiveWay);
+
+        let defers_to_replica = self.bus.rules.version.has(Rule::RestartedMastersGiveWay)
+            && self.process.is_restarted
+            && self.bus.owns_slots(self.bus.myself)
+            && self.may_have_replica();
         if !defers_to_replica {
             return stage_durations::OPENING_PORTS;
         }
-        let timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
+
         // Allow extra time in case the replica is itself partitioned for a while.
-        let pause = timeout.times(6) + MAX_ELECTION_TIME;
+        let node_timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
+        let pause = node_timeout.times(6) + MAX_ELECTION_TIME;
         (pause, pause)
+    }
+
+    fn may_have_replica(&self) -> bool {
+        let bus = &self.bus;
+        if !bus.table.replicas(bus.myself).is_empty() {
+            return true;
+        }
+
+        // A newly promoted master may still see its old master as a master without slots, rather
+        // than as its replica.
+        bus.table.order().iter().any(|&peer| {
+            peer != bus.myself && bus.table.flags(peer).is_master() && !bus.owns_slots(peer)
+        })
     }
 
     /// Reconciles slot ownership with the keys that were loaded from disk (§12.4).
@@ -329,6 +354,7 @@ impl Node {
 
     fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
         match fatal {
+            // `can_listen` has already logged the error.
             Fatal::Address => {}
             Fatal::Port => {
                 warning!(
@@ -356,15 +382,17 @@ impl Node {
 
     /// Logs the mode and port. Since Redis 7.2, this happens before `nodes.conf` is read.
     fn log_port(&self, ctx: &mut Ctx<'_>) {
-        let (mode, port) = (self.config.mode.as_str(), self.config.port);
+        let mode = self.config.mode.as_str();
+        let port = self.config.port;
         notice!(self, ctx, "Running mode={mode}, port={port}.");
     }
 
+    /// Writes the log lines of the stage in which the ports are opened.
     fn open_ports(&mut self, ctx: &mut Ctx<'_>) {
-        let release = self.config.version.release();
-        if !release.logs_node_names() {
+        if !self.has_newer_startup_log() {
             self.log_port(ctx);
         }
+
         let somaxconn = self.process.host.somaxconn;
         if somaxconn < TCP_BACKLOG {
             warning!(
@@ -374,11 +402,12 @@ impl Node {
                  /proc/sys/net/core/somaxconn is set to the lower value of {somaxconn}."
             );
         }
-        if LUA_IS_A_MODULE.is_in(release) {
+
+        if LUA_IS_A_MODULE.is_in(self.config.version.release()) {
             notice!(self, ctx, "Static Module 'lua' successfully loaded");
         }
         warning!(self, ctx, "Server initialized");
-        if self.process.host.overcommit_warning && !release.logs_node_names() {
+        if self.process.host.overcommit_warning && !self.has_newer_startup_log() {
             warning!(self, ctx, "{OVERCOMMIT_WARNING}");
         }
     }

@@ -8,7 +8,7 @@ use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
@@ -21,12 +21,14 @@ impl Node {
         let replication = self.replication.status();
         let mut bus_ctx = BusCtx::new(ctx, &self.config, self.process.cached_time, replication);
         let result = action(&mut self.bus, &mut bus_ctx);
+
         let steps = bus_ctx.finish();
-        match steps.is_empty() {
+        if steps.is_empty() {
             // The vector is empty and has not allocated, so it is safe to forget. This saves a
             // destructor call on every input.
-            true => std::mem::forget(steps),
-            false => self.run_bus_steps(ctx, steps),
+            std::mem::forget(steps);
+        } else {
+            self.run_bus_steps(ctx, steps);
         }
         result
     }
@@ -59,7 +61,8 @@ impl Node {
     fn run_deferred_passes(&mut self, ctx: &mut Ctx<'_>) {
         loop {
             self.with_bus(ctx, Bus::run_deferred_work);
-            if !self.bus.take_queued() || !self.bus.has_deferred_work() {
+            let has_queued_messages = self.bus.take_queued();
+            if !has_queued_messages || !self.bus.has_deferred_work() {
                 return;
             }
             ctx.out.effects.push(Effect::PassEnds);
@@ -78,9 +81,30 @@ impl Node {
 
     /// Deletes the keys of a slot that another node owns (`delKeysInSlot`).
     pub(crate) fn delete_lost_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
-        match self.bus.rules.version.has(Rule::LostKeysLeaveReplicas) {
-            true => self.delete_keys_of(ctx, slot),
-            false => _ = self.drop_slot(ctx, slot),
+        if self.bus.rules.version.has(Rule::LostKeysLeaveReplicas) {
+            self.delete_keys_of(ctx, slot);
+        } else {
+            self.drop_slot(ctx, slot);
+        }
+    }
+
+    /// Handles the loss of slots to another node, and deletes their keys.
+    fn discard_slots(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
+        for (first, last) in slots.runs() {
+            ctx.out.notice(Notice::SlotsDiscarded { first, last });
+        }
+
+        // An atomic migration deletes the keys of its slots itself.
+        let is_trimmed_later = self.slots_lost(ctx, slots);
+        if is_trimmed_later {
+            return;
+        }
+
+        for slot in slots.iter() {
+            if self.keys.total_in_slot(slot) > 0 {
+                self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
+                self.delete_lost_keys(ctx, slot);
+            }
         }
     }
 
@@ -103,24 +127,20 @@ impl Node {
             Decision::FlushKeys => self.drop_dataset(ctx, DropCause::Reset),
             Decision::FlushFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
-                if !keeps_keys {
-                    for (first, last) in slots.runs() {
-                        ctx.out.notice(Notice::SlotsDiscarded { first, last });
-                    }
-                }
-                let is_trimmed_later = self.slots_lost(ctx, &slots);
-                for slot in slots.iter().filter(|_| !keeps_keys && !is_trimmed_later) {
-                    if self.keys.total_in_slot(slot) > 0 {
-                        self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
-                        self.delete_lost_keys(ctx, slot);
-                    }
+                if keeps_keys {
+                    self.slots_lost(ctx, &slots);
+                } else {
+                    self.discard_slots(ctx, &slots);
                 }
             }
             Decision::VerifyKeys => self.verify_keys(ctx),
             Decision::CancelMigration(why) => self.cancel_migration(ctx, why),
             Decision::AbortInheritedMigrations => self.end_master_task(ctx),
             Decision::PauseWrites(until) => self.pause_writes(until),
-            Decision::ExpirePause => _ = self.clients_paused(),
+            Decision::ExpirePause => {
+                // Checking for a pause also ends one whose time is up.
+                self.clients_paused();
+            }
             Decision::EndPause => self.clients.end_pause(),
             Decision::Crash(bug) => self.crash(ctx, bug),
         }

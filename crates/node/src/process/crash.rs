@@ -4,8 +4,6 @@
 //! those places the simulator calls `Node::crash` and returns, so that only the affected process
 //! dies.
 
-use std::fmt::Arguments;
-
 use crate::Node;
 use crate::effect::end::Bug;
 use crate::effect::{Ctx, Effect, Exit};
@@ -44,30 +42,31 @@ impl Node {
     /// buffered at that point (§0.1.2).
     pub(crate) fn discard_effects_after_exit(ctx: &mut Ctx<'_>) {
         let effects = &mut ctx.out.effects;
-        let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));
-        effects.truncate(end.map_or(0, |end| end + 1));
-        let ended = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
-        let pass = effects.split_off(ended.map_or(0, |at| at + 1));
-        effects.extend(pass.into_iter().filter(|effect| !effect.is_output()));
+        let exit = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));
+        effects.truncate(exit.map_or(0, |index| index + 1));
+
+        // Output is written at the end of an iteration, so only that of the last one is lost.
+        let last_flush = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
+        let last_iteration = effects.split_off(last_flush.map_or(0, |index| index + 1));
+        effects.extend(last_iteration.into_iter().filter(|effect| !effect.is_output()));
     }
 
     fn report_fault(&self, ctx: &mut Ctx<'_>, fault: &Bug) {
-        let mut warn = |text: Arguments<'_>| self.log(ctx, Level::Warning, text);
         match fault {
             Bug::Assertion(..) => {
-                warn(format_args!("=== ASSERTION FAILED ==="));
-                warn(format_args!("{fault}"));
+                warning!(self, ctx, "=== ASSERTION FAILED ===");
+                warning!(self, ctx, "{fault}");
             }
             Bug::Panic(..) => {
-                warn(format_args!("------------------------------------------------"));
-                warn(format_args!("!!! Software Failure. Press left mouse button to continue"));
-                warn(format_args!("{fault}"));
+                warning!(self, ctx, "------------------------------------------------");
+                warning!(self, ctx, "!!! Software Failure. Press left mouse button to continue");
+                warning!(self, ctx, "{fault}");
             }
             Bug::Segfault(_) => {
                 let version = self.config.version;
-                warn(format_args!("Redis {version} crashed by signal: 11, si_code: 1"));
-                warn(format_args!("{fault}"));
-                warn(format_args!("Crashed running the instruction at: 0x55d0c0a0d1e0"));
+                warning!(self, ctx, "Redis {version} crashed by signal: 11, si_code: 1");
+                warning!(self, ctx, "{fault}");
+                warning!(self, ctx, "Crashed running the instruction at: 0x55d0c0a0d1e0");
             }
         }
     }

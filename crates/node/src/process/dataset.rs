@@ -23,11 +23,15 @@ pub struct DatasetState {
 impl Node {
     #[must_use]
     pub fn dataset_state(&self) -> DatasetState {
-        let (history, storage) = (&self.replication.history, &self.server.storage);
-        let former = |(id, next): (_, u64)| Position { id, offset: next.saturating_sub(1) };
+        let history = &self.replication.history;
+        let storage = &self.server.storage;
+        // The history stores the first offset that no longer belongs to the previous ID.
+        let former =
+            history.former.map(|(id, limit)| Position { id, offset: limit.saturating_sub(1) });
+
         DatasetState {
             id: history.id,
-            former: history.former.map(former),
+            former,
             is_master: self.replication.master.is_none(),
             is_serving: self.process.stage == BootStage::Running,
             is_persisted: self.config.appendonly || storage.dirty == 0 || storage.save_at_exit,

@@ -51,7 +51,7 @@ impl Node {
         let table = &self.bus.table;
         let is_quiet = table.counts() == PeerCounts::default()
             && !self.bus.is_random_ping_next()
-            && table.all_answered_since(now - self.process.quiet.ping_interval)
+            && table.all_answered_since(now - self.process.idle_cron.ping_interval)
             && self.only_peers_are_due(now);
         if is_quiet {
             self.process.cached_time = now;
@@ -64,19 +64,27 @@ impl Node {
     /// Returns true if this cron run only needs to check the peers.
     #[inline]
     fn only_peers_are_due(&mut self, now: Millis) -> bool {
-        let (quiet, bus) = (self.process.quiet, &self.bus);
-        let is_unchanged = self.process.cron_loops < quiet.until
-            && now - self.process.cached_time <= STALL_THRESHOLD
-            && bus.state_ok
+        let plan = &self.process.idle_cron;
+        let is_stalled = now - self.process.cached_time > STALL_THRESHOLD;
+        if self.process.cron_loops >= plan.until || is_stalled {
+            return false;
+        }
+
+        let bus = &self.bus;
+        let is_cluster_stable = bus.state_ok
             && !bus.has_deferred_work()
-            && bus.table.topology() == quiet.topology
+            && bus.table.topology() == plan.topology
             && bus.table.counts().handshakes == 0;
-        if is_unchanged && quiet.needs_recheck {
+        if !is_cluster_stable {
+            return false;
+        }
+
+        // A recheck can cancel the plan or move the next save point.
+        if plan.needs_recheck {
             self.recheck_idle_cron();
         }
-        is_unchanged
-            && self.process.cron_loops < self.process.quiet.until
-            && now < self.process.quiet.saves_at
+        let plan = &self.process.idle_cron;
+        self.process.cron_loops < plan.until && now < plan.saves_at
     }
 
     /// Runs the fast path that only checks peers. Returns false if a full cron run is needed.
@@ -100,22 +108,26 @@ impl Node {
     /// events are exempt, because their effects are checked on every run.
     #[inline]
     pub(crate) fn invalidate_idle_cron(&mut self, input: &Input<'_>) {
-        let is_heartbeat = |kind| matches!(kind, MessageType::Ping | MessageType::Pong);
-        let quiet = &mut self.process.quiet;
+        let plan = &mut self.process.idle_cron;
         match input {
             Input::Tick | Input::LinkUp(_) | Input::LinkLost(..) | Input::Accepted(_) => {}
-            Input::Packet(_, packet) if is_heartbeat(packet.kind) => {}
-            Input::Command(_, args) if is_simple_key_command(args) => quiet.needs_recheck = true,
+            Input::Packet(_, packet)
+                if matches!(packet.kind, MessageType::Ping | MessageType::Pong) => {}
+
+            // These inputs can only affect the keys and the blocked clients.
+            Input::Command(_, args) if is_simple_key_command(args) => plan.needs_recheck = true,
             Input::ReplMessage(_, ReplMessage::Ack(_) | ReplMessage::AckAndFsync(..)) => {
-                quiet.needs_recheck = true
+                plan.needs_recheck = true;
             }
             Input::ReplMessage(_, ReplMessage::Command(StreamCommand::Write(write)))
                 if is_simple_key_command(write.args()) =>
             {
-                quiet.needs_recheck = true;
+                plan.needs_recheck = true;
             }
+
+            // Anything else forces a full cron run.
             _ => {
-                quiet.until = 0;
+                plan.until = 0;
                 self.clients.admission.is_stale = true;
             }
         }
@@ -124,14 +136,14 @@ impl Node {
     /// Determines how many of the upcoming cron runs can take a fast path. Called after each full
     /// cron run.
     pub(crate) fn plan_idle_crons(&mut self) {
-        self.process.quiet.until = 0;
+        self.process.idle_cron.until = 0;
         if self.in_cluster_mode()
             && self.tick_period() == CLUSTER_CRON_PERIOD
             && !self.is_shutting_down()
             && self.is_idle()
         {
             let loops = self.process.cron_loops;
-            self.process.quiet = IdleCron {
+            self.process.idle_cron = IdleCron {
                 until: loops + runs_before(loops),
                 topology: self.bus.table.topology(),
                 ping_interval: Bus::ping_interval(&self.config),
@@ -144,12 +156,11 @@ impl Node {
     /// Checks whether the fast path still applies after a change to the keys or the blocked
     /// clients.
     fn recheck_idle_cron(&mut self) {
-        let is_idle = self.is_idle();
-        let saves_at = self.next_save();
-        let quiet = &mut self.process.quiet;
-        quiet.until = if is_idle { quiet.until } else { 0 };
-        quiet.saves_at = saves_at;
-        quiet.needs_recheck = false;
+        if !self.is_idle() {
+            self.process.idle_cron.until = 0;
+        }
+        self.process.idle_cron.saves_at = self.next_save();
+        self.process.idle_cron.needs_recheck = false;
     }
 
     fn is_idle(&mut self) -> bool {

@@ -32,7 +32,7 @@ impl BindAddress {
     fn matches(self, ip: IpAddr) -> bool {
         match self {
             BindAddress::Any { v6 } => ip.is_ipv6() == v6,
-            BindAddress::One(one) => one == ip,
+            BindAddress::One(address) => address == ip,
         }
     }
 }
@@ -42,27 +42,29 @@ impl Config {
     #[must_use]
     pub fn binds(&self, ip: IpAddr) -> bool {
         let bind = self.get("bind").unwrap_or_default();
-        let mut words = bind.split_whitespace().peekable();
-        words.peek().is_none()
-            || words.any(|word| {
-                BindAddress::parse(optional(word).0).is_some_and(|bound| bound.matches(ip))
-            })
+        if bind.trim().is_empty() {
+            return true;
+        }
+
+        bind.split_whitespace().any(|word| {
+            let (address, _) = strip_optional_prefix(word);
+            BindAddress::parse(address).is_some_and(|address| address.matches(ip))
+        })
     }
 
     /// Returns the `bind` addresses that are not local to the host at `machine`. Each comes with a
     /// flag that is true if the address is optional (prefixed with `-`).
     pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
-        let foreign = bind.split_whitespace().filter_map(|word| {
-            let (address, may_be_missing) = optional(word);
-            match BindAddress::parse(address)? {
-                BindAddress::One(ip) if ip != machine && !ip.is_loopback() => {
-                    Some((ip, may_be_missing))
-                }
-                _ => None,
+        let mut foreign = Vec::new();
+        for word in bind.split_whitespace() {
+            let (address, is_optional) = strip_optional_prefix(word);
+            let Some(BindAddress::One(ip)) = BindAddress::parse(address) else { continue };
+            if ip != machine && !ip.is_loopback() {
+                foreign.push((ip, is_optional));
             }
-        });
-        foreign.collect()
+        }
+        foreign
     }
 }
 
@@ -87,7 +89,7 @@ impl Node {
 }
 
 /// Strips the `-` prefix from an address. Also returns whether the prefix was present.
-fn optional(word: &str) -> (&str, bool) {
+fn strip_optional_prefix(word: &str) -> (&str, bool) {
     word.strip_prefix('-').map_or((word, false), |address| (address, true))
 }
 

@@ -28,14 +28,19 @@ impl Node {
         self.clients.tally(&mut tally);
         self.replication.tally(&mut tally);
         self.slot_migration.tally(&mut tally);
+
         let storage = &self.server.storage;
-        let saving = storage.child.as_ref().and_then(|child| child.dump.as_ref());
-        let loading = self.loading.as_ref().map(|loading| loading.data());
+        let being_saved = storage.child.as_ref().and_then(|child| child.dump.as_ref());
+        let (being_loaded, replaced_keys) =
+            self.loading.as_ref().map(|loading| loading.data()).unzip();
+
+        // The RDB file may be the same snapshot that is being saved or loaded.
         let mut dumps: Vec<_> =
-            storage.file.iter().chain(saving).chain(loading.map(|(dump, _)| dump)).collect();
-        dumps.dedup_by(|one, other| Arc::ptr_eq(one, other));
+            storage.file.iter().chain(being_saved).chain(being_loaded).collect();
+        dumps.dedup_by(|dump, previous| Arc::ptr_eq(dump, previous));
         tally.all(dumps.into_iter().map(|dump| &dump.keys));
-        tally.all(loading.map(|(_, replaced)| replaced));
+        tally.all(replaced_keys);
+
         self.memory = MemoryShare { bytes: tally.bytes, is_exact: true };
         tally
     }
@@ -66,7 +71,9 @@ impl Node {
         ctx: &mut Ctx<'_>,
         bytes: u64,
     ) -> Result<(), MemoryExceeded> {
-        self.admit(ctx, bytes).map(|()| self.charge_memory(ctx, bytes))
+        self.admit(ctx, bytes)?;
+        self.charge_memory(ctx, bytes);
+        Ok(())
     }
 
     /// Checks that a temporary buffer fits within the memory budget.

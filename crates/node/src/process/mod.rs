@@ -121,7 +121,7 @@ pub struct Process {
     /// The number of times `serverCron` has run (§0.1.4).
     pub cron_loops: u64,
     /// State for skipping idle cron runs.
-    quiet: IdleCron,
+    idle_cron: IdleCron,
     /// The number of children forked so far, which determines their PIDs.
     pub forks: u32,
     /// True after SIGTERM. The next cron run starts the shutdown (Appendix B.1).
@@ -147,11 +147,11 @@ impl Process {
             given_id: boot.id,
             cached_time: now,
             cron_loops: 0,
-            quiet: IdleCron::default(),
+            idle_cron: IdleCron::default(),
             forks: 0,
             terminating: false,
             listens: false,
-            loop_draws: boot.seed.stream(Purpose::Loop, boot.subject, boot.incarnation),
+            loop_draws: boot.stream(Purpose::Loop),
         }
     }
 }

@@ -30,7 +30,7 @@ pub struct Server {
 impl Server {
     #[must_use]
     pub fn new(boot: &Boot) -> Server {
-        let mut rng = boot.seed.stream(Purpose::Command, boot.subject, boot.incarnation);
+        let mut rng = boot.stream(Purpose::Command);
         // A run ID has the same format as a node ID.
         let run_id = NodeId::random(&mut rng).to_string();
         Server {

@@ -57,14 +57,14 @@ impl Node {
 
     /// Starts or continues a requested shutdown, at the start of `serverCron`.
     pub(crate) fn shutdown_cron(&mut self, ctx: &mut Ctx<'_>) -> ShutdownState {
-        match self.server.shutdown {
-            None => self.prepare_for_shutdown(ctx, self.config.shutdown_on_sigterm()),
-            Some(PendingShutdown { flags, until })
-                if ctx.now.millis() >= until || self.is_ready_to_shut_down() =>
-            {
-                self.finish_shutdown(ctx, flags)
-            }
-            Some(_) => ShutdownState::Waiting,
+        let Some(pending) = self.server.shutdown else {
+            return self.prepare_for_shutdown(ctx, self.config.shutdown_on_sigterm());
+        };
+
+        if ctx.now.millis() >= pending.until || self.is_ready_to_shut_down() {
+            self.finish_shutdown(ctx, pending.flags)
+        } else {
+            ShutdownState::Waiting
         }
     }
 
@@ -79,12 +79,15 @@ impl Node {
         }
         if self.is_loading() {
             // A partially loaded dataset is never saved.
-            (flags.save, flags.nosave) = (false, true);
+            flags.save = false;
+            flags.nosave = true;
         }
+
         warning!(self, ctx, "User requested shutdown...");
         if CANCELS_SLOT_MIGRATION.is_in(self.config.version.release()) {
             self.cancel_migration(ctx, "server shutdown");
         }
+
         let timeout = self.config.shutdown_timeout();
         let may_wait = self.config.version.has(Rule::ShutdownWaitsForReplicas)
             && !flags.now
@@ -92,6 +95,8 @@ impl Node {
         if !may_wait || self.is_ready_to_shut_down() {
             return self.finish_shutdown(ctx, flags);
         }
+
+        // Pause writes so that the replicas can catch up. The cron completes the shutdown.
         self.server.shutdown = Some(PendingShutdown { flags, until: ctx.now.millis() + timeout });
         self.ask_for_acks(ctx);
         self.clients.paused_for_shutdown = true;
@@ -130,41 +135,31 @@ impl Node {
     fn finish_shutdown(&mut self, ctx: &mut Ctx<'_>, flags: ShutdownFlags) -> ShutdownState {
         self.log_lagging_replicas(ctx);
         if !self.may_exit(ctx, flags) {
-            let text =
-                "Errors trying to shut down the server. Check the logs for more information.";
-            warning!(self, ctx, "{text}");
+            warning!(
+                self,
+                ctx,
+                "Errors trying to shut down the server. Check the logs for more information."
+            );
             self.cancel_shutdown(ctx);
             return ShutdownState::Failed;
         }
-        if let Some(child) = self.server.storage.child.take() {
-            let line = match child.task {
-                ChildTask::Save | ChildTask::Stream | ChildTask::Slots => {
-                    "There is a child saving an .rdb. Killing it!"
-                }
-                ChildTask::Rewrite => "There is a child rewriting the AOF. Killing it!",
-            };
-            warning!(self, ctx, "{line}");
-        }
-        if self.config.appendonly {
-            notice!(self, ctx, "Calling fsync() on the AOF file.");
-            self.server.storage.append_only_size.offset = self.replication.history.offset;
-        }
-        let has_save_points = !self.config.save.is_empty();
-        if (flags.save || has_save_points && !flags.nosave) && !self.is_loading() {
-            self.save_final_snapshot(ctx);
-        }
-        let setting = |name| self.config.get(name).unwrap_or_default();
-        if setting("daemonize") == "yes" || !setting("pidfile").is_empty() {
+
+        self.persist_before_exit(ctx, flags);
+        if self.has_pid_file() {
             notice!(self, ctx, "Removing the pid file.");
         }
-        if flags.failover && self.cluster().is_some_and(|bus| bus.is_master()) {
-            self.request_shutdown_failover(ctx);
-        }
+
         let release = self.config.version.release();
-        if self.in_cluster_mode() && SAVES_NODES_CONF.is_in(release) {
-            notice!(self, ctx, "Saving the cluster configuration file before exiting.");
-            self.bus.save_config(ctx, true);
+        if self.in_cluster_mode() {
+            if flags.failover && self.bus.is_master() {
+                self.request_shutdown_failover(ctx);
+            }
+            if SAVES_NODES_CONF.is_in(release) {
+                notice!(self, ctx, "Saving the cluster configuration file before exiting.");
+                self.bus.save_config(ctx, true);
+            }
         }
+
         if LUA_IS_A_MODULE.is_in(release) {
             notice!(self, ctx, "Module lua unloaded");
         }
@@ -173,10 +168,36 @@ impl Node {
         ShutdownState::Done
     }
 
+    /// Kills any child, syncs the append-only file and saves the final RDB snapshot.
+    fn persist_before_exit(&mut self, ctx: &mut Ctx<'_>, flags: ShutdownFlags) {
+        if let Some(child) = self.server.storage.child.take() {
+            if child.task == ChildTask::Rewrite {
+                warning!(self, ctx, "There is a child rewriting the AOF. Killing it!");
+            } else {
+                warning!(self, ctx, "There is a child saving an .rdb. Killing it!");
+            }
+        }
+
+        if self.config.appendonly {
+            notice!(self, ctx, "Calling fsync() on the AOF file.");
+            self.server.storage.append_only_size.offset = self.replication.history.offset;
+        }
+
+        let has_save_points = !self.config.save.is_empty();
+        let wants_snapshot = flags.save || (has_save_points && !flags.nosave);
+        if wants_snapshot && !self.is_loading() {
+            self.save_final_snapshot(ctx);
+        }
+    }
+
+    fn has_pid_file(&self) -> bool {
+        self.config.get("daemonize").is_some_and(|value| value == "yes")
+            || self.config.get("pidfile").is_some_and(|path| !path.is_empty())
+    }
+
     /// Logs each reason not to exit. Returns true if there is none, or if FORCE overrides them.
     fn may_exit(&self, ctx: &mut Ctx<'_>, flags: ShutdownFlags) -> bool {
-        let is_voting = |bus: &crate::bus::Bus| bus.is_master() && bus.owns_slots(bus.myself);
-        if flags.safe && self.cluster().is_some_and(is_voting) {
+        if flags.safe && self.is_voting_master() {
             let risk = "This is a voting primary. Shutting down may cause the cluster to go down.";
             if !flags.force {
                 warning!(self, ctx, "{risk} Can't exit.");
@@ -184,6 +205,7 @@ impl Node {
             }
             warning!(self, ctx, "{risk} Exit anyway.");
         }
+
         let storage = &self.server.storage;
         if storage.awaits_first_rewrite && storage.running(ChildTask::Rewrite).is_some() {
             if !flags.force {
@@ -195,57 +217,69 @@ impl Node {
         true
     }
 
+    fn is_voting_master(&self) -> bool {
+        self.cluster().is_some_and(|bus| bus.is_master() && bus.owns_slots(bus.myself))
+    }
+
+    /// Logs each replica that has not acknowledged the whole stream, followed by a summary.
     fn log_lagging_replicas(&self, ctx: &mut Ctx<'_>) {
         let replicas = &self.replication.replicas;
         if replicas.is_empty() || !self.config.version.has(Rule::ShutdownWaitsForReplicas) {
             return;
         }
+
         let level = LAGGING_REPLICA_LEVEL.get(self.config.version.release());
-        let mut in_sync = replicas.len();
         for replica in replicas.iter().filter(|replica| !self.is_in_sync(replica)) {
-            in_sync -= 1;
             let behind = self.replication.history.offset as i64 - replica.acknowledged as i64;
-            let lag =
-                if replica.stage.is_online() { self.unix_now() - replica.ack_time } else { 0 };
+            let lag = replica.lag(self.unix_now());
             let state = replica.stage.name();
-            let text = format!(
+            let text = format_args!(
                 "Lagging replica {replica} reported offset {behind} behind master, lag={lag}, \
                  state={state}."
             );
-            self.log(ctx, level, format_args!("{text}"));
+            self.log(ctx, level, text);
         }
-        notice!(
-            self,
-            ctx,
-            "{in_sync} of {} replicas are in sync when shutting down.",
-            replicas.len()
-        );
+
+        let in_sync = replicas.iter().filter(|replica| self.is_in_sync(replica)).count();
+        let total = replicas.len();
+        notice!(self, ctx, "{in_sync} of {total} replicas are in sync when shutting down.");
     }
 
     /// Orders the most recently connected replica that is in sync to take over
     /// (`clusterAutoFailoverOnShutdown`).
     fn request_shutdown_failover(&mut self, ctx: &mut Ctx<'_>) {
         let replicas = &self.replication.replicas;
-        // The order travels in the replication stream, so every replica must understand it.
-        let is_legacy = |replica: &Replica| {
-            !replica.release.is_some_and(|it| ACCEPTS_SHUTDOWN_FAILOVER.is_in(it))
-        };
-        if replicas.iter().any(is_legacy) {
-            let why = "since there are legacy replicas";
-            return notice!(self, ctx, "Unable to perform auto failover on shutdown {why}.");
+
+        // The command travels in the replication stream, so every replica must support it.
+        let is_supported = replicas.iter().all(|replica| {
+            replica.release.is_some_and(|release| ACCEPTS_SHUTDOWN_FAILOVER.is_in(release))
+        });
+        if !is_supported {
+            notice!(
+                self,
+                ctx,
+                "Unable to perform auto failover on shutdown since there are legacy replicas."
+            );
+            return;
         }
-        let successor = (replicas.iter().rev())
+
+        let successor = replicas
+            .iter()
+            .rev()
             .filter(|replica| replica.stage.is_online() && self.is_in_sync(replica))
             .find_map(|replica| self.cluster_node_of(ctx, replica));
         let Some(successor) = successor else {
-            let text = "Unable to find a replica to perform the auto failover on shutdown.";
-            return notice!(self, ctx, "{text}");
+            notice!(
+                self,
+                ctx,
+                "Unable to find a replica to perform the auto failover on shutdown."
+            );
+            return;
         };
+
         let id = self.bus.id_of(ctx.ids, successor).to_string();
-        self.feed(
-            ctx,
-            StreamCommand::write(args(["CLUSTER", "FAILOVER", "FORCE", "REPLICAID", &id])),
-        );
+        let command = args(["CLUSTER", "FAILOVER", "FORCE", "REPLICAID", &id]);
+        self.feed(ctx, StreamCommand::write(command));
         notice!(self, ctx, "Perform auto failover to replica {id} on shutdown.");
     }
 
