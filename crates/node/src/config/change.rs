@@ -28,12 +28,14 @@ pub(crate) enum ChangeError<'a> {
     NotModelled(&'static str),
 }
 
-/// A directive that CONFIG SET may change.
-struct MutableDirective {
+/// A directive named in CONFIG SET.
+struct ResolvedDirective {
     /// The name in the directive tables. Newer aliases are resolved to their Redis 6.2 name.
     name: &'static str,
     /// The values that a real server accepts, or `None` for a TLS directive.
     kind: Option<SettingKind>,
+    /// True if Redis 6.2 cannot change the directive at runtime.
+    is_fixed: bool,
 }
 
 impl Config {
@@ -43,119 +45,206 @@ impl Config {
         &self,
         settings: &[(&'a str, &'a str)],
     ) -> Result<Config, ChangeError<'a>> {
-        let by_directive = ALIASES_ARE_DUPLICATES.is_in(self.version.release());
-        let mut directives: Vec<MutableDirective> = Vec::new();
-        for &(name, value) in settings {
+        let directives = self.check_names(settings)?;
+
+        // A real server's errors take precedence, so an unmodelled setting is reported last.
+        let mut changed = self.clone();
+        let mut first_unmodelled = None;
+        for (directive, &(name, value)) in directives.iter().zip(settings) {
+            self.check_value(directive, name, value)?;
+            let is_modelled = changed.apply(directive.name, value);
+            if !is_modelled && first_unmodelled.is_none() {
+                first_unmodelled = Some(directive.name);
+            }
+        }
+
+        if changed.get("dir") != self.get("dir") {
+            return Err(ChangeError::NoSuchDirectory);
+        }
+        if let Some(name) = first_unmodelled.or_else(|| self.unmodelled_change(&changed)) {
+            return Err(ChangeError::NotModelled(name));
+        }
+        Ok(changed)
+    }
+
+    /// Resolves the name of each setting, and rejects unknown, immutable and duplicate directives.
+    fn check_names<'a>(
+        &self,
+        settings: &[(&'a str, &'a str)],
+    ) -> Result<Vec<ResolvedDirective>, ChangeError<'a>> {
+        let aliases_are_duplicates = ALIASES_ARE_DUPLICATES.is_in(self.version.release());
+
+        let mut directives: Vec<ResolvedDirective> = Vec::new();
+        for (index, &(name, value)) in settings.iter().enumerate() {
             let directive = self.mutable_directive(name, value)?;
-            let is_duplicate = directives.iter().zip(settings).any(|(earlier, (given, _))| {
-                given.eq_ignore_ascii_case(name) || by_directive && earlier.name == directive.name
-            });
-            if is_duplicate {
+
+            let repeats_name =
+                settings[..index].iter().any(|(earlier, _)| earlier.eq_ignore_ascii_case(name));
+            let repeats_directive = directives.iter().any(|earlier| earlier.name == directive.name);
+            if repeats_name || (aliases_are_duplicates && repeats_directive) {
                 return Err(rejected(name, value, "duplicate parameter"));
             }
             directives.push(directive);
         }
-        let mut changed = self.clone();
-        let mut not_modelled = None;
-        for (directive, &(name, value)) in directives.iter().zip(settings) {
-            self.check_value(directive, name, value)?;
-            if !changed.apply(directive, value) {
-                not_modelled.get_or_insert(directive.name);
-            }
-        }
-        if changed.get("dir") != self.get("dir") {
-            return Err(ChangeError::NoSuchDirectory);
-        }
-        // A running node keeps its listening sockets.
-        let is_changed = |name: &&str| changed.get(name) != self.get(name);
-        let listener = ["port", "bind"].into_iter().find(is_changed);
-        let eviction = ["maxmemory", "maxmemory-policy"].iter().any(is_changed) && changed.evicts();
-        let eviction = eviction.then_some("maxmemory with eviction");
-        match not_modelled.or(listener).or(eviction) {
-            Some(name) => Err(ChangeError::NotModelled(name)),
-            None => Ok(changed),
-        }
+        Ok(directives)
     }
 
+    /// Names a difference from `changed` that a running node cannot apply, if there is one.
+    fn unmodelled_change(&self, changed: &Config) -> Option<&'static str> {
+        // A running node keeps its listening sockets.
+        for name in ["port", "bind"] {
+            if changed.get(name) != self.get(name) {
+                return Some(name);
+            }
+        }
+        for name in ["maxmemory", "maxmemory-policy"] {
+            if changed.get(name) != self.get(name) && changed.evicts() {
+                return Some("maxmemory with eviction");
+            }
+        }
+        None
+    }
+
+    /// Looks up a directive and checks that CONFIG SET may change it.
     fn mutable_directive<'a>(
         &self,
-        given: &'a str,
+        name: &'a str,
         value: &'a str,
-    ) -> Result<MutableDirective, ChangeError<'a>> {
+    ) -> Result<ResolvedDirective, ChangeError<'a>> {
         let release = self.version.release();
-        let name = self.later(given).and_then(|later| later.old_name()).unwrap_or(given);
-        let (name, kind, is_fixed) = match (self.later(name), find(name)) {
-            (Some(later), _) => (later.name, Some(later.kind(release)), false),
-            (_, Some(old)) if self.is_visible(old) => (old.name, Some(old.kind), old.fixed),
-            _ => {
-                let tls = self.tls_directives().find(|(own, _)| own.eq_ignore_ascii_case(name));
-                (tls.ok_or(ChangeError::Unknown(given))?.0, None, false)
-            }
-        };
-        let is_protected = || self.get("enable-protected-configs").is_none_or(|it| it == "no");
-        match releases::mutability(release, name, is_fixed) {
-            _ if releases::is_obsolete(release, name) => Err(ChangeError::Unknown(given)),
-            Mutability::Immutable if HAS_UNIFORM_DIRECTIVES.is_in(release) => {
-                Err(rejected(given, value, "can't set immutable config"))
-            }
-            Mutability::Immutable => Err(ChangeError::Unknown(given)),
-            Mutability::Protected if is_protected() => {
-                Err(rejected(given, value, "can't set protected config"))
-            }
-            _ => Ok(MutableDirective { name, kind: releases::real_kind(release, name).or(kind) }),
+        let mut directive = self.resolve(name).ok_or(ChangeError::Unknown(name))?;
+        if releases::is_obsolete(release, directive.name) {
+            return Err(ChangeError::Unknown(name));
         }
+
+        match releases::mutability(release, directive.name, directive.is_fixed) {
+            Mutability::Mutable => {}
+            Mutability::Protected => {
+                if self.get("enable-protected-configs").is_none_or(|enabled| enabled == "no") {
+                    return Err(rejected(name, value, "can't set protected config"));
+                }
+            }
+            Mutability::Immutable if HAS_UNIFORM_DIRECTIVES.is_in(release) => {
+                return Err(rejected(name, value, "can't set immutable config"));
+            }
+            // Redis 6.2 does not distinguish immutable directives from unknown ones.
+            Mutability::Immutable => return Err(ChangeError::Unknown(name)),
+        }
+
+        // A real server may accept different values than the simulator does.
+        if let Some(kind) = releases::real_kind(release, directive.name) {
+            directive.kind = Some(kind);
+        }
+        Ok(directive)
+    }
+
+    /// Looks up a name among the newer directives, those of Redis 6.2 and the TLS directives.
+    fn resolve(&self, name: &str) -> Option<ResolvedDirective> {
+        let name = self.later(name).and_then(|later| later.old_name()).unwrap_or(name);
+
+        if let Some(later) = self.later(name) {
+            let kind = Some(later.kind(self.version.release()));
+            return Some(ResolvedDirective { name: later.name, kind, is_fixed: false });
+        }
+        if let Some(old) = find(name)
+            && self.is_visible(old)
+        {
+            let kind = Some(old.kind);
+            return Some(ResolvedDirective { name: old.name, kind, is_fixed: old.fixed });
+        }
+
+        let (name, _) = self.tls_directives().find(|(tls, _)| tls.eq_ignore_ascii_case(name))?;
+        Some(ResolvedDirective { name, kind: None, is_fixed: false })
     }
 
     /// Checks that a real server accepts the value.
     fn check_value<'a>(
         &self,
-        directive: &MutableDirective,
+        directive: &ResolvedDirective,
         name: &'a str,
         value: &'a str,
     ) -> Result<(), ChangeError<'a>> {
-        let release = self.version.release();
+        // The values of TLS directives are not checked.
         let Some(kind) = directive.kind else { return Ok(()) };
-        let is_uniform = HAS_UNIFORM_DIRECTIVES.is_in(release);
-        let wants_memory = directive.name == "cluster-slot-stats-enabled"
-            && SLOT_STATS_TRACK_MEMORY.is_in(release)
-            && value.split(' ').any(|word| matches!(word, "yes" | "mem"));
-        let parsed = match kind {
+        let release = self.version.release();
+
+        let syntax_check = match kind {
             SettingKind::Events => setting::check_events(value, release),
             _ => kind.parse(value).map(drop),
         };
-        let reason = match parsed {
-            Ok(()) if wants_memory => Some("memory tracking cannot be enabled at runtime".into()),
-            Ok(()) => match invalid_text(directive.name, value) {
-                Some(reason) => is_uniform.then(|| reason.to_owned()),
-                None => return Ok(()),
-            },
-            Err(_) if !is_uniform && directive.name == "watchdog-period" => None,
-            Err(Mismatch::Said(reason)) if is_uniform => {
-                Some(reason.replace("argument must be one of", "argument(s) must be one of"))
-            }
-            Err(Mismatch::Said(reason)) => Some(reason),
-            Err(Mismatch::Unsaid(_)) if !is_uniform => None,
-            Err(Mismatch::Unsaid(_)) => match kind {
-                SettingKind::SavePoints => Some("Invalid save parameters".into()),
-                SettingKind::OutputLimits => Some(invalid_limits(value).into()),
-                _ => None,
-            },
+        if let Err(mismatch) = syntax_check {
+            let reason = self.mismatch_reason(directive, value, mismatch);
+            return Err(self.invalid_value(name, value, reason));
+        }
+
+        let enables_memory_tracking = directive.name == "cluster-slot-stats-enabled"
+            && SLOT_STATS_TRACK_MEMORY.is_in(release)
+            && value.split(' ').any(|word| matches!(word, "yes" | "mem"));
+        if enables_memory_tracking {
+            let reason = "memory tracking cannot be enabled at runtime".to_owned();
+            return Err(self.invalid_value(name, value, Some(reason)));
+        }
+
+        if let Some(reason) = invalid_text(directive.name, value) {
+            // Redis 6.2 gives no reason for these directives.
+            let reason = HAS_UNIFORM_DIRECTIVES.is_in(release).then(|| reason.to_owned());
+            return Err(self.invalid_value(name, value, reason));
+        }
+        Ok(())
+    }
+
+    /// Returns the reason that a real server gives for a malformed value, if it gives one.
+    fn mismatch_reason(
+        &self,
+        directive: &ResolvedDirective,
+        value: &str,
+        mismatch: Mismatch,
+    ) -> Option<String> {
+        let generic_reason = match mismatch {
+            Mismatch::Said(reason) => Some(reason),
+            Mismatch::Unsaid(_) => None,
         };
+
+        // Redis 6.2 gives no reason for a directive with its own parser, such as `watchdog-period`.
+        if !HAS_UNIFORM_DIRECTIVES.is_in(self.version.release()) {
+            return if directive.name == "watchdog-period" { None } else { generic_reason };
+        }
+
+        if let Some(reason) = generic_reason {
+            return Some(reason.replace("argument must be one of", "argument(s) must be one of"));
+        }
+        match directive.kind {
+            Some(SettingKind::SavePoints) => Some("Invalid save parameters".to_owned()),
+            Some(SettingKind::OutputLimits) => Some(invalid_limits(value).to_owned()),
+            _ => None,
+        }
+    }
+
+    fn invalid_value<'a>(
+        &self,
+        mut name: &'a str,
+        value: &'a str,
+        reason: Option<String>,
+    ) -> ChangeError<'a> {
         // Since Redis 7.0, the error names the directive in lowercase.
-        let lowercase = || self.matching(name.as_bytes()).first().map(|(name, _)| *name);
-        let name = is_uniform.then(lowercase).flatten().unwrap_or(name);
-        Err(ChangeError::Rejected { name, value, reason })
+        if HAS_UNIFORM_DIRECTIVES.is_in(self.version.release())
+            && let Some(&(lowercase, _)) = self.matching(name.as_bytes()).first()
+        {
+            name = lowercase;
+        }
+        ChangeError::Rejected { name, value, reason }
     }
 
     /// Stores a valid value. Returns false if the simulation does not model it.
-    fn apply(&mut self, directive: &MutableDirective, value: &str) -> bool {
-        let name = directive.name;
-        let is_refused =
-            self.ignores(name, value).is_some() && !self.warned_about.iter().any(|it| it == name);
+    fn apply(&mut self, name: &str, value: &str) -> bool {
+        let is_ignored = self.ignores(name, value).is_some();
+        let has_warned = self.warned_about.iter().any(|warned| warned == name);
+
         match self.set(name, value) {
-            Ok(()) => !is_refused,
+            Ok(()) => !is_ignored || has_warned,
+            // A TLS directive can only be set to the value that it already has.
             Err(ConfigError::NotModelled(_)) => {
-                self.tls_directives().any(|(own, current)| own == name && current == value)
+                self.tls_directives().any(|(tls, current)| tls == name && current == value)
             }
             Err(_) => false,
         }
@@ -175,10 +264,8 @@ fn rejected<'a>(name: &'a str, value: &'a str, reason: &str) -> ChangeError<'a> 
 
 /// Returns the reason why a real server rejects the value of a free-form directive, if it does.
 fn invalid_text(name: &str, value: &str) -> Option<&'static str> {
-    let words = || value.split(' ');
-    let is_host_character = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
     match name {
-        "cluster-announce-hostname" if !value.chars().all(is_host_character) => {
+        "cluster-announce-hostname" if !value.chars().all(is_hostname_character) => {
             Some("Hostnames may only contain alphanumeric characters, hyphens or dots")
         }
         "cluster-announce-human-nodename"
@@ -187,32 +274,80 @@ fn invalid_text(name: &str, value: &str) -> Option<&'static str> {
             Some("Announced human node name contained invalid character")
         }
         "latency-tracking-info-percentiles" if !value.is_empty() => {
-            words().find_map(|word| match word.parse::<f64>() {
-                Ok(0.0..=100.0) => None,
-                Ok(_) => Some(
-                    "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]",
-                ),
-                Err(_) => Some("Invalid latency-tracking-info-percentiles parameters"),
-            })
+            value.split(' ').find_map(invalid_percentile)
         }
         "rdma-bind" => Some("No RDMA building support."),
-        "oom-score-adj-values" if words().count() != 3 => Some("wrong number of arguments"),
-        "oom-score-adj-values" => words()
-            .any(|word| !matches!(number::parse(word.as_bytes()), Some(-2_000..=2_000)))
-            .then_some("Invalid oom-score-adj-values, elements must be between -2000 and 2000."),
+        "oom-score-adj-values" => invalid_oom_scores(value),
         _ => None,
     }
+}
+
+fn is_hostname_character(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '.')
+}
+
+fn invalid_percentile(word: &str) -> Option<&'static str> {
+    match word.parse::<f64>() {
+        Ok(0.0..=100.0) => None,
+        Ok(_) => {
+            Some("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
+        }
+        Err(_) => Some("Invalid latency-tracking-info-percentiles parameters"),
+    }
+}
+
+fn invalid_oom_scores(value: &str) -> Option<&'static str> {
+    if value.split(' ').count() != 3 {
+        return Some("wrong number of arguments");
+    }
+    for score in value.split(' ') {
+        if !matches!(number::parse(score.as_bytes()), Some(-2_000..=2_000)) {
+            return Some("Invalid oom-score-adj-values, elements must be between -2000 and 2000.");
+        }
+    }
+    None
 }
 
 /// Returns the reason why a real server rejects an invalid `client-output-buffer-limit`.
 fn invalid_limits(value: &str) -> &'static str {
     let words: Vec<&str> = value.split(' ').collect();
-    let is_class = |word: &&str| matches!(*word, "normal" | "replica" | "slave" | "pubsub");
     if !words.len().is_multiple_of(4) {
         "Wrong number of arguments in buffer limit configuration."
-    } else if !words.iter().step_by(4).all(is_class) {
+    } else if !words.chunks(4).all(|group| setting::CLIENT_CLASSES.contains(&group[0])) {
         "Invalid client class specified in buffer limit configuration."
     } else {
         "Error in hard, soft or soft_seconds setting in buffer limit configuration."
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rules::Version;
+
+    fn config_of(version: &str) -> Config {
+        Config::of(Version::named(version).unwrap())
+    }
+
+    #[test]
+    fn names_are_checked_before_values_and_unmodelled_settings_last() {
+        let config = config_of("redis-7.0");
+        let settings = [("port", "7001"), ("SAVE", "60"), ("nonsense", "1")];
+        assert_eq!(config.changed(&settings), Err(ChangeError::Unknown("nonsense")));
+        assert_eq!(
+            config.changed(&settings[..2]),
+            Err(rejected("save", "60", "Invalid save parameters"))
+        );
+        assert_eq!(config.changed(&settings[..1]), Err(ChangeError::NotModelled("port")));
+    }
+
+    #[test]
+    fn an_alias_is_a_duplicate_only_in_newer_releases() {
+        let settings = [("replica-priority", "1"), ("slave-priority", "2")];
+        assert_eq!(config_of("redis-7.0").changed(&settings).unwrap().replica_priority, 2);
+        assert_eq!(
+            config_of("redis-8.10").changed(&settings),
+            Err(rejected("slave-priority", "2", "duplicate parameter"))
+        );
     }
 }

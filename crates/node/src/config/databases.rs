@@ -10,8 +10,11 @@ impl Config {
     /// Returns the number of databases.
     #[must_use]
     pub fn databases(&self) -> u32 {
+        if self.resets_databases() {
+            return 1;
+        }
+
         let name = match self.mode {
-            _ if self.resets_databases() => return 1,
             Mode::Cluster if !self.forbids_select() => "cluster-databases",
             _ => "databases",
         };

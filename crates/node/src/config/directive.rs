@@ -36,8 +36,7 @@ impl Directive {
     /// Returns true if `name` is the directive's name or alias, ignoring case.
     #[must_use]
     pub fn has_name(&self, name: &str) -> bool {
-        let is_it = |own: &str| own.eq_ignore_ascii_case(name);
-        is_it(self.name) || self.alias.is_some_and(is_it)
+        self.names().any(|known| known.eq_ignore_ascii_case(name))
     }
 
     /// Iterates over the name and the alias, if any.

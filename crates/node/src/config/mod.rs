@@ -235,30 +235,39 @@ impl Config {
     /// version's defaults.
     pub fn upgrade(&mut self, version: Version) {
         self.version = version;
-        let is_set =
-            |name: &str| self.lines.iter().any(|line| line.split(' ').next() == Some(name));
-        let (sync, backlog) = (is_set("repl-diskless-sync"), is_set("repl-backlog-size"));
-        if !sync {
+        if !self.is_set_in_file("repl-diskless-sync") {
             self.repl_diskless_sync = version.has(Rule::FullSyncsWait);
         }
-        if !backlog {
+        if !self.is_set_in_file("repl-backlog-size") {
             self.repl_backlog_size = DEFAULT_BACKLOG_SIZE.get(version.release());
         }
+    }
+
+    fn is_set_in_file(&self, name: &str) -> bool {
+        self.lines.iter().any(|line| line.split(' ').next() == Some(name))
     }
 
     /// Returns the protocol delays and timeouts derived from this configuration.
     #[must_use]
     pub fn timing(&self) -> Timing {
-        // The upper bound keeps deadlines from overflowing, and is longer than any run.
-        let number = |name| Some(self.kept.get(name)?.parse::<u64>().ok()?.min(1 << 32) as i64);
         let mut timing = Timing::new(self.version, self.node_timeout);
-        if let Some(millis) = number("cluster-manual-failover-timeout") {
+        if let Some(millis) = self.configured_timeout("cluster-manual-failover-timeout") {
             timing = timing.with_manual_failover(Millis(millis));
         }
-        if let Some(seconds) = number("cluster-blacklist-ttl") {
+        if let Some(seconds) = self.configured_timeout("cluster-blacklist-ttl") {
             timing = timing.with_blacklist(Millis(seconds * 1_000));
         }
         timing
+    }
+
+    /// Returns the value of a timeout directive, in its own unit, if it has been set.
+    #[inline]
+    fn configured_timeout(&self, name: &str) -> Option<i64> {
+        /// Keeps deadlines from overflowing, and is longer than any run.
+        const MAX_TIMEOUT: u64 = 1 << 32;
+
+        let timeout: u64 = self.kept.get(name)?.parse().ok()?;
+        Some(timeout.min(MAX_TIMEOUT) as i64)
     }
 
     /// Returns the version rules and injected defects.
@@ -272,27 +281,41 @@ impl Config {
     /// # Errors
     /// Returns an error if the directive is unknown or not modelled, or the value is invalid.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
-        let refused =
-            |name, mismatch| ConfigError::Value { name, value: value.to_owned(), mismatch };
         if let Some(later) = self.later(name) {
-            if let Some(old_name) = later.old_name() {
-                return self.set(old_name, value);
-            }
-            let kind = later.kind(self.version.release());
-            let setting = kind.parse(value).map_err(|wrong| refused(later.name, wrong))?;
-            self.kept.insert(later.name, setting.to_string());
-            return Ok(());
+            return self.set_later(later, value);
         }
-        let directive =
-            find(name).filter(|it| !self.is_removed(it)).ok_or_else(|| missing(name))?;
-        let setting =
-            directive.kind.parse(value).map_err(|wrong| refused(directive.name, wrong))?;
+        let directive = self.find_supported(name).ok_or_else(|| missing(name))?;
+
+        let setting = directive
+            .kind
+            .parse(value)
+            .map_err(|mismatch| value_error(directive.name, value, mismatch))?;
+        // The valid event classes depend on the release, which `parse` does not know.
         if matches!(directive.kind, setting::SettingKind::Events) {
             setting::check_events(value, self.version.release())
-                .map_err(|wrong| refused(directive.name, wrong))?;
+                .map_err(|mismatch| value_error(directive.name, value, mismatch))?;
         }
+
         directive.set(self, setting);
         Ok(())
+    }
+
+    /// Sets a directive that was added or renamed after Redis 6.2.
+    fn set_later(&mut self, later: &LaterDirective, value: &str) -> Result<(), ConfigError> {
+        if let Some(old_name) = later.old_name() {
+            return self.set(old_name, value);
+        }
+
+        let kind = later.kind(self.version.release());
+        let setting =
+            kind.parse(value).map_err(|mismatch| value_error(later.name, value, mismatch))?;
+        self.kept.insert(later.name, setting.to_string());
+        Ok(())
+    }
+
+    /// Looks up a Redis 6.2 directive, unless this version has removed it.
+    fn find_supported(&self, name: &str) -> Option<&'static Directive> {
+        find(name).filter(|directive| !self.is_removed(directive))
     }
 
     /// Looks up a directive that was added after Redis 6.2, if this version has it.
@@ -309,8 +332,10 @@ impl Config {
     /// Returns the value of a directive as `CONFIG GET` shows it.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<String> {
-        let later = || self.later(name).map(|later| self.text_of(later));
-        find(name).map(|directive| directive.get(self)).or_else(later)
+        match find(name) {
+            Some(directive) => Some(directive.get(self)),
+            None => self.later(name).map(|later| self.text_of(later)),
+        }
     }
 
     fn text_of(&self, later: &LaterDirective) -> String {
@@ -353,24 +378,48 @@ impl Config {
     #[must_use]
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let release = self.version.release();
-        let is_match = |name: &str, is_hidden: bool| {
-            let matches = glob::matches_ignoring_case(pattern, name.as_bytes());
-            let is_hidden = || is_hidden || releases::is_hidden(release, name);
-            matches
-                && !releases::is_obsolete(release, name)
-                && (name.as_bytes().eq_ignore_ascii_case(pattern) || !is_hidden())
-        };
         let mut found = Vec::new();
+
+        // The Redis 6.2 directives are listed under each of their names.
         for directive in directives().filter(|directive| self.is_visible(directive)) {
-            let names = directive.names().filter(|name| is_match(name, false));
-            found.extend(names.map(|name| (name, directive.get(self))));
+            for name in directive.names() {
+                if self.pattern_selects(pattern, name) {
+                    found.push((name, directive.get(self)));
+                }
+            }
         }
-        let listed = newer_directives::known_to(release).filter(|it| is_match(it.name, false));
-        let hidden = newer_directives::hidden_in(release).filter(|it| is_match(it.name, true));
-        found.extend(listed.chain(hidden).map(|later| (later.name, self.text_of(later))));
-        let tls = self.tls_directives().filter(|(name, _)| is_match(name, false));
-        found.extend(tls.map(|(name, value)| (name, value.to_owned())));
+
+        for newer in newer_directives::known_to(release) {
+            if self.pattern_selects(pattern, newer.name) {
+                found.push((newer.name, self.text_of(newer)));
+            }
+        }
+        for hidden in newer_directives::hidden_in(release) {
+            let is_exact_name = pattern.eq_ignore_ascii_case(hidden.name.as_bytes());
+            if is_exact_name && self.pattern_selects(pattern, hidden.name) {
+                found.push((hidden.name, self.text_of(hidden)));
+            }
+        }
+
+        for (name, value) in self.tls_directives() {
+            if self.pattern_selects(pattern, name) {
+                found.push((name, value.to_owned()));
+            }
+        }
         found
+    }
+
+    /// Returns true if `CONFIG GET pattern` includes the directive `name` in this release.
+    fn pattern_selects(&self, pattern: &[u8], name: &str) -> bool {
+        let release = self.version.release();
+        if !glob::matches_ignoring_case(pattern, name.as_bytes())
+            || releases::is_obsolete(release, name)
+        {
+            return false;
+        }
+
+        // A hidden directive is only shown for its exact name.
+        pattern.eq_ignore_ascii_case(name.as_bytes()) || !releases::is_hidden(release, name)
     }
 }
 
@@ -379,11 +428,15 @@ impl Config {
 pub fn find(name: &str) -> Option<&'static Directive> {
     /// An index of the directives by name. Every node looks up several directives at startup.
     static BY_NAME: LazyLock<BTreeMap<&str, &Directive>> = LazyLock::new(|| {
-        let named =
-            |directive: &'static Directive| directive.names().map(move |name| (name, directive));
-        directives().flat_map(named).collect()
+        directives()
+            .flat_map(|directive| directive.names().map(move |name| (name, directive)))
+            .collect()
     });
     BY_NAME.get(name.to_ascii_lowercase().as_str()).copied()
+}
+
+fn value_error(name: &'static str, value: &str, mismatch: Mismatch) -> ConfigError {
+    ConfigError::Value { name, value: value.to_owned(), mismatch }
 }
 
 /// Returns the error for a name that is not in the directive table.

@@ -38,21 +38,28 @@ impl ShutdownFlags {
         words: impl IntoIterator<Item = impl AsRef<[u8]>>,
         release: Release,
     ) -> Option<ShutdownFlags> {
+        let supported = SHUTDOWN_WORDS.get(release);
+
         let mut flags = ShutdownFlags::default();
         for word in words {
-            let mut known = SHUTDOWN_WORDS.get(release).iter();
-            let flag = match *known.find(|it| it.as_bytes().eq_ignore_ascii_case(word.as_ref()))? {
-                "save" => &mut flags.save,
-                "nosave" => &mut flags.nosave,
-                "now" => &mut flags.now,
-                "force" => &mut flags.force,
-                "safe" => &mut flags.safe,
-                "failover" => &mut flags.failover,
+            let word = word.as_ref();
+            let option =
+                supported.iter().find(|option| word.eq_ignore_ascii_case(option.as_bytes()))?;
+            match *option {
+                "save" => flags.save = true,
+                "nosave" => flags.nosave = true,
+                "now" => flags.now = true,
+                "force" => flags.force = true,
+                "safe" => flags.safe = true,
+                "failover" => flags.failover = true,
                 _ => return None,
-            };
-            *flag = true;
+            }
         }
-        (!(flags.save && flags.nosave)).then_some(flags)
+
+        if flags.save && flags.nosave {
+            return None;
+        }
+        Some(flags)
     }
 }
 
@@ -88,7 +95,10 @@ impl Config {
 
     /// Returns the format of the RDB that starts a rewritten append-only file, if there is one.
     pub(crate) fn aof_base_format(&self) -> Option<RdbFormat> {
-        (!self.is_set_to("aof-use-rdb-preamble", "no")).then(|| self.rdb_format())
+        if self.is_set_to("aof-use-rdb-preamble", "no") {
+            return None;
+        }
+        Some(self.rdb_format())
     }
 
     /// Returns the settings that determine which RDB data this server accepts.

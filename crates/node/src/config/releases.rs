@@ -71,16 +71,17 @@ pub(super) const TLS: [(&str, Since, &str); 23] = [
 
 /// Returns the default of a directive in `release`, given the default from its table.
 pub(super) fn default_in(release: Release, name: &str, default: &'static str) -> &'static str {
-    let changed = DEFAULTS.iter().find(|(own, since, _)| *own == name && since.is_in(release));
+    let changed =
+        DEFAULTS.iter().find(|(listed, since, _)| *listed == name && since.is_in(release));
     changed.map_or(default, |&(.., value)| value)
 }
 
 pub(super) fn is_obsolete(release: Release, name: &str) -> bool {
-    OBSOLETE.iter().any(|(own, since)| *own == name && since.is_in(release))
+    OBSOLETE.iter().any(|(listed, since)| *listed == name && since.is_in(release))
 }
 
 pub(super) fn is_hidden(release: Release, name: &str) -> bool {
-    HIDDEN.iter().any(|(own, since)| *own == name && since.is_in(release))
+    HIDDEN.iter().any(|(listed, since)| *listed == name && since.is_in(release))
 }
 
 /// Whether CONFIG SET may change a directive.
@@ -125,18 +126,17 @@ pub(super) fn mutability(release: Release, name: &str, is_fixed: bool) -> Mutabi
 /// Returns the values that a real server accepts, where they differ from those of the simulator.
 pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
     use SettingKind::{Choice, Integer};
-    let since = |first: Since| first.is_in(release);
     Some(match name {
         "cluster-announce-ip" => SettingKind::Text,
         "cluster-blacklist-ttl" => Integer(i64::MIN, i64::MAX),
-        "cluster-slot-stats-enabled" if since(Since::redis(8, 4)) => {
+        "cluster-slot-stats-enabled" if Since::redis(8, 4).is_in(release) => {
             SettingKind::ShutdownOptions(&["no", "yes", "cpu", "net", "mem"])
         }
         "io-threads" => Integer(1, 256),
-        "loglevel" if since(Since::redis(7, 2)) => {
+        "loglevel" if Since::redis(7, 2).is_in(release) => {
             Choice(&["debug", "verbose", "notice", "warning", "nothing"])
         }
-        "maxmemory-policy" if since(Since::redis(8, 6)) => Choice(&[
+        "maxmemory-policy" if Since::redis(8, 6).is_in(release) => Choice(&[
             "volatile-lru",
             "volatile-lfu",
             "volatile-random",
@@ -148,11 +148,11 @@ pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
             "allkeys-lrm",
             "noeviction",
         ]),
-        "maxmemory-samples" if since(Since::redis(7, 4).and_valkey(8, 0)) => Integer(1, 64),
-        "repl-diskless-load" if since(Since::redis(8, 4)) => {
+        "maxmemory-samples" if Since::redis(7, 4).and_valkey(8, 0).is_in(release) => Integer(1, 64),
+        "repl-diskless-load" if Since::redis(8, 4).is_in(release) => {
             Choice(&["disabled", "on-empty-db", "swapdb", "flushdb"])
         }
-        "repl-diskless-load" if since(Since::valkey(8, 1)) => {
+        "repl-diskless-load" if Since::valkey(8, 1).is_in(release) => {
             Choice(&["disabled", "on-empty-db", "swapdb", "flush-before-load"])
         }
         _ => return None,

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::setting::SettingKind;
-use crate::config::{Config, Directive, Mode, directives, find, newer_directives, releases};
+use crate::config::{
+    Config, Directive, LaterDirective, Mode, directives, find, newer_directives, releases,
+};
 use sim_store::text::number;
 use sim_store::text::quoted;
 
@@ -36,23 +38,37 @@ const USER: &str = "user default on nopass ~* &* +@all";
 #[must_use]
 pub fn lines(name: &str, value: &str) -> Vec<String> {
     let words: Vec<&str> = value.split_whitespace().collect();
-    match GROUPS.iter().find(|(of, _)| of.eq_ignore_ascii_case(name)) {
-        _ if words.is_empty() => vec![format!("{name} \"\"")],
-        Some((_, size)) => {
-            words.chunks(*size).map(|group| format!("{name} {}", group.join(" "))).collect()
-        }
-        None => vec![format!("{name} {value}")],
+    if words.is_empty() {
+        return vec![format!("{name} \"\"")];
+    }
+
+    let grouping = GROUPS.iter().find(|(directive, _)| directive.eq_ignore_ascii_case(name));
+    let Some(&(_, words_per_line)) = grouping else {
+        return vec![format!("{name} {value}")];
+    };
+    words.chunks(words_per_line).map(|group| format!("{name} {}", group.join(" "))).collect()
+}
+
+/// A line with the current value of a directive.
+struct NewLine {
+    text: String,
+    /// True if the line is appended when the file has none to replace.
+    is_required: bool,
+}
+
+impl NewLine {
+    fn required(text: String) -> NewLine {
+        NewLine { text, is_required: true }
     }
 }
 
 impl Config {
     /// Sets a directive in the config file only, as if an operator had edited it.
     pub fn edit(&mut self, name: &str, value: &str) {
-        let is_match = |line: &String| option(line).is_some_and(|found| found == name);
-        let line = format!("{name} {value}");
-        match self.lines.iter_mut().find(|line| is_match(line)) {
-            Some(existing) => *existing = line,
-            None => self.lines.push(line),
+        let new_line = format!("{name} {value}");
+        match self.lines.iter_mut().find(|line| option(line).as_deref() == Some(name)) {
+            Some(existing) => *existing = new_line,
+            None => self.lines.push(new_line),
         }
     }
 
@@ -60,60 +76,94 @@ impl Config {
     #[must_use]
     pub fn rewritten(&self) -> Vec<String> {
         let mut file = ConfFile::read(&self.lines);
-        let first =
-            directives().filter(|it| !LAST.contains(&it.name) && it.name != "watchdog-period");
-        for directive in first {
-            file.rewrite_option(directive.name, self.directive_lines(directive));
-        }
-        let release = self.version.release();
-        for later in newer_directives::known_to(release).chain(newer_directives::hidden_in(release))
-        {
-            let value = self.text_of(later);
-            let default = releases::default_in(release, later.name, later.default);
-            let must = value != default && later.old_name().is_none();
-            let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
-            file.rewrite_option(later.name, vec![(format!("{} {value}", later.name), must)]);
-        }
-        for name in LAST {
-            match find(name) {
-                Some(directive) => file.rewrite_option(name, self.directive_lines(directive)),
-                None => file.rewrite_option(name, vec![(USER.to_owned(), true)]),
+
+        for directive in directives() {
+            let is_written_last = LAST.contains(&directive.name);
+            let is_never_written = directive.name == "watchdog-period";
+            if !is_written_last && !is_never_written {
+                file.rewrite_option(directive.name, self.directive_lines(directive));
             }
+        }
+
+        let release = self.version.release();
+        let newer = newer_directives::known_to(release).chain(newer_directives::hidden_in(release));
+        for directive in newer {
+            file.rewrite_option(directive.name, vec![self.newer_directive_line(directive)]);
+        }
+
+        for name in LAST {
+            let lines = match find(name) {
+                Some(directive) => self.directive_lines(directive),
+                // Only `user` has no entry in the directive table.
+                None => vec![NewLine::required(USER.to_owned())],
+            };
+            file.rewrite_option(name, lines);
         }
         file.finish()
     }
 
-    /// Returns the config file lines for a directive. Each line is paired with a flag that says
-    /// whether to append it if it is missing from the file.
-    fn directive_lines(&self, directive: &Directive) -> Vec<(String, bool)> {
-        let (name, value) = (directive.name, directive.get(self));
+    fn newer_directive_line(&self, directive: &LaterDirective) -> NewLine {
+        let name = directive.name;
+        let value = self.text_of(directive);
+        let default = releases::default_in(self.version.release(), name, directive.default);
+
+        // A renamed directive has already been written under its old name.
+        let is_required = value != default && directive.old_name().is_none();
+        let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
+        NewLine { text: format!("{name} {value}"), is_required }
+    }
+
+    /// Returns the config file lines for a Redis 6.2 directive.
+    fn directive_lines(&self, directive: &Directive) -> Vec<NewLine> {
+        let name = directive.name;
+        let value = directive.get(self);
         let default = directive.get(&Config::of(self.version));
-        let must = match name {
+
+        // Save points and buffer limits take several lines.
+        if matches!(directive.kind, SettingKind::SavePoints) {
+            return lines(name, &value).into_iter().map(NewLine::required).collect();
+        }
+        if matches!(directive.kind, SettingKind::OutputLimits) {
+            return output_limit_lines(&value, &default);
+        }
+
+        let is_required = match name {
             // Redis defaults to `no`, so a cluster node's config file always contains this line.
             "cluster-enabled" => self.mode == Mode::Cluster,
+            "dir" => true,
             _ => value != default,
         };
-        match directive.kind {
-            SettingKind::SavePoints => {
-                lines(name, &value).into_iter().map(|line| (line, true)).collect()
-            }
-            SettingKind::OutputLimits => {
-                let pairs = lines(name, &value).into_iter().zip(lines(name, &default));
-                pairs.map(|(line, usual)| (limit_line(&line), line != usual)).collect()
-            }
-            SettingKind::Bytes(..) => vec![(format!("{name} {}", memory(&value)), must)],
-            SettingKind::Directory => vec![(format!("{name} {}", quoted(value.as_bytes())), true)],
-            SettingKind::Events => vec![(format!("{name} {}", quoted(value.as_bytes())), must)],
-            _ if value.is_empty() => Vec::new(),
-            _ if LAST.contains(&name) && !matches!(name, "logfile" | "cluster-config-file") => {
-                vec![(format!("{name} {value}"), must)]
-            }
-            SettingKind::Text | SettingKind::Address | SettingKind::FileName => {
-                vec![(format!("{name} {}", quoted(value.as_bytes())), must)]
-            }
-            _ => vec![(format!("{name} {value}"), must)],
+        match format_value(directive, value) {
+            Some(value) => vec![NewLine { text: format!("{name} {value}"), is_required }],
+            None => Vec::new(),
         }
     }
+}
+
+/// Formats a value for the config file. Returns `None` if the directive gets no line.
+fn format_value(directive: &Directive, value: String) -> Option<String> {
+    // Of the text directives that are written last, only the file names are quoted.
+    let is_unquoted = LAST.contains(&directive.name)
+        && !matches!(directive.name, "logfile" | "cluster-config-file");
+
+    match directive.kind {
+        SettingKind::Bytes(..) => Some(memory(&value)),
+        SettingKind::Directory | SettingKind::Events => Some(quoted(value.as_bytes())),
+        _ if value.is_empty() => None,
+        SettingKind::Text | SettingKind::Address | SettingKind::FileName if !is_unquoted => {
+            Some(quoted(value.as_bytes()))
+        }
+        _ => Some(value),
+    }
+}
+
+/// Returns one `client-output-buffer-limit` line for each client class.
+fn output_limit_lines(value: &str, default: &str) -> Vec<NewLine> {
+    lines(OUTPUT_LIMITS, value)
+        .into_iter()
+        .zip(lines(OUTPUT_LIMITS, default))
+        .map(|(line, default)| NewLine { text: limit_line(&line), is_required: line != default })
+        .collect()
 }
 
 /// A config file that is being rewritten.
@@ -127,40 +177,45 @@ struct ConfFile {
 
 impl ConfFile {
     fn read(lines: &[String]) -> ConfFile {
-        let mut places: BTreeMap<String, VecDeque<usize>> = BTreeMap::new();
-        for (at, line) in lines.iter().enumerate() {
+        let mut unused_lines: BTreeMap<String, VecDeque<usize>> = BTreeMap::new();
+        for (index, line) in lines.iter().enumerate() {
             if let Some(option) = option(line) {
-                places.entry(option).or_default().push_back(at);
+                unused_lines.entry(option).or_default().push_back(index);
             }
         }
-        ConfFile { lines: lines.to_vec(), unused_lines: places, rewritten: BTreeSet::new() }
+        ConfFile { lines: lines.to_vec(), unused_lines, rewritten: BTreeSet::new() }
     }
 
-    fn rewrite_option(&mut self, name: &'static str, new_lines: Vec<(String, bool)>) {
+    fn rewrite_option(&mut self, name: &'static str, new_lines: Vec<NewLine>) {
         self.rewritten.insert(name);
-        for (line, must) in new_lines {
-            match self.unused_lines.get_mut(name).and_then(VecDeque::pop_front) {
-                Some(at) => self.lines[at] = line,
-                None if must => {
-                    if !self.lines.iter().any(|line| line == SIGNATURE) {
-                        self.lines.push(SIGNATURE.to_owned());
-                    }
-                    self.lines.push(line);
-                }
-                None => {}
+        for line in new_lines {
+            let reusable = self.unused_lines.get_mut(name).and_then(VecDeque::pop_front);
+            if let Some(index) = reusable {
+                self.lines[index] = line.text;
+            } else if line.is_required {
+                self.append(line.text);
             }
         }
     }
 
+    fn append(&mut self, line: String) {
+        if !self.lines.iter().any(|line| line == SIGNATURE) {
+            self.lines.push(SIGNATURE.to_owned());
+        }
+        self.lines.push(line);
+    }
+
+    /// Blanks the leftover lines of rewritten options, and collapses runs of blank lines.
     fn finish(mut self) -> Vec<String> {
-        for (_, places) in
-            self.unused_lines.iter().filter(|(name, _)| self.rewritten.contains(name.as_str()))
-        {
-            for &at in places {
-                self.lines[at].clear();
+        for (name, indices) in &self.unused_lines {
+            if self.rewritten.contains(name.as_str()) {
+                for &index in indices {
+                    self.lines[index].clear();
+                }
             }
         }
-        self.lines.dedup_by(|line, before| line.is_empty() && before.is_empty());
+
+        self.lines.dedup_by(|line, previous| line.is_empty() && previous.is_empty());
         self.lines
     }
 }
@@ -173,7 +228,8 @@ fn option(line: &str) -> Option<String> {
 
 /// Normalises a `client-output-buffer-limit` line to use size units and the `replica` class name.
 fn limit_line(line: &str) -> String {
-    let words = line.split(' ').enumerate().map(|(at, word)| match at {
+    // The words are the directive, the class, the hard limit, the soft limit and the seconds.
+    let words = line.split(' ').enumerate().map(|(index, word)| match index {
         1 if word == "slave" => "replica".to_owned(),
         2 | 3 => memory(word),
         _ => word.to_owned(),

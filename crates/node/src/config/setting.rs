@@ -8,6 +8,9 @@ use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number;
 
+/// The client classes that `client-output-buffer-limit` accepts.
+pub(super) const CLIENT_CLASSES: [&str; 4] = ["normal", "replica", "slave", "pubsub"];
+
 /// The kind of value that a directive accepts.
 #[derive(Debug, Clone, Copy)]
 pub enum SettingKind {
@@ -128,16 +131,7 @@ impl SettingKind {
                     .ok_or_else(|| redis_error("argument must be a memory value"))?;
                 within(bytes, low, high)
             }
-            SettingKind::Choice(words) => words
-                .iter()
-                .find(|word| word.eq_ignore_ascii_case(text))
-                .map(|word| Setting::Text(word))
-                .ok_or_else(|| {
-                    redis_error(format!(
-                        "argument must be one of the following: {}",
-                        words.join(", ")
-                    ))
-                }),
+            SettingKind::Choice(words) => parse_choice(text, words),
             SettingKind::SavePoints => save_points(text).map(Setting::SavePoints),
             _ => self.check_text(text).map(|()| Setting::Text(text)),
         }
@@ -213,20 +207,24 @@ fn within(number: i64, low: i64, high: i64) -> Result<Setting<'static>, Mismatch
     }
 }
 
+fn parse_choice(text: &str, choices: &[&'static str]) -> Result<Setting<'static>, Mismatch> {
+    let Some(choice) = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text)) else {
+        let choices = choices.join(", ");
+        return Err(redis_error(format!("argument must be one of the following: {choices}")));
+    };
+    Ok(Setting::Text(choice))
+}
+
 fn save_points(text: &str) -> Result<Vec<SavePoint>, Mismatch> {
-    let wrong = Mismatch::Unsaid("argument must be pairs of seconds (1 or more) and changes");
     let words: Vec<&str> = text.split_whitespace().collect();
-    words
-        .chunks(2)
-        .map(|pair| match pair {
-            [seconds, changes] => {
-                let seconds = seconds.parse().ok().filter(|&seconds: &i64| seconds >= 1)?;
-                Some(SavePoint { seconds, changes: changes.parse().ok()? })
-            }
-            _ => None,
-        })
-        .collect::<Option<_>>()
-        .ok_or(wrong)
+    let points: Option<Vec<SavePoint>> = words.chunks(2).map(save_point).collect();
+    points.ok_or(Mismatch::Unsaid("argument must be pairs of seconds (1 or more) and changes"))
+}
+
+fn save_point(words: &[&str]) -> Option<SavePoint> {
+    let [seconds, changes] = words else { return None };
+    let seconds = seconds.parse().ok().filter(|&seconds: &i64| seconds >= 1)?;
+    Some(SavePoint { seconds, changes: changes.parse().ok()? })
 }
 
 fn check_shutdown_options(text: &str, known: &[&str]) -> Result<(), Mismatch> {
@@ -243,11 +241,15 @@ fn check_shutdown_options(text: &str, known: &[&str]) -> Result<(), Mismatch> {
 
 fn is_output_limits(text: &str) -> bool {
     let words: Vec<&str> = text.split(' ').collect();
-    words.len().is_multiple_of(4)
-        && words.chunks(4).all(|group| {
-            ["normal", "replica", "slave", "pubsub"].contains(&group[0])
-                && group[1..].iter().all(|size| number::parse_bytes(size).is_some_and(|n| n >= 0))
-        })
+    words.chunks(4).all(is_class_limit)
+}
+
+fn is_class_limit(words: &[&str]) -> bool {
+    let [class, hard, soft, seconds] = words else { return false };
+    CLIENT_CLASSES.contains(class)
+        && [hard, soft, seconds]
+            .iter()
+            .all(|word| number::parse_bytes(word).is_some_and(|limit| limit >= 0))
 }
 
 /// Resolves `path` against the directory `from` and returns a normalised absolute path.
@@ -269,18 +271,26 @@ pub(super) fn absolute(from: &str, path: &str) -> String {
 /// Merges new output buffer limits into the existing ones. Classes that are not mentioned keep
 /// their limits.
 pub(super) fn merge_limits(before: &str, updates: &str) -> String {
-    let class = |word: &str| if word == "replica" { "slave" } else { word }.to_owned();
-    let bytes = |word: &str| number::parse_bytes(word).unwrap_or_default();
-    let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-    let (before, updates) = (words(before), words(updates));
-    let merged = before.chunks(4).map(|old| {
-        let new = updates.chunks(4).rfind(|group| class(&group[0]) == old[0]);
-        match new {
-            Some([_, hard, soft, seconds]) => {
-                format!("{} {} {} {}", old[0], bytes(hard), bytes(soft), bytes(seconds))
-            }
-            _ => old.join(" "),
+    let before: Vec<&str> = before.split_whitespace().collect();
+    let updates: Vec<&str> = updates.split_whitespace().collect();
+
+    // Each group of four words is a class and its three limits. The last update of a class wins.
+    let mut merged = Vec::new();
+    for old in before.chunks(4) {
+        let class = old[0];
+        let update = updates.chunks(4).rfind(|group| stored_class_name(group[0]) == class);
+        if let Some([_, hard, soft, seconds]) = update {
+            let hard = number::parse_bytes(hard).unwrap_or_default();
+            let soft = number::parse_bytes(soft).unwrap_or_default();
+            let seconds = number::parse_bytes(seconds).unwrap_or_default();
+            merged.push(format!("{class} {hard} {soft} {seconds}"));
+        } else {
+            merged.push(old.join(" "));
         }
-    });
-    merged.collect::<Vec<_>>().join(" ")
+    }
+    merged.join(" ")
+}
+
+fn stored_class_name(class: &str) -> &str {
+    if class == "replica" { "slave" } else { class }
 }

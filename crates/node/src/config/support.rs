@@ -1,6 +1,6 @@
 //! How the simulation treats each directive. Every row of the directive tables has a [`Support`].
 
-use crate::config::{Config, find};
+use crate::config::Config;
 use Support::Ignored;
 
 /// The effect of a directive on the simulation.
@@ -57,7 +57,7 @@ impl Config {
     pub fn support(&self, name: &str) -> Option<Support> {
         match self.later(name) {
             Some(later) => Some(later.support),
-            None => find(name).filter(|it| !self.is_removed(it)).map(|it| it.support),
+            None => self.find_supported(name).map(|directive| directive.support),
         }
     }
 
@@ -67,11 +67,17 @@ impl Config {
     #[must_use]
     pub fn ignores(&self, name: &str, value: &str) -> Option<&'static str> {
         let Ignored(behaviour) = self.support(name)? else { return None };
+
+        // Setting the value and reading it back normalises it for the comparison.
         let mut config = Config::of(self.version);
-        let default = config.get(name);
+        let default = config.get(name)?;
         config.set(name, value).ok()?;
-        let (value, default) = config.get(name).zip(default)?;
-        (value != default && !is_simulated(name, &value, &default)).then_some(behaviour)
+        let value = config.get(name)?;
+
+        if value == default || is_simulated(name, &value, &default) {
+            return None;
+        }
+        Some(behaviour)
     }
 }
 
@@ -80,9 +86,11 @@ fn is_simulated(name: &str, value: &str, default: &str) -> bool {
     match name.to_ascii_lowercase().as_str() {
         "auto-aof-rewrite-percentage" | "tcp-keepalive" | "tracking-table-max-keys" => value == "0",
         "client-output-buffer-limit" => {
-            let [own, usual] = [value, default].map(|text| text.split(' ').collect::<Vec<_>>());
-            let mut classes = own.chunks(4).zip(usual.chunks(4));
-            classes.all(|(own, usual)| own == usual || matches!(own, [_, "0", "0", _]))
+            // Each class must have either its default limits or none.
+            let limits: Vec<&str> = value.split(' ').collect();
+            let defaults: Vec<&str> = default.split(' ').collect();
+            let mut classes = limits.chunks(4).zip(defaults.chunks(4));
+            classes.all(|(limit, default)| limit == default || matches!(limit, [_, "0", "0", _]))
         }
         _ => false,
     }
