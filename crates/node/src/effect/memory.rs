@@ -109,9 +109,13 @@ impl MemoryLedger {
 
     #[inline]
     pub(crate) fn admits(&self, bytes: u64) -> bool {
-        bytes <= self.available()
-            || self.used() - self.charged <= self.limit
-                && self.charged.saturating_add(bytes) <= self.slack()
+        if bytes <= self.available() {
+            return true;
+        }
+
+        // If only the estimate exceeds the limit, small allocations can still use the slack.
+        let exactly_counted = self.used() - self.charged;
+        exactly_counted <= self.limit && self.charged.saturating_add(bytes) <= self.slack()
     }
 
     /// Records an allocation without checking the budget.
@@ -196,7 +200,11 @@ impl MemoryLedger {
         // Large allocations are often in-flight messages that are freed before the next command, so
         // count again then.
         self.wants_census = self.charged > self.slack();
-        (self.counted, self.charged, self.commands, self.is_tight) = (counted, 0, 0, false);
+
+        self.counted = counted;
+        self.charged = 0;
+        self.commands = 0;
+        self.is_tight = false;
         if counted.bytes > self.limit {
             self.refuse();
         }

@@ -261,34 +261,64 @@ impl AdminCommand {
         args: &[Vec<u8>],
         mut find: impl FnMut(NodeId) -> Option<NodeIx>,
     ) -> Option<AdminCommand> {
-        let is = |at: usize, word: &str| {
-            args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
-        };
-        let mut node = |at: usize| find(NodeId::from_argument(&args[at])?);
-        let slot = || Slot::new(u16::try_from(number::parse(&args[2])?).ok()?);
-        let subcommand = args.get(1).filter(|_| is(0, "cluster"))?.to_ascii_lowercase();
-        Some(match (str::from_utf8(&subcommand).ok()?, args.len()) {
+        let [name, subcommand, operands @ ..] = args else { return None };
+        if !name.eq_ignore_ascii_case(b"cluster") {
+            return None;
+        }
+
+        let subcommand = subcommand.to_ascii_lowercase();
+        let command = match (str::from_utf8(&subcommand).ok()?, operands) {
             ("meet", _) => AdminCommand::Meet,
-            ("forget", 3) => AdminCommand::Forget(node(2)?),
+            ("forget", [id]) => AdminCommand::Forget(find(NodeId::from_argument(id)?)?),
             ("reset", _) => AdminCommand::Reset,
             ("replicate", _) => AdminCommand::Replicate,
-            ("failover", 3) if is(2, "force") => AdminCommand::ForceFailOver,
-            ("failover", 3) if is(2, "takeover") => AdminCommand::TakeOver,
+            ("failover", [mode]) if mode.eq_ignore_ascii_case(b"force") => {
+                AdminCommand::ForceFailOver
+            }
+            ("failover", [mode]) if mode.eq_ignore_ascii_case(b"takeover") => {
+                AdminCommand::TakeOver
+            }
             ("failover", _) => AdminCommand::FailOver,
             ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
                 AdminCommand::ChangeSlots
             }
-            ("setslot", 4..) if is(3, "stable") => AdminCommand::Close(slot()?),
-            ("setslot", 5..) if is(3, "importing") => AdminCommand::Import(slot()?),
-            ("setslot", 5..) if is(3, "migrating") => AdminCommand::Migrate(slot()?),
-            ("setslot", 5..) => AdminCommand::GiveSlot(slot()?, node(4)?),
+            ("setslot", _) => AdminCommand::parse_setslot(operands, find)?,
             ("bumpepoch" | "set-config-epoch", _) => AdminCommand::ChangeEpoch,
-            ("migration", _) if is(2, "import") => AdminCommand::ImportSlots,
-            ("migration", _) if is(2, "cancel") => AdminCommand::CancelMigrations,
+            ("migration", [action, ..]) if action.eq_ignore_ascii_case(b"import") => {
+                AdminCommand::ImportSlots
+            }
+            ("migration", [action, ..]) if action.eq_ignore_ascii_case(b"cancel") => {
+                AdminCommand::CancelMigrations
+            }
             ("migrateslots", _) => AdminCommand::ExportSlots,
             ("cancelslotmigrations", _) => AdminCommand::CancelMigrations,
             _ => return None,
-        })
+        };
+        Some(command)
+    }
+
+    /// Classifies the operands of `CLUSTER SETSLOT <slot> <action> [<node ID>]`.
+    fn parse_setslot(
+        operands: &[Vec<u8>],
+        mut find: impl FnMut(NodeId) -> Option<NodeIx>,
+    ) -> Option<AdminCommand> {
+        let [slot, action, remaining @ ..] = operands else { return None };
+        let slot_number = u16::try_from(number::parse(slot)?).ok()?;
+        let slot = Slot::new(slot_number)?;
+        if action.eq_ignore_ascii_case(b"stable") {
+            return Some(AdminCommand::Close(slot));
+        }
+
+        // All other actions require a node ID.
+        let id = remaining.first()?;
+        if action.eq_ignore_ascii_case(b"importing") {
+            Some(AdminCommand::Import(slot))
+        } else if action.eq_ignore_ascii_case(b"migrating") {
+            Some(AdminCommand::Migrate(slot))
+        } else {
+            let owner = find(NodeId::from_argument(id)?)?;
+            Some(AdminCommand::GiveSlot(slot, owner))
+        }
     }
 }
 

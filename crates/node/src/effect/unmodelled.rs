@@ -34,7 +34,9 @@ impl UnmodelledRequests {
 
     /// Adds all requests of `other`.
     pub fn merge(&mut self, other: &UnmodelledRequests) {
-        other.iter().for_each(|(feature, requests)| self.add(feature, requests));
+        for (feature, requests) in other.iter() {
+            self.add(feature, requests);
+        }
         self.unlisted += other.unlisted;
     }
 
