@@ -237,13 +237,19 @@ impl Lab {
     /// Injects defects into all nodes, including those started later.
     pub(crate) fn inject_defects(&mut self, defects: impl IntoIterator<Item = Defect>) {
         let defects = defects.into_iter().collect();
-        self.setups.iter_mut().for_each(|boot| boot.config.defects = defects);
-        self.nodes.iter_mut().flatten().for_each(|node| node.bus.rules.defects = defects);
+        for boot in &mut self.setups {
+            boot.config.defects = defects;
+        }
+        for node in self.nodes.iter_mut().flatten() {
+            node.bus.rules.defects = defects;
+        }
     }
 
     /// Sets the version of all nodes, including those started later.
     pub(crate) fn set_version(&mut self, version: Version) {
-        self.setups.iter_mut().for_each(|boot| boot.config.version = version);
+        for boot in &mut self.setups {
+            boot.config.version = version;
+        }
         for node in self.nodes.iter_mut().flatten() {
             node.config.version = version;
             node.bus.rules.version = version;

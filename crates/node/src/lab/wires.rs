@@ -46,13 +46,12 @@ impl Lab {
                 Delivery::Lost(link, loss) => {
                     let replicates = self.replicates(link);
                     if let Some((node, end)) = self.end(link) {
-                        self.input(
-                            node,
-                            match replicates {
-                                true => Input::ReplLost(end, loss),
-                                false => Input::LinkLost(end, loss),
-                            },
-                        );
+                        let input = if replicates {
+                            Input::ReplLost(end, loss)
+                        } else {
+                            Input::LinkLost(end, loss)
+                        };
+                        self.input(node, input);
                     }
                     self.connections.remove(&link.connection());
                 }
@@ -76,22 +75,12 @@ impl Lab {
         connection.up = true;
         let replicates = connection.is_replication;
         if let Some((node, end)) = self.end(link.other()) {
-            self.input(
-                node,
-                match replicates {
-                    true => Input::ReplAccepted(end),
-                    false => Input::Accepted(end),
-                },
-            );
+            let input = if replicates { Input::ReplAccepted(end) } else { Input::Accepted(end) };
+            self.input(node, input);
         }
         if let Some((node, end)) = self.end(link) {
-            self.input(
-                node,
-                match replicates {
-                    true => Input::ReplUp(end),
-                    false => Input::LinkUp(end),
-                },
-            );
+            let input = if replicates { Input::ReplUp(end) } else { Input::LinkUp(end) };
+            self.input(node, input);
         }
     }
 
@@ -186,10 +175,9 @@ impl Lab {
             return;
         }
         let open = found.is_some() && self.listening[acceptor];
-        self.queue.push_back(match open {
-            true => Delivery::Up(link),
-            false => Delivery::Lost(link, LinkLoss::Refused),
-        });
+        let delivery =
+            if open { Delivery::Up(link) } else { Delivery::Lost(link, LinkLoss::Refused) };
+        self.queue.push_back(delivery);
     }
 
     fn post_replication(&mut self, from: usize, link: LinkId, message: ReplMessage) {
