@@ -382,6 +382,7 @@ impl Node {
             && !storage.rewrite_scheduled
             && !storage.save_scheduled
             && self.keys.expiring() == 0
+            && !self.keys.has_field_deadlines()
             && !self.keys.uses_databases()
             && self.server.stats.stale == 0
             && storage.mean_ttl == 0

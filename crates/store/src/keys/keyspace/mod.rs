@@ -310,6 +310,12 @@ impl Keyspace {
         }
     }
 
+    /// Returns true if any hash field may have a TTL.
+    #[inline]
+    pub fn has_field_deadlines(&self) -> bool {
+        !self.field_deadlines.is_empty()
+    }
+
     /// Returns true if any hash may have expired fields.
     #[inline]
     pub fn has_expired_fields(&self, now: Millis) -> bool {
