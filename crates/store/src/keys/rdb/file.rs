@@ -21,42 +21,58 @@ mod opcode {
 pub fn file(keys: &Keyspace) -> Vec<u8> {
     let format = keys.format.unwrap_or(RdbFormat::BASELINE);
     let mut out = format.signature().into_bytes();
-    let mut aux = |name: &str, content: &str| {
-        out.push(opcode::AUX);
-        string(&mut out, name.as_bytes());
-        string(&mut out, content.as_bytes());
-    };
-    let product = if Since::VALKEY.is_in(format.release) { "valkey-ver" } else { "redis-ver" };
-    aux(product, &format.release.to_string());
-    aux("redis-bits", "64");
-    aux("ctime", &keys.saved_at.unwrap_or_default().to_string());
-    aux("used-mem", &MEMORY_WHEN_CREATED.to_string());
-    if let Some(position) = keys.position {
-        aux("repl-stream-db", "0");
-        aux("repl-id", &position.id.to_string());
-        aux("repl-offset", &position.offset.to_string());
-    }
-    aux("aof-preamble", "0");
+    write_aux_fields(&mut out, keys, format);
     write_libraries(keys.libraries.0.values().map(|library| &*library.code), &mut out);
-    for (number, keys) in keys.databases().filter(|(_, keys)| !keys.is_empty()) {
-        out.push(opcode::DATABASE);
-        length(&mut out, number as usize);
-        out.push(opcode::SIZES);
-        length(&mut out, keys.len());
-        length(&mut out, keys.expiring());
-        for (key, entry) in keys.iter() {
-            if let Some(deadline) = entry.expires {
-                out.push(opcode::EXPIRY);
-                out.extend(deadline.0.to_le_bytes());
-            }
-            let value = value_in(&entry.value, format);
-            out.push(value[0]);
-            string(&mut out, key);
-            out.extend_from_slice(&value[1..]);
+
+    for (number, database) in keys.databases() {
+        if !database.is_empty() {
+            write_database(&mut out, number, database, format);
         }
     }
+
     out.push(opcode::END);
     let checksum = CHECKSUM.checksum(&out);
     out.extend(checksum.to_le_bytes());
     out
+}
+
+fn write_aux_fields(out: &mut Vec<u8>, keys: &Keyspace, format: RdbFormat) {
+    let product = if Since::VALKEY.is_in(format.release) { "valkey-ver" } else { "redis-ver" };
+    write_aux(out, product, &format.release.to_string());
+    write_aux(out, "redis-bits", "64");
+    write_aux(out, "ctime", &keys.saved_at.unwrap_or_default().to_string());
+    write_aux(out, "used-mem", &MEMORY_WHEN_CREATED.to_string());
+    if let Some(position) = keys.position {
+        write_aux(out, "repl-stream-db", "0");
+        write_aux(out, "repl-id", &position.id.to_string());
+        write_aux(out, "repl-offset", &position.offset.to_string());
+    }
+    write_aux(out, "aof-preamble", "0");
+}
+
+fn write_aux(out: &mut Vec<u8>, name: &str, value: &str) {
+    out.push(opcode::AUX);
+    string(out, name.as_bytes());
+    string(out, value.as_bytes());
+}
+
+fn write_database(out: &mut Vec<u8>, number: u32, keys: &Keyspace, format: RdbFormat) {
+    out.push(opcode::DATABASE);
+    length(out, number as usize);
+    out.push(opcode::SIZES);
+    length(out, keys.len());
+    length(out, keys.expiring());
+
+    for (key, entry) in keys.iter() {
+        if let Some(deadline) = entry.expires {
+            out.push(opcode::EXPIRY);
+            out.extend(deadline.0.to_le_bytes());
+        }
+
+        // The key goes between the value's type byte and its content.
+        let value = value_in(&entry.value, format);
+        out.push(value[0]);
+        string(out, key);
+        out.extend_from_slice(&value[1..]);
+    }
 }

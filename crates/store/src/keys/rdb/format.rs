@@ -50,12 +50,13 @@ impl RdbFormat {
     /// `replica` is the release that the replica has announced, which only Valkey does.
     #[must_use]
     pub fn for_replica(master: Release, replica: Option<Release>) -> RdbFormat {
-        let own = RdbFormat::of(master);
+        let native = RdbFormat::of(master);
         if !WRITES_FOR_OLDER_REPLICAS.is_in(master) {
-            return own;
+            return native;
         }
-        let known = replica.map_or(LAST_SHARED, |release| VERSION.get(release));
-        RdbFormat { version: own.version.min(known), ..own }
+
+        let replica_version = replica.map_or(LAST_SHARED, |release| VERSION.get(release));
+        RdbFormat { version: native.version.min(replica_version), ..native }
     }
 
     /// Returns true if this version can represent every value. Field TTLs are the only modelled

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 pub(super) fn write(integers: &BTreeSet<i64>) -> Vec<u8> {
-    let fits = |low: i64, high: i64| integers.iter().all(|it| (low..=high).contains(it));
-    let width: u32 = if fits(i16::MIN.into(), i16::MAX.into()) {
+    let width: u32 = if integers.iter().all(|&integer| i16::try_from(integer).is_ok()) {
         2
-    } else if fits(i32::MIN.into(), i32::MAX.into()) {
+    } else if integers.iter().all(|&integer| i32::try_from(integer).is_ok()) {
         4
     } else {
         8
     };
+
     let mut out = Vec::new();
     out.extend(width.to_le_bytes());
     out.extend((integers.len() as u32).to_le_bytes());
@@ -21,11 +21,29 @@ pub(super) fn write(integers: &BTreeSet<i64>) -> Vec<u8> {
 }
 
 pub(super) fn read(bytes: &[u8]) -> Option<BTreeSet<i64>> {
-    let (head, content) = bytes.split_at_checked(8)?;
-    let word = |at: usize| head[at..at + 4].try_into().map(u32::from_le_bytes).ok();
-    let (width, count) = (word(0)? as usize, word(4)? as usize);
+    let (width, rest) = bytes.split_first_chunk()?;
+    let (count, content) = rest.split_first_chunk()?;
+    let width = u32::from_le_bytes(*width) as usize;
+    let count = u32::from_le_bytes(*count) as usize;
     if ![2, 4, 8].contains(&width) || content.len() != count.checked_mul(width)? {
         return None;
     }
+
     Some(content.chunks_exact(width).map(super::signed).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_widest_integer_determines_the_width() {
+        for (integer, width) in [(-32_768, 2), (32_768, 4), (1 << 31, 8)] {
+            let integers = BTreeSet::from([0, integer]);
+            let bytes = write(&integers);
+            assert_eq!(bytes.len(), 8 + 2 * width);
+            assert_eq!(read(&bytes), Some(integers));
+            assert_eq!(read(&bytes[..bytes.len() - 1]), None);
+        }
+    }
 }

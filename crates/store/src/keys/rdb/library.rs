@@ -43,7 +43,9 @@ pub fn restore_libraries_within(
     decode(bytes, accepts, limit, |reader, _| {
         let mut codes = Vec::new();
         while let Some([kind]) = reader.array() {
-            (kind == LIBRARY).then_some(())?;
+            if kind != LIBRARY {
+                return None;
+            }
             codes.push(reader.string()?);
         }
         Some(codes)

@@ -7,7 +7,9 @@ const END: u8 = 0xff;
 /// Encodes a sequence of strings as a listpack.
 pub(super) fn write(words: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
     let mut out = ListpackWriter::default();
-    words.into_iter().for_each(|word| out.word(word.as_ref()));
+    for word in words {
+        out.word(word.as_ref());
+    }
     out.finish()
 }
 
@@ -109,27 +111,56 @@ pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 /// Decodes the first element and returns it with its encoded size.
 fn element(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
-    let first = bytes[0];
-    let integer =
-        |len: usize| Some((super::signed(bytes.get(1..=len)?).to_string().into_bytes(), len + 1));
-    let string = |head: usize, len: usize| {
-        let end = head.checked_add(len)?;
-        Some((bytes.get(head..end)?.to_vec(), end))
-    };
-    match first {
-        0..0x80 => Some((first.to_string().into_bytes(), 1)),
-        0x80..0xc0 => string(1, usize::from(first & 0x3f)),
+    let encoding = bytes[0];
+    match encoding {
+        // A 7-bit unsigned integer.
+        0..0x80 => Some((encoding.to_string().into_bytes(), 1)),
+        // A string with a 6-bit length.
+        0x80..0xc0 => string_element(bytes, 1, usize::from(encoding & 0x3f)),
+        // A 13-bit integer in two's complement.
         0xc0..0xe0 => {
-            let bits = i64::from(first & 0x1f) << 8 | i64::from(*bytes.get(1)?);
+            let bits = i16::from_be_bytes([encoding & 0x1f, *bytes.get(1)?]);
             let number = if bits < 4_096 { bits } else { bits - 8_192 };
             Some((number.to_string().into_bytes(), 2))
         }
-        0xe0..0xf0 => string(2, usize::from(first & 0xf) << 8 | usize::from(*bytes.get(1)?)),
-        0xf0 => string(5, u32::from_le_bytes(bytes.get(1..5)?.try_into().ok()?) as usize),
-        0xf1 => integer(2),
-        0xf2 => integer(3),
-        0xf3 => integer(4),
-        0xf4 => integer(8),
+        // A string with a 12-bit length.
+        0xe0..0xf0 => {
+            let len = u16::from_be_bytes([encoding & 0xf, *bytes.get(1)?]);
+            string_element(bytes, 2, usize::from(len))
+        }
+        // A string with a 32-bit length.
+        0xf0 => {
+            let len = u32::from_le_bytes(*bytes[1..].first_chunk()?);
+            string_element(bytes, 5, len as usize)
+        }
+        // Integers of 16, 24, 32 and 64 bits.
+        0xf1 => integer_element(bytes, 2),
+        0xf2 => integer_element(bytes, 3),
+        0xf3 => integer_element(bytes, 4),
+        0xf4 => integer_element(bytes, 8),
         _ => None,
+    }
+}
+
+fn string_element(bytes: &[u8], header_len: usize, len: usize) -> Option<(Vec<u8>, usize)> {
+    let end = header_len.checked_add(len)?;
+    Some((bytes.get(header_len..end)?.to_vec(), end))
+}
+
+fn integer_element(bytes: &[u8], width: usize) -> Option<(Vec<u8>, usize)> {
+    let number = super::signed(bytes.get(1..=width)?);
+    Some((number.to_string().into_bytes(), 1 + width))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_encoding_round_trips() {
+        let integers = [0, 127, 128, -1, -4_096, 4_095, 4_096, 1 << 15, 1 << 23, i64::MIN];
+        let mut words = integers.map(|integer| integer.to_string().into_bytes()).to_vec();
+        words.extend([0, 63, 64, 4_095, 4_096].map(|len| vec![b'x'; len]));
+        assert_eq!(read(&write(&words)), Some(words));
     }
 }

@@ -6,22 +6,32 @@ pub(super) const RATIO_MAX: usize = 88;
 /// Decompresses `packed`. Returns `None` unless the output is exactly `length` bytes.
 pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut out = Vec::new();
-    let mut rest = packed.iter().copied();
-    while let Some(control) = rest.next() {
+    let mut input = packed.iter().copied();
+    while let Some(control) = input.next() {
         if control < 0x20 {
+            // A run of `control + 1` literal bytes.
             for _ in 0..=control {
-                out.push(rest.next()?);
+                out.push(input.next()?);
             }
         } else {
-            let short = usize::from(control >> 5);
-            let count = if short == 7 { short + usize::from(rest.next()?) } else { short } + 2;
-            let back = usize::from(control & 0x1f) << 8 | usize::from(rest.next()?);
-            let from = out.len().checked_sub(back + 1)?;
+            // A back reference. The top three bits hold its length minus 2. If they are all set,
+            // the next byte is added.
+            let mut count = usize::from(control >> 5);
+            if count == 0b111 {
+                count += usize::from(input.next()?);
+            }
+            count += 2;
+
+            // The low five bits and the next byte hold the distance minus 1.
+            let distance = usize::from(u16::from_be_bytes([control & 0x1f, input.next()?])) + 1;
+            let start = out.len().checked_sub(distance)?;
+
             // Copy byte by byte, because the source may overlap the output.
-            for at in from..from + count {
-                out.push(*out.get(at)?);
+            for index in start..start + count {
+                out.push(*out.get(index)?);
             }
         }
+
         if out.len() > length {
             return None;
         }

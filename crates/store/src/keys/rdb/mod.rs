@@ -112,7 +112,9 @@ pub fn restore_within(
     let accepts = |version| loader.accepts(version);
     decode(bytes, accepts, limit, |reader, version| {
         let [kind] = reader.array()?;
-        (kind <= kind::LAST_SHARED || loader.knows_all_types(version)).then_some(())?;
+        if kind > kind::LAST_SHARED && !loader.knows_all_types(version) {
+            return None;
+        }
         read::value(reader, kind, version)
     })
 }
@@ -128,9 +130,13 @@ fn decode<T>(
     let Some((body, version)) = split_footer(bytes).filter(|&(_, version)| accepts(version)) else {
         return Some(Err(RestoreError::Footer));
     };
+
     let mut reader = read::RdbReader::new(body, limit);
-    let decoded = read(&mut reader, version).ok_or(RestoreError::Value);
-    (!reader.is_over_limit()).then_some(decoded)
+    let decoded = read(&mut reader, version);
+    if reader.is_over_limit() {
+        return None;
+    }
+    Some(decoded.ok_or(RestoreError::Value))
 }
 
 /// Returns the body and the RDB version of a payload, or `None` if the checksum is wrong.
@@ -138,7 +144,10 @@ fn split_footer(bytes: &[u8]) -> Option<(&[u8], u16)> {
     let (body, footer) = bytes.split_at(bytes.len().checked_sub(FOOTER_BYTES)?);
     let (version, checksum) = footer.split_at(2);
     let expected = CHECKSUM.checksum(&bytes[..body.len() + 2]).to_le_bytes();
-    (checksum == expected).then(|| (body, u16::from_le_bytes([version[0], version[1]])))
+    if checksum != expected {
+        return None;
+    }
+    Some((body, u16::from_le_bytes([version[0], version[1]])))
 }
 
 /// Decodes a little-endian signed integer of one to eight bytes.

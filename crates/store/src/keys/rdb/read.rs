@@ -13,73 +13,27 @@ use crate::time::Millis;
 pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Option<Value> {
     match kind {
         kind::STRING => reader.string().map(Value::String),
+
         kind::LIST => list(reader.strings(1)?),
         kind::LIST_ZIPLIST => list(reader.ziplist()?),
-        kind::LIST_QUICKLIST => {
-            let mut elements = Vec::new();
-            for _ in 0..reader.plain_length()? {
-                elements.append(&mut reader.ziplist()?);
-            }
-            list(elements)
-        }
-        kind::LIST_QUICKLIST_2 => {
-            let mut elements = Vec::new();
-            for _ in 0..reader.plain_length()? {
-                match reader.plain_length()? {
-                    kind::PLAIN_NODE => elements.push(reader.string()?),
-                    kind::PACKED_NODE => elements.append(&mut reader.listpack()?),
-                    _ => return None,
-                }
-            }
-            list(elements)
-        }
+        kind::LIST_QUICKLIST => read_ziplist_nodes(reader),
+        kind::LIST_QUICKLIST_2 => read_listpack_nodes(reader),
+
         kind::SET => set(reader.strings(1)?),
         kind::SET_LISTPACK => set(reader.listpack()?),
-        kind::SET_INTSET => {
-            let integers = intset::read(&reader.packed()?)?;
-            set(integers.iter().map(|integer| integer.to_string().into_bytes()).collect())
-        }
-        kind::SORTED_SET | kind::SORTED_SET_AS_TEXT => {
-            let is_text = kind == kind::SORTED_SET_AS_TEXT;
-            let members = (0..reader.plain_length()?).map(|_| {
-                let member = reader.string()?;
-                Some((member, if is_text { reader.text_score()? } else { reader.score()? }))
-            });
-            sorted_set(members.collect::<Option<_>>()?)
-        }
+        kind::SET_INTSET => read_intset(reader),
+
+        kind::SORTED_SET | kind::SORTED_SET_AS_TEXT => read_skiplist(reader, kind),
         kind::SORTED_SET_ZIPLIST => packed_sorted_set(&reader.ziplist()?),
         kind::SORTED_SET_LISTPACK => packed_sorted_set(&reader.listpack()?),
+
         kind::HASH => hash(&reader.strings(2)?),
         kind::HASH_ZIPLIST => hash(&reader.ziplist()?),
         kind::HASH_LISTPACK => hash(&reader.listpack()?),
-        kind::HASH_2 if version >= FIRST_OF_VALKEY => {
-            let fields = (0..reader.plain_length()?).map(|_| {
-                let (field, value) = (reader.string()?, reader.string()?);
-                let deadline = i64::from_le_bytes(reader.array()?);
-                Some((field, value, (deadline >= 0).then_some(deadline)))
-            });
-            hash_with_deadlines(fields)
-        }
-        kind::HASH_WITH_DEADLINES => {
-            let first = i64::from_le_bytes(reader.array()?);
-            let fields = (0..reader.plain_length()?).map(|_| {
-                let deadline = match i64::try_from(reader.plain_length()?).ok()? {
-                    0 => None,
-                    later => Some(first.checked_add(later - 1)?),
-                };
-                Some((reader.string()?, reader.string()?, deadline))
-            });
-            hash_with_deadlines(fields)
-        }
-        kind::HASH_LISTPACK_WITH_DEADLINES => {
-            // The earliest TTL comes first. It is repeated in the listpack.
-            reader.array::<8>()?;
-            hash_with_deadlines(reader.listpack()?.chunks(3).map(|entry| {
-                let [field, value, deadline] = entry else { return None };
-                let deadline = number::parse(deadline)?;
-                Some((field.clone(), value.clone(), (deadline > 0).then_some(deadline)))
-            }))
-        }
+        kind::HASH_2 if version >= FIRST_OF_VALKEY => read_valkey_hash_with_deadlines(reader),
+        kind::HASH_WITH_DEADLINES => read_hash_with_deadlines(reader),
+        kind::HASH_LISTPACK_WITH_DEADLINES => read_listpack_with_deadlines(reader),
+
         kind::STREAM_LISTPACKS
         | kind::STREAM_LISTPACKS_2
         | kind::STREAM_LISTPACKS_3
@@ -89,29 +43,129 @@ pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Optio
     }
 }
 
+fn read_ziplist_nodes(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let mut elements = Vec::new();
+    for _ in 0..reader.plain_length()? {
+        elements.append(&mut reader.ziplist()?);
+    }
+    list(elements)
+}
+
+fn read_listpack_nodes(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let mut elements = Vec::new();
+    for _ in 0..reader.plain_length()? {
+        match reader.plain_length()? {
+            kind::PLAIN_NODE => elements.push(reader.string()?),
+            kind::PACKED_NODE => elements.append(&mut reader.listpack()?),
+            _ => return None,
+        }
+    }
+    list(elements)
+}
+
+fn read_intset(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let integers = intset::read(&reader.packed()?)?;
+    set(integers.iter().map(|integer| integer.to_string().into_bytes()).collect())
+}
+
+fn read_skiplist(reader: &mut RdbReader<'_>, kind: u8) -> Option<Value> {
+    let has_text_scores = kind == kind::SORTED_SET_AS_TEXT;
+    let mut members = Vec::new();
+    for _ in 0..reader.plain_length()? {
+        let member = reader.string()?;
+        let score = if has_text_scores { reader.text_score()? } else { reader.score()? };
+        members.push((member, score));
+    }
+    sorted_set(members)
+}
+
+/// Reads a hash in which each value is followed by its expiry time, or by -1.
+fn read_valkey_hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let mut hash = Hash::default();
+    for _ in 0..reader.plain_length()? {
+        let field = reader.string()?;
+        let value = reader.string()?;
+        let time = i64::from_le_bytes(reader.array()?);
+        let deadline = (time >= 0).then_some(Millis(time));
+        add_field(&mut hash, &field, &value, deadline)?;
+    }
+    non_empty_hash(hash)
+}
+
+/// Reads a hash in which each expiry time is stored as its offset from the earliest one, plus 1.
+fn read_hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let earliest = i64::from_le_bytes(reader.array()?);
+
+    let mut hash = Hash::default();
+    for _ in 0..reader.plain_length()? {
+        let deadline = match i64::try_from(reader.plain_length()?).ok()? {
+            0 => None,
+            offset => Some(Millis(earliest.checked_add(offset - 1)?)),
+        };
+        let field = reader.string()?;
+        let value = reader.string()?;
+        add_field(&mut hash, &field, &value, deadline)?;
+    }
+    non_empty_hash(hash)
+}
+
+/// Reads a hash from a listpack in which each value is followed by its expiry time, or by 0.
+fn read_listpack_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
+    // The earliest TTL comes first. It is repeated in the listpack.
+    reader.array::<8>()?;
+
+    let mut hash = Hash::default();
+    for entry in reader.listpack()?.chunks(3) {
+        let [field, value, time] = entry else { return None };
+        let time = number::parse(time)?;
+        let deadline = (time > 0).then_some(Millis(time));
+        add_field(&mut hash, field, value, deadline)?;
+    }
+    non_empty_hash(hash)
+}
+
 fn list(elements: Vec<Vec<u8>>) -> Option<Value> {
-    (!elements.is_empty()).then(|| Value::List(elements.into()))
+    if elements.is_empty() {
+        return None;
+    }
+    Some(Value::List(elements.into()))
 }
 
 /// Builds a set. Uses the intset encoding whenever possible, regardless of the encoding in the
 /// payload.
 fn set(members: Vec<Vec<u8>>) -> Option<Value> {
-    let count = members.len();
+    if members.is_empty() {
+        return None;
+    }
+
     let mut set = Set::default();
     for member in members {
-        set.insert(&member);
+        let is_new = set.insert(&member);
+        if !is_new {
+            return None;
+        }
     }
-    (count > 0 && set.len() == count).then_some(Value::Set(set))
+    Some(Value::Set(set))
 }
 
 /// Builds a sorted set. Uses the ziplist encoding whenever possible, regardless of the encoding in
 /// the payload.
 fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
+    if members.is_empty() {
+        return None;
+    }
+
     let mut set = SortedSet::default();
-    let are_good = members
-        .iter()
-        .all(|(member, score)| !score.is_nan() && set.insert(member, *score).is_none());
-    (are_good && !set.is_empty()).then_some(Value::SortedSet(set))
+    for (member, score) in members {
+        if score.is_nan() {
+            return None;
+        }
+        let previous_score = set.insert(&member, score);
+        if previous_score.is_some() {
+            return None;
+        }
+    }
+    Some(Value::SortedSet(set))
 }
 
 /// Builds a sorted set from alternating members and scores.
@@ -123,21 +177,23 @@ fn packed_sorted_set(words: &[Vec<u8>]) -> Option<Value> {
     sorted_set(pairs.collect::<Option<_>>()?)
 }
 
-/// Builds a hash from fields, values and optional TTLs. An item of `None` means malformed input.
-fn hash_with_deadlines(
-    fields: impl Iterator<Item = Option<(Vec<u8>, Vec<u8>, Option<i64>)>>,
-) -> Option<Value> {
-    let mut hash = Hash::default();
-    for entry in fields {
-        let (field, value, deadline) = entry?;
-        if !hash.insert(&field, &value) {
-            return None;
-        }
-        if let Some(deadline) = deadline {
-            hash.set_deadline(&field, Some(Millis(deadline)));
-        }
+/// Adds a field to a hash. Returns `None` if the field is a duplicate.
+fn add_field(hash: &mut Hash, field: &[u8], value: &[u8], deadline: Option<Millis>) -> Option<()> {
+    let is_new = hash.insert(field, value);
+    if !is_new {
+        return None;
     }
-    (!hash.fields.is_empty()).then_some(Value::Hash(hash))
+    if deadline.is_some() {
+        hash.set_deadline(field, deadline);
+    }
+    Some(())
+}
+
+fn non_empty_hash(hash: Hash) -> Option<Value> {
+    if hash.fields.is_empty() {
+        return None;
+    }
+    Some(Value::Hash(hash))
 }
 
 /// Builds a hash. Uses the ziplist encoding whenever possible, regardless of the encoding in the
@@ -146,12 +202,20 @@ fn hash(words: &[Vec<u8>]) -> Option<Value> {
     let mut hash = Hash::default();
     for pair in words.chunks(2) {
         let [field, value] = pair else { return None };
-        if !hash.insert(field, value) {
-            return None;
-        }
+        add_field(&mut hash, field, value, None)?;
     }
-    (!hash.fields.is_empty()).then_some(Value::Hash(hash))
+    non_empty_hash(hash)
 }
+
+// The first byte of a long length prefix.
+const LENGTH_32_BIT: u8 = 0x80;
+const LENGTH_64_BIT: u8 = 0x81;
+
+// The markers of `Length::Special`.
+const ENCODED_INT8: u8 = 0;
+const ENCODED_INT16: u8 = 1;
+const ENCODED_INT32: u8 = 2;
+const ENCODED_LZF: u8 = 3;
 
 /// A decoded RDB length prefix.
 enum Length {
@@ -194,12 +258,14 @@ impl<'a> RdbReader<'a> {
 
     fn ziplist(&mut self) -> Option<Vec<Vec<u8>>> {
         let elements = ziplist::read(&self.packed()?)?;
-        self.allocate(elements.footprint()).map(|()| elements)
+        self.allocate(elements.footprint())?;
+        Some(elements)
     }
 
     fn listpack(&mut self) -> Option<Vec<Vec<u8>>> {
         let elements = listpack::read(&self.packed()?)?;
-        self.allocate(elements.footprint()).map(|()| elements)
+        self.allocate(elements.footprint())?;
+        Some(elements)
     }
 
     pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
@@ -214,18 +280,19 @@ impl<'a> RdbReader<'a> {
 
     fn length(&mut self) -> Option<Length> {
         let [first] = self.array()?;
-        let plain = match (first >> 6, first) {
-            (0, _) => usize::from(first),
-            (1, _) => {
+        // The top two bits select a 6-bit length, a 14-bit length, a longer one or a marker.
+        let length = match first {
+            0..0x40 => usize::from(first),
+            0x40..0x80 => {
                 let [second] = self.array()?;
                 usize::from(u16::from_be_bytes([first & 0x3f, second]))
             }
-            (2, 0x80) => u32::from_be_bytes(self.array()?) as usize,
-            (2, 0x81) => usize::try_from(u64::from_be_bytes(self.array()?)).ok()?,
-            (3, _) => return Some(Length::Special(first & 0x3f)),
+            LENGTH_32_BIT => u32::from_be_bytes(self.array()?) as usize,
+            LENGTH_64_BIT => usize::try_from(u64::from_be_bytes(self.array()?)).ok()?,
+            0xc0.. => return Some(Length::Special(first & 0x3f)),
             _ => return None,
         };
-        Some(Length::Plain(plain))
+        Some(Length::Plain(length))
     }
 
     pub(super) fn plain_length(&mut self) -> Option<usize> {
@@ -237,34 +304,46 @@ impl<'a> RdbReader<'a> {
 
     /// Reads a number in the length encoding. Unlike a length, it may exceed `usize`.
     pub(super) fn number(&mut self) -> Option<u64> {
-        match self.rest.first()? {
-            0x81 => self.take(1).and_then(|_| self.array()).map(u64::from_be_bytes),
-            _ => self.plain_length().map(|number| number as u64),
+        if let [LENGTH_64_BIT, rest @ ..] = self.rest {
+            self.rest = rest;
+            return self.array().map(u64::from_be_bytes);
         }
+        self.plain_length().map(|number| number as u64)
     }
 
     pub(super) fn string(&mut self) -> Option<Vec<u8>> {
         self.allocate(ELEMENT_BYTES)?;
-        let number = match self.length()? {
+        match self.length()? {
             Length::Plain(length) => {
                 let string = self.take(length)?;
-                return self.allocate(length as u64).map(|()| string.to_vec());
-            }
-            Length::Special(0) => i64::from(i8::from_le_bytes(self.array()?)),
-            Length::Special(1) => i64::from(i16::from_le_bytes(self.array()?)),
-            Length::Special(2) => i64::from(i32::from_le_bytes(self.array()?)),
-            Length::Special(3) => {
-                let (packed, length) = (self.plain_length()?, self.plain_length()?);
-                let packed = self.take(packed)?;
-                // Check the maximum LZF ratio first, so that an impossible length is reported as
-                // corruption and not as running out of memory.
-                (length <= packed.len().saturating_mul(lzf::RATIO_MAX)).then_some(())?;
                 self.allocate(length as u64)?;
-                return lzf::unpack(packed, length);
+                Some(string.to_vec())
             }
-            Length::Special(_) => return None,
-        };
+            Length::Special(ENCODED_INT8) => self.integer_string(1),
+            Length::Special(ENCODED_INT16) => self.integer_string(2),
+            Length::Special(ENCODED_INT32) => self.integer_string(4),
+            Length::Special(ENCODED_LZF) => self.compressed_string(),
+            Length::Special(_) => None,
+        }
+    }
+
+    fn integer_string(&mut self, width: usize) -> Option<Vec<u8>> {
+        let number = super::signed(self.take(width)?);
         Some(number.to_string().into_bytes())
+    }
+
+    fn compressed_string(&mut self) -> Option<Vec<u8>> {
+        let compressed_length = self.plain_length()?;
+        let length = self.plain_length()?;
+        let compressed = self.take(compressed_length)?;
+
+        // Check the maximum LZF ratio first, so that an impossible length is reported as
+        // corruption and not as running out of memory.
+        if length > compressed_length.saturating_mul(lzf::RATIO_MAX) {
+            return None;
+        }
+        self.allocate(length as u64)?;
+        lzf::unpack(compressed, length)
     }
 
     fn score(&mut self) -> Option<f64> {

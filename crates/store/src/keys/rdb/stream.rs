@@ -5,7 +5,7 @@ use super::read::RdbReader;
 use super::write::{length, string, unsigned};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::{kind, listpack};
-use crate::keys::stream::{IdempotencyLog, Stream, StreamEntry, StreamId, StreamNode};
+use crate::keys::stream::{IdempotencyLog, Stream, StreamEntry, StreamId};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
@@ -14,6 +14,8 @@ const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 /// The `entries-read` value of a group for which the counter is unknown.
 const UNKNOWN_READ: u64 = u64::MAX;
+/// The largest value of a counter, which Redis stores as a signed number.
+const COUNTER_MAX: u64 = i64::MAX as u64;
 
 fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
@@ -29,37 +31,54 @@ pub(crate) fn item_bytes(master: &StreamEntry, item: &StreamEntry) -> usize {
 
 /// Returns the size of a new node that contains only `item`.
 pub(crate) fn node_bytes(item: &StreamEntry) -> usize {
-    written(item, std::iter::once(item), 1).bytes()
+    encode_node(item, std::iter::once(item), 1).bytes()
 }
 
-fn written<'a>(
+/// Encodes a stream node that holds `count` entries.
+fn encode_node<'a>(
     master: &StreamEntry,
     items: impl Iterator<Item = &'a StreamEntry>,
     count: usize,
 ) -> listpack::ListpackWriter {
     let mut out = listpack::ListpackWriter::default();
+
+    // The master entry: the numbers of live and deleted entries, the fields and a terminator.
     out.number(count as i64);
     out.number(0);
     out.number(fields(master).count() as i64);
-    fields(master).for_each(|field| out.word(field));
+    for field in fields(master) {
+        out.word(field);
+    }
     out.number(0);
-    items.for_each(|item| write_item(&mut out, master, item));
+
+    for item in items {
+        write_item(&mut out, master, item);
+    }
     out
 }
 
+/// Writes an entry relative to the master entry, followed by the number of elements written.
 fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &StreamEntry) {
-    let same = fields(item).eq(fields(master));
-    let pairs = (item.words.len() / 2) as i64;
-    out.number(if same { SAME_FIELDS } else { 0 });
+    /// The flags and the two parts of the ID.
+    const HEADER_ELEMENTS: i64 = 3;
+
+    let has_master_fields = fields(item).eq(fields(master));
+    out.number(if has_master_fields { SAME_FIELDS } else { 0 });
     out.number(item.id.ms.wrapping_sub(master.id.ms) as i64);
     out.number(item.id.seq.wrapping_sub(master.id.seq) as i64);
-    if same {
-        item.words.iter().skip(1).step_by(2).for_each(|value| out.word(value));
-        out.number(3 + pairs);
+
+    let field_count = (item.words.len() / 2) as i64;
+    if has_master_fields {
+        for value in item.words.iter().skip(1).step_by(2) {
+            out.word(value);
+        }
+        out.number(HEADER_ELEMENTS + field_count);
     } else {
-        out.number(pairs);
-        item.words.iter().for_each(|word| out.word(word));
-        out.number(4 + 2 * pairs);
+        out.number(field_count);
+        for word in &item.words {
+            out.word(word);
+        }
+        out.number(HEADER_ELEMENTS + 1 + 2 * field_count);
     }
 }
 
@@ -67,19 +86,25 @@ fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &S
 pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
     let nodes = stream.nodes();
     length(out, nodes.len());
-    for (StreamNode { master, items: count, .. }, items) in nodes {
-        string(out, &master.id.bytes());
-        string(out, &written(master, items, *count).finish());
+    for (node, items) in nodes {
+        string(out, &node.master.id.bytes());
+        string(out, &encode_node(&node.master, items, node.items).finish());
     }
+
     length(out, stream.len());
     write_id(out, stream.last_id);
     if kind >= kind::STREAM_LISTPACKS_2 {
-        write_id(out, stream.iter().next().map(|first| first.id).unwrap_or_default());
+        let first_id = stream.iter().next().map(|first| first.id).unwrap_or_default();
+        write_id(out, first_id);
         write_id(out, stream.last_deleted);
         unsigned(out, stream.added);
     }
+
     length(out, stream.groups.len());
-    stream.groups.iter().for_each(|(name, group)| write_group(out, name, group, kind));
+    for (name, group) in &stream.groups {
+        write_group(out, name, group, kind);
+    }
+
     if kind >= kind::STREAM_LISTPACKS_4 {
         write_idempotency(out, &stream.idempotency);
     }
@@ -106,81 +131,126 @@ fn write_id(out: &mut Vec<u8>, id: StreamId) {
     unsigned(out, id.seq);
 }
 
+/// Writes a consumer group, with the fields that the stream's RDB type `kind` has.
 fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
     string(out, name);
     write_id(out, group.last_id);
     if kind >= kind::STREAM_LISTPACKS_2 {
         unsigned(out, group.read.unwrap_or(UNKNOWN_READ));
     }
+
     length(out, group.pending.len());
     for (id, item) in &group.pending {
         out.extend(id.bytes());
         out.extend(item.delivered.0.to_le_bytes());
         unsigned(out, item.deliveries);
     }
+
     length(out, group.consumers.len());
     for (name, consumer) in &group.consumers {
-        string(out, name);
-        out.extend(consumer.seen.0.to_le_bytes());
-        if kind >= kind::STREAM_LISTPACKS_3 {
-            out.extend(consumer.active.map_or(-1, |active| active.0).to_le_bytes());
-        }
-        length(out, consumer.pending.len());
-        consumer.pending.iter().for_each(|id| out.extend(id.bytes()));
+        write_consumer(out, name, consumer, kind);
     }
+
     if kind >= kind::STREAM_LISTPACKS_5 {
         let released = group.claim_order(&|item| item.is_released);
         length(out, released.len());
-        released.iter().for_each(|id| out.extend(id.bytes()));
+        for id in released {
+            out.extend(id.bytes());
+        }
     }
 }
 
+fn write_consumer(out: &mut Vec<u8>, name: &[u8], consumer: &StreamConsumer, kind: u8) {
+    string(out, name);
+    out.extend(consumer.seen.0.to_le_bytes());
+    if kind >= kind::STREAM_LISTPACKS_3 {
+        out.extend(consumer.active.map_or(-1, |active| active.0).to_le_bytes());
+    }
+
+    length(out, consumer.pending.len());
+    for id in &consumer.pending {
+        out.extend(id.bytes());
+    }
+}
+
+/// Reads a stream of RDB type `kind`. Returns `None` if it is malformed.
 pub(super) fn read(reader: &mut RdbReader<'_>, kind: u8) -> Option<Stream> {
     let mut stream = Stream::default();
-    for _ in 0..reader.plain_length()? {
-        let (key, node) = (reader.string()?, reader.packed()?);
-        let (items, added) = read_node(reader, &key, &node)?;
-        if !stream.push_node(items, added, node.len()) {
+
+    let node_count = reader.plain_length()?;
+    for _ in 0..node_count {
+        let master_id = reader.string()?;
+        let listpack = reader.packed()?;
+        let (items, added) = read_node(reader, &master_id, &listpack)?;
+        let is_in_order = stream.push_node(items, added, listpack.len());
+        if !is_in_order {
             return None;
         }
     }
-    let count = reader.plain_length()?;
-    stream.last_id = read_id(reader)?;
-    stream.added = count as u64;
-    if kind >= kind::STREAM_LISTPACKS_2 {
-        // The ID of the first entry is redundant.
-        read_id(reader)?;
-        stream.last_deleted = read_id(reader)?;
-        stream.added = reader.number().filter(|&added| (stream.added..1 << 63).contains(&added))?;
-    }
-    let last = stream.iter().next_back();
-    if stream.len() != count || last.is_some_and(|last| last.id > stream.last_id) {
-        return None;
-    }
-    for _ in 0..reader.plain_length()? {
+
+    read_metadata(reader, &mut stream, kind)?;
+
+    let group_count = reader.plain_length()?;
+    for _ in 0..group_count {
         let name = reader.string()?;
-        if stream.groups.insert(name, read_group(reader, kind)?).is_some() {
+        let group = read_group(reader, kind)?;
+        let duplicate = stream.groups.insert(name, group);
+        if duplicate.is_some() {
             return None;
         }
     }
+
     if kind >= kind::STREAM_LISTPACKS_4 {
         stream.idempotency = read_idempotency(reader)?;
     }
     Some(stream)
 }
 
+/// Reads a stream's IDs and counters. Returns `None` if they contradict its entries.
+fn read_metadata(reader: &mut RdbReader<'_>, stream: &mut Stream, kind: u8) -> Option<()> {
+    let length = reader.plain_length()?;
+    stream.last_id = read_id(reader)?;
+    if kind >= kind::STREAM_LISTPACKS_2 {
+        // The ID of the first entry is redundant.
+        read_id(reader)?;
+        stream.last_deleted = read_id(reader)?;
+        stream.added = read_counter(reader)?;
+    } else {
+        stream.added = length as u64;
+    }
+
+    let exceeds_last_id = stream.iter().next_back().is_some_and(|last| last.id > stream.last_id);
+    if stream.len() != length || stream.added < length as u64 || exceeds_last_id {
+        return None;
+    }
+    Some(())
+}
+
 fn read_idempotency(reader: &mut RdbReader<'_>) -> Option<IdempotencyLog> {
-    let (duration, max_size) = (reader.number()?, reader.number()?);
+    let duration = reader.number()?;
+    let max_size = reader.number()?;
     let mut log = IdempotencyLog { duration, max_size, ..IdempotencyLog::default() };
+
     for _ in 0..reader.plain_length()? {
         let producer = reader.string()?;
         for _ in 0..reader.plain_length()? {
-            log.record(&producer, reader.string()?, read_id(reader)?);
+            let name = reader.string()?;
+            let id = read_id(reader)?;
+            log.record(&producer, name, id);
         }
     }
-    let mut counter = || reader.number().filter(|&count| count < 1 << 63);
-    (log.added, log.duplicates) = (counter()?, counter()?);
+
+    log.added = read_counter(reader)?;
+    log.duplicates = read_counter(reader)?;
     Some(log)
+}
+
+fn read_counter(reader: &mut RdbReader<'_>) -> Option<u64> {
+    reader.number().filter(|&count| count <= COUNTER_MAX)
+}
+
+fn read_raw_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
+    StreamId::of_bytes(reader.take(16)?)
 }
 
 fn read_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
@@ -192,94 +262,160 @@ fn read_time(reader: &mut RdbReader<'_>) -> Option<Millis> {
     (time.0 >= 0).then_some(time)
 }
 
+/// An entry of a group's pending list, as stored: without its consumer.
+#[derive(Clone, Copy)]
+struct PendingRecord {
+    id: StreamId,
+    delivered: Millis,
+    deliveries: u64,
+}
+
+/// Reads a consumer group. Returns `None` if it is malformed.
 fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
     let mut group = StreamGroup { last_id: read_id(reader)?, ..StreamGroup::default() };
     if kind >= kind::STREAM_LISTPACKS_2 {
         // Redis stores the counter as a signed number, where -1 means unknown.
-        group.read = Some(reader.number()?).filter(|&read| read < 1 << 63);
-    }
-    let mut times = Vec::new();
-    for _ in 0..reader.plain_length()? {
-        let id = StreamId::of_bytes(reader.take(16)?)?;
-        let delivered = read_time(reader)?;
-        times.push((id, delivered, reader.number()?));
-    }
-    let find =
-        |id: StreamId| times.binary_search_by_key(&id, |(id, ..)| *id).ok().map(|at| times[at]);
-    for _ in 0..reader.plain_length()? {
-        let (name, seen) = (reader.string()?, read_time(reader)?);
-        let active = match kind {
-            kind::STREAM_LISTPACKS_3.. => Millis(i64::from_le_bytes(reader.array()?)),
-            _ => seen,
-        };
-        let active = (active.0 >= 0).then_some(active);
-        let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };
-        group.consumers.insert(name.clone(), consumer);
-        for _ in 0..reader.plain_length()? {
-            let (id, delivered, deliveries) = find(StreamId::of_bytes(reader.take(16)?)?)?;
-            reader.allocate(name.footprint())?;
-            group.deliver(id, PendingItem::new(&name, delivered, deliveries));
+        let entries_read = reader.number()?;
+        if entries_read <= COUNTER_MAX {
+            group.read = Some(entries_read);
         }
     }
+
+    // The pending list comes first. Each consumer then refers to its entries by ID.
+    let records = read_pending_list(reader)?;
+    let consumer_count = reader.plain_length()?;
+    for _ in 0..consumer_count {
+        read_consumer(reader, &mut group, &records, kind)?;
+    }
+
     // Entries with the same delivery time are claimed in the order of their IDs.
-    group.pending.values_mut().for_each(|item| item.sequence = 0);
+    for item in group.pending.values_mut() {
+        item.sequence = 0;
+    }
+
     if kind >= kind::STREAM_LISTPACKS_5 {
-        for _ in 0..reader.plain_length()? {
-            let (id, _, deliveries) = find(StreamId::of_bytes(reader.take(16)?)?)?;
-            group.deliver(id, PendingItem::released(deliveries));
+        let released_count = reader.plain_length()?;
+        for _ in 0..released_count {
+            let record = find_record(&records, read_raw_id(reader)?)?;
+            group.deliver(record.id, PendingItem::released(record.deliveries));
         }
     }
+
     // Every pending entry must belong to a consumer or be released.
-    (group.pending.len() == times.len()).then_some(group)
+    (group.pending.len() == records.len()).then_some(group)
+}
+
+fn read_pending_list(reader: &mut RdbReader<'_>) -> Option<Vec<PendingRecord>> {
+    let mut records = Vec::new();
+    for _ in 0..reader.plain_length()? {
+        let id = read_raw_id(reader)?;
+        let delivered = read_time(reader)?;
+        let deliveries = reader.number()?;
+        records.push(PendingRecord { id, delivered, deliveries });
+    }
+    Some(records)
+}
+
+fn find_record(records: &[PendingRecord], id: StreamId) -> Option<PendingRecord> {
+    let index = records.binary_search_by_key(&id, |record| record.id).ok()?;
+    Some(records[index])
+}
+
+/// Reads a consumer, and adds it to `group` together with its pending entries.
+fn read_consumer(
+    reader: &mut RdbReader<'_>,
+    group: &mut StreamGroup,
+    records: &[PendingRecord],
+    kind: u8,
+) -> Option<()> {
+    let name = reader.string()?;
+    let seen = read_time(reader)?;
+    let active = if kind >= kind::STREAM_LISTPACKS_3 {
+        // The time is -1 if the consumer has never received an entry.
+        let time = i64::from_le_bytes(reader.array()?);
+        (time >= 0).then_some(Millis(time))
+    } else {
+        Some(seen)
+    };
+    let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };
+    group.consumers.insert(name.clone(), consumer);
+
+    let pending_count = reader.plain_length()?;
+    for _ in 0..pending_count {
+        let record = find_record(records, read_raw_id(reader)?)?;
+        // Each pending entry holds a copy of the name, which counts against the memory budget.
+        reader.allocate(name.footprint())?;
+        group.deliver(record.id, PendingItem::new(&name, record.delivered, record.deliveries));
+    }
+    Some(())
 }
 
 /// Reads a stream node. Returns its live entries and the total number of entries, including deleted
 /// ones.
 fn read_node(
     reader: &mut RdbReader<'_>,
-    key: &[u8],
+    master_id: &[u8],
     bytes: &[u8],
 ) -> Option<(Vec<StreamEntry>, usize)> {
-    let master = StreamId::of_bytes(key)?;
+    let master_id = StreamId::of_bytes(master_id)?;
     let mut elements = listpack::read(bytes)?.into_iter();
-    let count = integer_of(&mut elements)?.checked_add(integer_of(&mut elements)?)?;
-    let named = integer_of(&mut elements)?;
-    let names = words(&mut elements, named)?;
-    integer(&mut elements)?;
+
+    // The node starts with the master entry.
+    let live_count = next_count(&mut elements)?;
+    let deleted_count = next_count(&mut elements)?;
+    let field_count = next_count(&mut elements)?;
+    let master_fields = next_words(&mut elements, field_count)?;
+    let _terminator = next_integer(&mut elements)?;
+
+    let total = live_count.checked_add(deleted_count)?;
     let mut items = Vec::new();
-    for _ in 0..count {
-        let flags = integer(&mut elements)?;
+    for _ in 0..total {
+        let flags = next_integer(&mut elements)?;
         let id = StreamId {
-            ms: master.ms.wrapping_add(integer(&mut elements)? as u64),
-            seq: master.seq.wrapping_add(integer(&mut elements)? as u64),
+            ms: master_id.ms.wrapping_add(next_integer(&mut elements)? as u64),
+            seq: master_id.seq.wrapping_add(next_integer(&mut elements)? as u64),
         };
-        let all: Vec<Vec<u8>> = if flags & SAME_FIELDS != 0 {
-            let values = words(&mut elements, names.len())?;
-            names.iter().cloned().zip(values).flat_map(|(name, value)| [name, value]).collect()
-        } else {
-            let pairs = integer_of(&mut elements)?;
-            words(&mut elements, pairs.checked_mul(2)?)?
-        };
-        integer(&mut elements)?;
+        let words = next_fields_and_values(&mut elements, flags, &master_fields)?;
+        let _element_count = next_integer(&mut elements)?;
+
         // Entries can reuse the field names of the master entry, so the decoded size can be
         // quadratic in the input size.
-        reader.allocate(all.footprint())?;
+        reader.allocate(words.footprint())?;
         if flags & DELETED == 0 {
-            items.push(StreamEntry { id, words: all });
+            items.push(StreamEntry { id, words });
         }
     }
-    elements.next().is_none().then_some((items, count))
+
+    if elements.next().is_some() {
+        return None;
+    }
+    Some((items, total))
 }
 
-fn integer(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<i64> {
+fn next_fields_and_values(
+    elements: &mut impl Iterator<Item = Vec<u8>>,
+    flags: i64,
+    master_fields: &[Vec<u8>],
+) -> Option<Vec<Vec<u8>>> {
+    if flags & SAME_FIELDS == 0 {
+        let field_count = next_count(elements)?;
+        return next_words(elements, field_count.checked_mul(2)?);
+    }
+
+    let values = next_words(elements, master_fields.len())?;
+    let pairs = master_fields.iter().cloned().zip(values);
+    Some(pairs.flat_map(|(field, value)| [field, value]).collect())
+}
+
+fn next_integer(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<i64> {
     number::parse(&elements.next()?)
 }
 
-fn integer_of(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<usize> {
-    usize::try_from(integer(elements)?).ok()
+fn next_count(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<usize> {
+    usize::try_from(next_integer(elements)?).ok()
 }
 
-fn words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<Vec<Vec<u8>>> {
+fn next_words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<Vec<Vec<u8>>> {
     let words: Vec<Vec<u8>> = elements.take(count).collect();
     (words.len() == count).then_some(words)
 }

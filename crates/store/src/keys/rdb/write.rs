@@ -19,30 +19,41 @@ pub fn value(value: &Value) -> Vec<u8> {
 
 /// Returns the type code under which `format` stores a value (`rdbSaveObjectType`).
 pub(super) fn kind_of(value: &Value, format: RdbFormat) -> u8 {
-    let has_deadlines = |hash: &Hash| hash.expiring_fields().next().is_some();
-    let is_listpack = || value.encoding_in(format.release) == "listpack";
-    match (value, format.version) {
-        (Value::String(_), _) => kind::STRING,
-        (Value::List(_), ..10) => kind::LIST_QUICKLIST,
-        (Value::List(_), _) => kind::LIST_QUICKLIST_2,
-        (Value::Set(Set::Integers(_)), _) => kind::SET_INTSET,
-        (Value::Set(_), 11..) if is_listpack() => kind::SET_LISTPACK,
-        (Value::Set(_), _) => kind::SET,
-        (Value::SortedSet(set), _) if set.is_large => kind::SORTED_SET,
-        (Value::SortedSet(_), ..10) => kind::SORTED_SET_ZIPLIST,
-        (Value::SortedSet(_), _) => kind::SORTED_SET_LISTPACK,
-        (Value::Hash(hash), version) if has_deadlines(hash) => match version {
+    let RdbFormat { release, version } = format;
+    let uses_ziplists = version < 10;
+    let has_listpack_sets = version >= 11;
+
+    match value {
+        Value::String(_) => kind::STRING,
+
+        Value::List(_) if uses_ziplists => kind::LIST_QUICKLIST,
+        Value::List(_) => kind::LIST_QUICKLIST_2,
+
+        Value::Set(Set::Integers(_)) => kind::SET_INTSET,
+        Value::Set(Set::Members(members)) if has_listpack_sets && members.is_listpack(release) => {
+            kind::SET_LISTPACK
+        }
+        Value::Set(_) => kind::SET,
+
+        Value::SortedSet(set) if set.is_large => kind::SORTED_SET,
+        Value::SortedSet(_) if uses_ziplists => kind::SORTED_SET_ZIPLIST,
+        Value::SortedSet(_) => kind::SORTED_SET_LISTPACK,
+
+        Value::Hash(hash) if hash.first_deadline().is_some() => match version {
             FIRST_OF_VALKEY.. => kind::HASH_2,
             12.. if !hash.table => kind::HASH_LISTPACK_WITH_DEADLINES,
             _ => kind::HASH_WITH_DEADLINES,
         },
-        (Value::Hash(hash), _) if hash.table => kind::HASH,
-        (Value::Hash(_), ..10) => kind::HASH_ZIPLIST,
-        (Value::Hash(_), _) => kind::HASH_LISTPACK,
-        (Value::Stream(_), ..10) => kind::STREAM_LISTPACKS,
-        (Value::Stream(_), 10) => kind::STREAM_LISTPACKS_2,
-        (Value::Stream(_), 11 | 12 | FIRST_OF_VALKEY..) => kind::STREAM_LISTPACKS_3,
-        (Value::Stream(_), _) => kind::STREAM_LISTPACKS_5,
+        Value::Hash(hash) if hash.table => kind::HASH,
+        Value::Hash(_) if uses_ziplists => kind::HASH_ZIPLIST,
+        Value::Hash(_) => kind::HASH_LISTPACK,
+
+        Value::Stream(_) => match version {
+            ..10 => kind::STREAM_LISTPACKS,
+            10 => kind::STREAM_LISTPACKS_2,
+            11 | 12 | FIRST_OF_VALKEY.. => kind::STREAM_LISTPACKS_3,
+            _ => kind::STREAM_LISTPACKS_5,
+        },
     }
 }
 
@@ -81,7 +92,9 @@ fn write_set(out: &mut Vec<u8>, set: &Set, kind: u8) {
         }
         Set::Members(members) => {
             length(out, members.len());
-            members.ordered(false).into_iter().for_each(|member| string(out, member));
+            for member in members.ordered(false) {
+                string(out, member);
+            }
         }
     }
 }
@@ -91,14 +104,17 @@ fn write_set(out: &mut Vec<u8>, set: &Set, kind: u8) {
 fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFormat) {
     if kind == kind::SORTED_SET {
         length(out, set.len());
-        for it in set.iter().rev() {
-            string(out, &it.member);
-            out.extend(it.score.to_le_bytes());
+        for scored in set.iter().rev() {
+            string(out, &scored.member);
+            out.extend(scored.score.to_le_bytes());
         }
         return;
     }
-    let score = |score| format_score(score, format.release);
-    let words = set.iter().flat_map(|it| [it.member.to_vec(), score(it.score).into_bytes()]);
+
+    let words = set.iter().flat_map(|scored| {
+        let score = format_score(scored.score, format.release);
+        [scored.member.to_vec(), score.into_bytes()]
+    });
     match kind {
         kind::SORTED_SET_LISTPACK => string(out, &listpack::write(words)),
         _ => string(out, &ziplist::write(words)),
@@ -106,66 +122,84 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFor
 }
 
 fn write_hash(out: &mut Vec<u8>, hash: &Hash, kind: u8) {
-    let words = hash.fields.iter().flat_map(|(field, value)| [field, value]);
-    let first = hash.first_deadline().map_or(0, |deadline| deadline.0);
-    let entries = hash.fields.iter().map(|(field, value)| {
-        let deadline = hash.deadline(field).map(|deadline| deadline.0);
-        (field, value, deadline)
-    });
     match kind {
-        kind::HASH_ZIPLIST => string(out, &ziplist::write(words)),
-        kind::HASH_LISTPACK => string(out, &listpack::write(words)),
-        kind::HASH_2 => {
-            length(out, hash.fields.len());
-            for (field, value, deadline) in entries {
-                string(out, field);
-                string(out, value);
-                out.extend(deadline.unwrap_or(-1).to_le_bytes());
-            }
-        }
-        kind::HASH_WITH_DEADLINES => {
-            out.extend(first.to_le_bytes());
-            length(out, hash.fields.len());
-            for (field, value, deadline) in entries {
-                // Each TTL is stored as its offset from the earliest TTL, plus 1. Zero means that
-                // the field has no TTL.
-                let later = deadline.map_or(0, |deadline| deadline - first + 1);
-                length(out, usize::try_from(later).unwrap_or_default());
-                string(out, field);
-                string(out, value);
-            }
-        }
-        kind::HASH_LISTPACK_WITH_DEADLINES => {
-            out.extend(first.to_le_bytes());
-            // Redis relies on this order to expire fields: by TTL, then the fields without one.
-            let mut entries: Vec<_> = entries.collect();
-            entries.sort_by_key(|(.., deadline)| deadline.unwrap_or(i64::MAX));
-            let mut packed = ListpackWriter::default();
-            for (field, value, deadline) in entries {
-                packed.word(field);
-                packed.word(value);
-                packed.number(deadline.unwrap_or(0));
-            }
-            string(out, &packed.finish());
-        }
+        kind::HASH_ZIPLIST => string(out, &ziplist::write(fields_and_values(hash))),
+        kind::HASH_LISTPACK => string(out, &listpack::write(fields_and_values(hash))),
+        kind::HASH_2 => write_valkey_hash_with_deadlines(out, hash),
+        kind::HASH_WITH_DEADLINES => write_hash_with_deadlines(out, hash),
+        kind::HASH_LISTPACK_WITH_DEADLINES => write_listpack_with_deadlines(out, hash),
         _ => {
             length(out, hash.fields.len());
-            words.for_each(|word| string(out, word));
+            for word in fields_and_values(hash) {
+                string(out, word);
+            }
         }
     }
+}
+
+fn fields_and_values(hash: &Hash) -> impl Iterator<Item = &[u8]> {
+    hash.fields.iter().flat_map(|(field, value)| [field, value])
+}
+
+fn write_valkey_hash_with_deadlines(out: &mut Vec<u8>, hash: &Hash) {
+    length(out, hash.fields.len());
+    for (field, value) in hash.fields.iter() {
+        let deadline = hash.deadline(field).map_or(-1, |deadline| deadline.0);
+        string(out, field);
+        string(out, value);
+        out.extend(deadline.to_le_bytes());
+    }
+}
+
+fn write_hash_with_deadlines(out: &mut Vec<u8>, hash: &Hash) {
+    let earliest = hash.first_deadline().map_or(0, |deadline| deadline.0);
+    out.extend(earliest.to_le_bytes());
+
+    length(out, hash.fields.len());
+    for (field, value) in hash.fields.iter() {
+        // Each TTL is stored as its offset from the earliest TTL, plus 1. Zero means that the field
+        // has no TTL.
+        let offset = hash.deadline(field).map_or(0, |deadline| deadline.0 - earliest + 1);
+        length(out, usize::try_from(offset).unwrap_or_default());
+        string(out, field);
+        string(out, value);
+    }
+}
+
+fn write_listpack_with_deadlines(out: &mut Vec<u8>, hash: &Hash) {
+    let earliest = hash.first_deadline().map_or(0, |deadline| deadline.0);
+    out.extend(earliest.to_le_bytes());
+
+    // Redis relies on this order to expire fields: by TTL, then the fields without one.
+    let mut entries: Vec<_> =
+        hash.fields.iter().map(|(field, value)| (field, value, hash.deadline(field))).collect();
+    entries.sort_by_key(|(.., deadline)| deadline.map_or(i64::MAX, |deadline| deadline.0));
+
+    let mut packed = ListpackWriter::default();
+    for (field, value, deadline) in entries {
+        packed.word(field);
+        packed.word(value);
+        packed.number(deadline.map_or(0, |deadline| deadline.0));
+    }
+    string(out, &packed.finish());
 }
 
 /// Splits a list into listpack nodes, filling them from the head.
 fn listpack_nodes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     /// The overhead per element that Redis assumes when it checks whether an element fits.
     const OVERHEAD: usize = 8;
+
     let mut nodes: Vec<ListpackWriter> = Vec::new();
     for element in elements {
-        let has_room =
-            |node: &ListpackWriter| node.bytes() + element.len() + OVERHEAD <= QUICKLIST_NODE_BYTES;
-        let mut node = nodes.pop_if(|node| has_room(node)).unwrap_or_default();
-        node.word(element);
-        nodes.push(node);
+        if let Some(node) = nodes.last_mut()
+            && node.bytes() + element.len() + OVERHEAD <= QUICKLIST_NODE_BYTES
+        {
+            node.word(element);
+        } else {
+            let mut node = ListpackWriter::default();
+            node.word(element);
+            nodes.push(node);
+        }
     }
     nodes.into_iter().map(ListpackWriter::finish).collect()
 }
@@ -175,10 +209,10 @@ fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     let mut nodes: Vec<Vec<&Vec<u8>>> = Vec::new();
     let mut fill = NodeFill::default();
     for element in elements {
-        let fits = fill.takes(ziplist::content_bytes(element));
-        match nodes.last_mut().filter(|_| fits) {
-            Some(node) => node.push(element),
-            None => nodes.push(vec![element]),
+        let fits = fill.add(ziplist::content_bytes(element));
+        match nodes.last_mut() {
+            Some(node) if fits => node.push(element),
+            _ => nodes.push(vec![element]),
         }
     }
     nodes.into_iter().map(ziplist::write).collect()
@@ -186,20 +220,35 @@ fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
 
 /// Returns the encoded size of a quicklist without building it.
 fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
-    let (mut fill, mut full, mut count) = (NodeFill::default(), 0, 0);
-    let (mut size, mut previous) = (0, 0);
-    let bytes = |size: usize| length_bytes(size) + size as u64;
+    let mut total = 0;
+    let mut node_count = 0;
+    // `fill` is the estimate that decides where a node ends. `node_bytes` is the exact size.
+    let mut fill = NodeFill::default();
+    let mut node_bytes = 0;
+    let mut previous_entry_bytes = 0;
+
     for element in elements {
-        let content = ziplist::content_bytes(element);
-        if !fill.takes(content) {
-            full += if count > 0 { bytes(size) } else { 0 };
-            (size, previous) = (ziplist::FRAME_BYTES, 0);
-            count += 1;
+        let content_bytes = ziplist::content_bytes(element);
+        let fits = fill.add(content_bytes);
+        if !fits {
+            // Finish the current node, if there is one, and start the next.
+            if node_count > 0 {
+                total += length_bytes(node_bytes) + node_bytes as u64;
+            }
+            node_count += 1;
+            node_bytes = ziplist::FRAME_BYTES;
+            previous_entry_bytes = 0;
         }
-        previous = ziplist::prevlen_bytes(previous) + content;
-        size += previous;
+
+        let entry_bytes = ziplist::prevlen_bytes(previous_entry_bytes) + content_bytes;
+        node_bytes += entry_bytes;
+        previous_entry_bytes = entry_bytes;
     }
-    length_bytes(count) + full + if count > 0 { bytes(size) } else { 0 }
+
+    if node_count > 0 {
+        total += length_bytes(node_bytes) + node_bytes as u64;
+    }
+    length_bytes(node_count) + total
 }
 
 /// The estimated size of the quicklist node being filled.
@@ -211,12 +260,17 @@ struct NodeFill {
 impl NodeFill {
     /// Adds an element. Returns true if the element fits in the current node, or false if it starts
     /// a new node.
-    fn takes(&mut self, content: usize) -> bool {
-        let more = content + ziplist::prevlen_bytes(content);
-        let fits = self.used.is_some_and(|used| used + more <= QUICKLIST_NODE_BYTES);
-        let used = self.used.filter(|_| fits).unwrap_or(ziplist::FRAME_BYTES);
-        self.used = Some(used + more);
-        fits
+    fn add(&mut self, content_bytes: usize) -> bool {
+        let entry_bytes = content_bytes + ziplist::prevlen_bytes(content_bytes);
+        if let Some(used) = &mut self.used
+            && *used + entry_bytes <= QUICKLIST_NODE_BYTES
+        {
+            *used += entry_bytes;
+            return true;
+        }
+
+        self.used = Some(ziplist::FRAME_BYTES + entry_bytes);
+        false
     }
 }
 

@@ -7,34 +7,42 @@ use crate::text::number;
 pub(super) const FRAME_BYTES: usize = 11;
 const HEAD_BYTES: usize = 10;
 const END: u8 = 0xff;
+/// The first byte of a five-byte `prevlen` field. Smaller lengths take one byte.
+const BIG_PREVLEN: u8 = 254;
 /// Strings of at least this length are never encoded as integers.
 const NUMBER_BYTES: usize = 32;
 
+/// Encodes a sequence of strings as a ziplist.
 pub(super) fn write(entries: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
     let mut out = vec![0; HEAD_BYTES];
-    let (mut previous, mut tail, mut count) = (0, HEAD_BYTES, 0_usize);
+    let mut tail_offset = HEAD_BYTES;
+    let mut count = 0_usize;
     for entry in entries {
-        let entry = entry.as_ref();
-        tail = out.len();
-        match u8::try_from(previous).ok().filter(|&previous| previous < 254) {
-            Some(previous) => out.push(previous),
-            None => {
-                out.push(254);
-                out.extend((previous as u32).to_le_bytes());
-            }
-        }
-        content(&mut out, entry);
-        previous = out.len() - tail;
+        let previous_len = out.len() - tail_offset;
+        tail_offset = out.len();
+        write_prevlen(&mut out, previous_len);
+        write_content(&mut out, entry.as_ref());
         count += 1;
     }
     out.push(END);
+
+    // Fill in the header. A count of `u16::MAX` means that readers must traverse the list to get
+    // its length.
     let size = out.len() as u32;
-    out[0..4].copy_from_slice(&size.to_le_bytes());
-    out[4..8].copy_from_slice(&(tail as u32).to_le_bytes());
-    // A count of `u16::MAX` means that readers must traverse the list to get its length.
     let count = u16::try_from(count).unwrap_or(u16::MAX);
+    out[0..4].copy_from_slice(&size.to_le_bytes());
+    out[4..8].copy_from_slice(&(tail_offset as u32).to_le_bytes());
     out[8..10].copy_from_slice(&count.to_le_bytes());
     out
+}
+
+fn write_prevlen(out: &mut Vec<u8>, previous_len: usize) {
+    if previous_len < usize::from(BIG_PREVLEN) {
+        out.push(previous_len as u8);
+    } else {
+        out.push(BIG_PREVLEN);
+        out.extend((previous_len as u32).to_le_bytes());
+    }
 }
 
 /// Returns the encoded size of an entry, excluding its `prevlen` field.
@@ -43,15 +51,19 @@ pub(super) fn content_bytes(entry: &[u8]) -> usize {
         Some(0..=12) => 1,
         Some(number) => 1 + width(number).1,
         None => {
-            entry.len()
-                + [1, 2, 5][usize::from(entry.len() >= 0x40) + usize::from(entry.len() >= 0x4000)]
+            let header_bytes = match entry.len() {
+                0..0x40 => 1,
+                0x40..0x4000 => 2,
+                _ => 5,
+            };
+            header_bytes + entry.len()
         }
     }
 }
 
 /// Returns the size of the `prevlen` field for a previous entry of this length.
 pub(super) const fn prevlen_bytes(previous: usize) -> usize {
-    if previous < 254 { 1 } else { 5 }
+    if previous < BIG_PREVLEN as usize { 1 } else { 5 }
 }
 
 /// Returns the entry's value if it should be encoded as an integer.
@@ -60,25 +72,26 @@ fn as_number(entry: &[u8]) -> Option<i64> {
 }
 
 /// Writes an entry without its `prevlen` field.
-fn content(out: &mut Vec<u8>, entry: &[u8]) {
-    match as_number(entry) {
-        Some(number) => integer(out, number),
-        None => {
-            match entry.len() {
-                len @ 0..0x40 => out.push(len as u8),
-                len @ 0x40..0x4000 => out.extend((0x4000 | len as u16).to_be_bytes()),
-                len => {
-                    out.push(0x80);
-                    out.extend((len as u32).to_be_bytes());
-                }
-            }
-            out.extend_from_slice(entry);
+fn write_content(out: &mut Vec<u8>, entry: &[u8]) {
+    if let Some(number) = as_number(entry) {
+        write_integer(out, number);
+        return;
+    }
+
+    // A string starts with its length in 6, 14 or 32 bits.
+    match entry.len() {
+        len @ 0..0x40 => out.push(len as u8),
+        len @ 0x40..0x4000 => out.extend((0x4000 | len as u16).to_be_bytes()),
+        len => {
+            out.push(0x80);
+            out.extend((len as u32).to_be_bytes());
         }
     }
+    out.extend_from_slice(entry);
 }
 
 /// Writes an integer in its smallest encoding.
-fn integer(out: &mut Vec<u8>, number: i64) {
+fn write_integer(out: &mut Vec<u8>, number: i64) {
     if let 0..=12 = number {
         return out.push(0xf1 + number as u8);
     }
@@ -108,7 +121,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut rest = &bytes[HEAD_BYTES..bytes.len() - 1];
     let mut entries = Vec::new();
     while let Some((&previous, after)) = rest.split_first() {
-        rest = if previous < 254 { after } else { after.get(4..)? };
+        rest = if previous < BIG_PREVLEN { after } else { after.get(4..)? };
         let (entry, after) = read_content(rest)?;
         entries.push(entry);
         rest = after;
@@ -116,32 +129,54 @@ pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(entries)
 }
 
+/// Decodes an entry after its `prevlen` field, and returns it with the remaining input.
 fn read_content(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    let (&code, rest) = bytes.split_first()?;
-    let (length, rest) = match code {
-        0x00..0x40 => (usize::from(code), rest),
+    let (&encoding, rest) = bytes.split_first()?;
+    match encoding {
+        // Strings with a length of 6, 14 and 32 bits.
+        0x00..0x40 => read_string(rest, usize::from(encoding)),
         0x40..0x80 => {
             let (&low, rest) = rest.split_first()?;
-            (usize::from(u16::from_be_bytes([code & 0x3f, low])), rest)
+            read_string(rest, usize::from(u16::from_be_bytes([encoding & 0x3f, low])))
         }
         0x80 => {
-            let (length, rest) = rest.split_at_checked(4)?;
-            (u32::from_be_bytes(length.try_into().ok()?) as usize, rest)
+            let (length, rest) = rest.split_first_chunk()?;
+            read_string(rest, u32::from_be_bytes(*length) as usize)
         }
-        0xf1..=0xfd => return Some(((code - 0xf1).to_string().into_bytes(), rest)),
-        _ => {
-            let width = match code {
-                0xfe => 1,
-                0xc0 => 2,
-                0xf0 => 3,
-                0xd0 => 4,
-                0xe0 => 8,
-                _ => return None,
-            };
-            let (number, rest) = rest.split_at_checked(width)?;
-            return Some((signed(number).to_string().into_bytes(), rest));
+
+        // The integers 0 to 12 are part of the encoding byte. Others follow it in 1 to 8 bytes.
+        0xf1..=0xfd => Some(((encoding - 0xf1).to_string().into_bytes(), rest)),
+        0xfe => read_integer(rest, 1),
+        0xc0 => read_integer(rest, 2),
+        0xf0 => read_integer(rest, 3),
+        0xd0 => read_integer(rest, 4),
+        0xe0 => read_integer(rest, 8),
+        _ => None,
+    }
+}
+
+fn read_string(bytes: &[u8], length: usize) -> Option<(Vec<u8>, &[u8])> {
+    let (string, rest) = bytes.split_at_checked(length)?;
+    Some((string.to_vec(), rest))
+}
+
+fn read_integer(bytes: &[u8], width: usize) -> Option<(Vec<u8>, &[u8])> {
+    let (integer, rest) = bytes.split_at_checked(width)?;
+    Some((signed(integer).to_string().into_bytes(), rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_encoding_round_trips_and_has_the_predicted_size() {
+        let integers = [0, 12, 13, -1, 128, 1 << 15, 1 << 23, i64::MIN];
+        let mut entries = integers.map(|integer| integer.to_string().into_bytes()).to_vec();
+        entries.extend([0, 63, 64, 16_383, 16_384].map(|len| vec![b'x'; len]));
+        for entry in &entries {
+            assert_eq!(write([entry]).len(), FRAME_BYTES + 1 + content_bytes(entry));
         }
-    };
-    let (entry, rest) = rest.split_at_checked(length)?;
-    Some((entry.to_vec(), rest))
+        assert_eq!(read(&write(&entries)), Some(entries));
+    }
 }
