@@ -46,21 +46,27 @@ impl Keyspace {
         previous
     }
 
+    /// Selects database `number`, and parks the database that was selected.
     #[cold]
     fn swap_in(&mut self, number: u32) {
-        let OtherDatabases { selected, mut parked } = std::mem::take(&mut self.others);
-        let mut other = match parked.iter().position(|(own, _)| *own == number) {
-            Some(at) => parked.remove(at).1,
+        let OtherDatabases { selected: previous, mut parked } = std::mem::take(&mut self.others);
+        let mut other = match parked.iter().position(|(database, _)| *database == number) {
+            Some(index) => parked.remove(index).1,
             None => Keyspace { journal: self.journal.sibling(), ..Keyspace::default() },
         };
+
         swap(&mut self.table, &mut other.table);
         swap(&mut self.len, &mut other.len);
         swap(&mut self.deadlines, &mut other.deadlines);
         swap(&mut self.field_deadlines, &mut other.field_deadlines);
         swap(&mut self.deadline_sum, &mut other.deadline_sum);
         swap(&mut self.journal, &mut other.journal);
-        if selected == 0 || !other.is_empty() || other.is_changed() {
-            parked.insert(parked.partition_point(|(own, _)| *own < selected), (selected, other));
+
+        // `other` now holds the previous database. Even without keys, its journal may be needed.
+        let is_in_use = previous == 0 || !other.is_empty() || other.is_changed();
+        if is_in_use {
+            let index = parked.partition_point(|(database, _)| *database < previous);
+            parked.insert(index, (previous, other));
         }
         self.others = OtherDatabases { selected: number, parked };
     }
@@ -68,17 +74,22 @@ impl Keyspace {
     /// Iterates over the databases in use in ascending order. Some of them may be empty.
     pub fn databases(&self) -> impl Iterator<Item = (u32, &Keyspace)> {
         let OtherDatabases { selected, parked } = &self.others;
-        let place = parked.partition_point(|(own, _)| own < selected);
-        (0..=parked.len()).map(move |at| match parked.get(at - usize::from(at > place)) {
-            Some((number, keys)) if at != place => (*number, keys),
-            _ => (*selected, self),
+        let selected_rank = parked.partition_point(|(number, _)| number < selected);
+
+        (0..=parked.len()).map(move |rank| {
+            if rank == selected_rank {
+                return (*selected, self);
+            }
+            let index = if rank < selected_rank { rank } else { rank - 1 };
+            let (number, keys) = &parked[index];
+            (*number, keys)
         })
     }
 
     /// Returns a database, or `None` if it is not in use.
     #[must_use]
     pub fn database(&self, number: u32) -> Option<&Keyspace> {
-        self.databases().find(|(own, _)| *own == number).map(|(_, keys)| keys)
+        self.databases().find(|(database, _)| *database == number).map(|(_, keys)| keys)
     }
 
     /// Like [`Keyspace::get`], for any database.
@@ -105,8 +116,7 @@ impl Keyspace {
     /// Returns the slots that have keys in any database, in ascending order.
     #[must_use]
     pub fn occupied_slots(&self) -> Vec<Slot> {
-        let mut slots = SlotSet::default();
-        self.databases().flat_map(|(_, keys)| keys.slots()).for_each(|slot| slots.insert(slot));
+        let slots: SlotSet = self.databases().flat_map(|(_, keys)| keys.slots()).collect();
         slots.iter().collect()
     }
 
@@ -125,20 +135,30 @@ impl Keyspace {
     /// Deletes the keys of all databases but keeps the function libraries. Returns the number of
     /// keys deleted.
     pub fn clear(&mut self) -> usize {
-        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.clear_selected());
-        let deleted: usize = others.sum();
-        self.flushes += u32::from(self.selected() != 0);
-        deleted + self.clear_selected()
+        let mut deleted = 0;
+        for (_, database) in &mut self.others.parked {
+            deleted += database.clear_selected();
+        }
+
+        // `clear_selected` only counts a flush if database 0 is selected.
+        if self.selected() != 0 {
+            self.flushes += 1;
+        }
+        deleted += self.clear_selected();
+        deleted
     }
 
     /// Exchanges the keys of two databases.
-    pub fn swap_databases(&mut self, one: u32, other: u32) {
-        let (before, selected) = (self.clone(), self.selected());
+    pub fn swap_databases(&mut self, first: u32, second: u32) {
+        let snapshot = self.clone();
+        let selected = self.selected();
+
         // The keys are copied instead of moved, so that the journals record the change.
-        for (from, to) in [(one, other), (other, one)] {
+        for (from, to) in [(first, second), (second, first)] {
             self.select(to);
             self.clear_selected();
-            for (key, entry) in before.database(from).into_iter().flat_map(Keyspace::unordered) {
+            let Some(source) = snapshot.database(from) else { continue };
+            for (key, entry) in source.unordered() {
                 self.insert_entry(key, entry.clone());
             }
         }

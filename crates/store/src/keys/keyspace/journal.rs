@@ -29,18 +29,18 @@ impl Journal {
     /// Returns true if the journal is active and has no entry for `key` yet.
     #[inline]
     pub(super) fn lacks(&mut self, key: &[u8]) -> bool {
-        let Some(noted) = &self.entries else { return false };
+        let Some(entries) = &self.entries else { return false };
         self.touched = true;
-        !noted.contains_key(key)
+        !entries.contains_key(key)
     }
 
     /// Records a key's previous value, unless the journal already has an entry for the key.
     #[inline]
     pub(super) fn record(&mut self, key: &[u8], before: Option<&StoredValue>) {
-        let Some(noted) = &mut self.entries else { return };
+        let Some(entries) = &mut self.entries else { return };
         self.touched = true;
-        if !noted.contains_key(key) {
-            noted.insert(key.to_vec(), before.cloned());
+        if !entries.contains_key(key) {
+            entries.insert(key.to_vec(), before.cloned());
         }
     }
 }
@@ -50,13 +50,17 @@ impl Keyspace {
     pub fn begin_journal(&mut self) {
         self.journal =
             Journal { entries: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
-        self.others.parked.iter_mut().for_each(|(_, keys)| keys.journal = self.journal.sibling());
+        for (_, database) in &mut self.others.parked {
+            database.journal = self.journal.sibling();
+        }
     }
 
     /// Disables the journal and discards its entries.
     pub fn end_journal(&mut self) {
         self.journal = Journal::default();
-        self.others.parked.iter_mut().for_each(|(_, keys)| keys.end_journal());
+        for (_, database) in &mut self.others.parked {
+            database.end_journal();
+        }
     }
 
     /// Returns a copy without the journal, for saving or for sending to another process.
@@ -74,7 +78,7 @@ impl Keyspace {
 
     /// Returns true if the journal has already recorded the key's previous value.
     pub fn is_journaled(&self, key: &[u8]) -> bool {
-        self.journal.entries.as_ref().is_some_and(|noted| noted.contains_key(key))
+        self.journal.entries.as_ref().is_some_and(|entries| entries.contains_key(key))
     }
 
     /// Returns the recorded keys of this database, with their previous values.
@@ -84,14 +88,17 @@ impl Keyspace {
 
     /// Returns true if the journal has recorded a change in any database.
     pub fn is_changed(&self) -> bool {
-        self.journal.entries.as_ref().is_some_and(|noted| !noted.is_empty())
+        self.journal.entries.as_ref().is_some_and(|entries| !entries.is_empty())
             || self.others.parked.iter().any(|(_, keys)| keys.is_changed())
     }
 
     /// Returns true if any key was accessed for writing since the last call.
     pub fn take_touched(&mut self) -> bool {
-        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.take_touched());
-        others.fold(std::mem::take(&mut self.journal.touched), |any, touched| any | touched)
+        let mut touched = std::mem::take(&mut self.journal.touched);
+        for (_, database) in &mut self.others.parked {
+            touched |= database.take_touched();
+        }
+        touched
     }
 
     /// Undoes every change made since the journal was started.
@@ -101,10 +108,11 @@ impl Keyspace {
         for (_, keys) in &mut self.others.parked {
             *keys = std::mem::take(keys).rolled_back();
         }
-        if self.has_journal() {
-            self.flushes = self.journal.flushes;
-        }
-        for (key, before) in self.journal.entries.take().unwrap_or_default() {
+
+        // Taking the entries disables the journal, so the rollback itself is not recorded.
+        let Some(entries) = self.journal.entries.take() else { return self };
+        self.flushes = self.journal.flushes;
+        for (key, before) in entries {
             self.remove(&key);
             if let Some(entry) = before {
                 self.insert_entry(&key, entry);

@@ -19,10 +19,14 @@ impl Keyspace {
 
     /// Like [`Keyspace::iter`], but skips the first `skipped` keys without visiting them.
     pub fn iter_from(&self, skipped: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        let start = self.table.locate(skipped);
-        let (first, offset) = start.map_or((usize::MAX, 0), |(slot, at)| (slot.index(), at));
-        self.table.occupied_from(first).flat_map(move |(slot, keys)| {
-            keys.iter_from(if slot.index() == first { offset } else { 0 })
+        let (first_slot, offset) = match self.table.locate(skipped) {
+            Some((slot, offset)) => (slot.index(), offset),
+            // No keys are left, so start after the last slot.
+            None => (usize::MAX, 0),
+        };
+        self.table.occupied_from(first_slot).flat_map(move |(slot, keys)| {
+            let start = if slot.index() == first_slot { offset } else { 0 };
+            keys.iter_from(start)
         })
     }
 
@@ -52,14 +56,14 @@ impl Keyspace {
         self.table.slot(slot).into_iter().flat_map(|keys| keys.iter_from(0)).map(|(key, _)| key)
     }
 
-    /// Returns the key at index `at` of [`Keyspace::unordered`].
-    pub(crate) fn key_at(&self, at: usize) -> Option<&[u8]> {
-        let (slot, at) = self.table.locate(at)?;
-        self.key_in_slot(slot, at)
+    /// Returns the key at `index` of [`Keyspace::unordered`].
+    pub(crate) fn key_at(&self, index: usize) -> Option<&[u8]> {
+        let (slot, index) = self.table.locate(index)?;
+        self.key_in_slot(slot, index)
     }
 
-    pub(crate) fn key_in_slot(&self, slot: Slot, at: usize) -> Option<&[u8]> {
-        self.table.slot(slot)?.key_at(at)
+    pub(crate) fn key_in_slot(&self, slot: Slot, index: usize) -> Option<&[u8]> {
+        self.table.slot(slot)?.key_at(index)
     }
 
     /// Visits about `count` keys from `cursor` on, up to the end of slot `last`. Returns the cursor
@@ -68,16 +72,27 @@ impl Keyspace {
         &self,
         cursor: KeyCursor,
         last: Slot,
-        mut count: usize,
+        count: usize,
         is_hidden: &dyn Fn(Slot) -> bool,
         visit: &mut dyn FnMut(Key<'_>, &StoredValue),
     ) -> Option<KeyCursor> {
-        let slots = self.table.occupied_from(cursor.slot.index());
-        let slots = slots.take_while(|(slot, _)| *slot <= last);
-        for (slot, keys) in slots.filter(|(slot, _)| !is_hidden(*slot)) {
-            let page = keys.page(if slot == cursor.slot { cursor.hash } else { 0 }, count);
-            count = count.saturating_sub(page.items.len());
-            page.items.into_iter().for_each(|(bytes, entry)| visit(Key { bytes, slot }, entry));
+        let mut remaining = count;
+        for (slot, keys) in self.table.occupied_from(cursor.slot.index()) {
+            if slot > last {
+                break;
+            }
+            if is_hidden(slot) {
+                continue;
+            }
+
+            let first_hash = if slot == cursor.slot { cursor.hash } else { 0 };
+            let page = keys.page(first_hash, remaining);
+            remaining = remaining.saturating_sub(page.items.len());
+            for (bytes, entry) in page.items {
+                visit(Key { bytes, slot }, entry);
+            }
+
+            // Once `remaining` is 0, the next page is empty and only supplies the cursor.
             if let Some(hash) = page.next {
                 return Some(KeyCursor { slot, hash });
             }

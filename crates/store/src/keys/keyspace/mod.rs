@@ -101,13 +101,17 @@ pub struct Keyspace {
 
 impl PartialEq for Keyspace {
     fn eq(&self, other: &Keyspace) -> bool {
-        (self.saved_at, self.position) == (other.saved_at, other.position)
-            && self.libraries == other.libraries
-            && self.total_len() == other.total_len()
-            && self.databases().all(|(number, keys)| {
-                let theirs = other.database(number).into_iter().flat_map(Keyspace::unordered);
-                keys.unordered().eq(theirs)
-            })
+        let same_metadata = self.saved_at == other.saved_at
+            && self.position == other.position
+            && self.libraries == other.libraries;
+        if !same_metadata || self.total_len() != other.total_len() {
+            return false;
+        }
+
+        self.databases().all(|(number, keys)| match other.database(number) {
+            Some(other_keys) => keys.unordered().eq(other_keys.unordered()),
+            None => keys.is_empty(),
+        })
     }
 }
 
@@ -162,20 +166,21 @@ impl Keyspace {
     pub fn insert<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) {
         let key = key.into();
         self.record_in_journal(key);
+
         if let Value::Hash(hash) = &value
-            && let Some(first) = hash.first_deadline()
+            && let Some(deadline) = hash.first_deadline()
         {
-            self.field_deadlines.insert((first, key.to_vec()));
+            self.field_deadlines.insert((deadline, key.to_vec()));
         }
-        match self.table.slot_mut(key.slot).and_then(|keys| Arc::make_mut(keys).get_mut(&key)) {
-            Some(entry) => {
-                entry.value = value;
-                entry.raw = false;
-            }
-            None => {
-                self.table.insert(key.slot, &key, StoredValue { value, expires: None, raw: false });
-                self.len += 1;
-            }
+
+        if let Some(keys) = self.table.slot_mut(key.slot)
+            && let Some(entry) = Arc::make_mut(keys).get_mut(&key)
+        {
+            entry.value = value;
+            entry.raw = false;
+        } else {
+            self.table.insert(key.slot, &key, StoredValue { value, expires: None, raw: false });
+            self.len += 1;
         }
     }
 
@@ -211,13 +216,20 @@ impl Keyspace {
     /// encodings.
     #[must_use]
     pub fn loaded(&self) -> Keyspace {
-        let mut keys = self.replayed();
-        keys.others.parked.iter_mut().for_each(|(_, other)| *other = other.loaded());
-        let is_raw = |keys: &&mut Arc<SlotKeys>| keys.unordered().any(|(_, entry)| entry.raw);
-        for keys in keys.table.occupied_mut().filter(is_raw) {
-            Arc::make_mut(keys).values_mut().for_each(|entry| entry.raw = false);
+        let mut loaded = self.replayed();
+        for (_, database) in &mut loaded.others.parked {
+            *database = database.loaded();
         }
-        keys
+
+        for keys in loaded.table.occupied_mut() {
+            // A slot without raw strings stays shared with the snapshot.
+            if keys.unordered().any(|(_, entry)| entry.raw) {
+                for entry in Arc::make_mut(keys).values_mut() {
+                    entry.raw = false;
+                }
+            }
+        }
+        loaded
     }
 
     /// Returns the keyspace as if it had been rebuilt by replaying commands, which preserves string
@@ -240,10 +252,11 @@ impl Keyspace {
     #[must_use]
     pub fn only(&self, slots: &SlotSet) -> Keyspace {
         let mut copy = self.replayed();
-        let others = self.occupied_slots().into_iter().filter(|slot| !slots.contains(*slot));
-        others.for_each(|slot| {
-            copy.delete_slot(slot);
-        });
+        for slot in self.occupied_slots() {
+            if !slots.contains(slot) {
+                copy.delete_slot(slot);
+            }
+        }
         copy
     }
 
@@ -276,29 +289,42 @@ impl Keyspace {
     ) -> Option<Millis> {
         let key = key.into();
         let entry = self.entry_mut(key)?;
-        let before = std::mem::replace(&mut entry.expires, expires);
-        if before != expires {
-            if let Some(before) = before {
-                self.drop_deadline(before, key.to_vec());
-            }
-            if let Some(expires) = expires {
-                self.deadlines.insert((expires, key.to_vec()));
-                self.deadline_sum += i128::from(expires.0);
-            }
+        let previous = std::mem::replace(&mut entry.expires, expires);
+        if previous == expires {
+            return previous;
         }
-        before
+
+        if let Some(deadline) = previous {
+            self.drop_deadline(deadline, key.to_vec());
+        }
+        if let Some(deadline) = expires {
+            self.deadlines.insert((deadline, key.to_vec()));
+            self.deadline_sum += i128::from(deadline.0);
+        }
+        previous
     }
 
     /// Deletes the keys of the selected database, and returns how many there were.
     pub fn clear_selected(&mut self) -> usize {
-        let before = self.len;
+        let deleted = self.len;
+        if self.selected() == 0 {
+            self.flushes += 1;
+        }
+
         let mut journal = std::mem::take(&mut self.journal);
-        self.unordered().for_each(|(key, entry)| journal.record(key, Some(entry)));
-        let (copied_in, flushes) = (self.copied_in, self.flushes + u32::from(self.selected() == 0));
-        let libraries = std::mem::take(&mut self.libraries);
-        let others = std::mem::take(&mut self.others);
-        *self = Keyspace { others, journal, copied_in, flushes, libraries, ..Keyspace::default() };
-        before
+        for (key, entry) in self.unordered() {
+            journal.record(key, Some(entry));
+        }
+
+        *self = Keyspace {
+            others: std::mem::take(&mut self.others),
+            libraries: std::mem::take(&mut self.libraries),
+            journal,
+            copied_in: self.copied_in,
+            flushes: self.flushes,
+            ..Keyspace::default()
+        };
+        deleted
     }
 
     /// Adds a hash to the field expiry index. Call this after setting a field's TTL.
@@ -335,13 +361,17 @@ impl Keyspace {
 
     /// Returns the number of hashes that have a field with a TTL.
     pub fn hashes_with_deadlines(&self) -> usize {
+        // The index can list a key several times, and can contain stale entries.
         let keys: BTreeSet<&[u8]> =
             self.field_deadlines.iter().map(|(_, key)| key.as_slice()).collect();
-        let has_deadlines = |key: &&[u8]| match self.get(*key).map(|entry| &entry.value) {
-            Some(Value::Hash(hash)) => hash.expiring_fields().next().is_some(),
-            _ => false,
+        keys.into_iter().filter(|key| self.has_field_deadline(key)).count()
+    }
+
+    fn has_field_deadline(&self, key: &[u8]) -> bool {
+        let Some(StoredValue { value: Value::Hash(hash), .. }) = self.get(key) else {
+            return false;
         };
-        keys.into_iter().filter(has_deadlines).count()
+        hash.first_deadline().is_some()
     }
 
     /// Returns the number of keys with a TTL.
@@ -376,8 +406,11 @@ impl Keyspace {
 
     /// Deletes a slot's keys from all databases, and returns how many there were (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
-        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.delete_slot(slot));
-        let deleted: usize = others.sum();
+        let mut deleted = 0;
+        for (_, database) in &mut self.others.parked {
+            deleted += database.delete_slot(slot);
+        }
+
         let Some(keys) = self.table.take_slot(slot) else { return deleted };
         self.len -= keys.len();
         for (key, entry) in keys.unordered() {
@@ -399,7 +432,9 @@ impl Footprint for Keyspace {
         tally.all(self.deadlines.iter().chain(&self.field_deadlines).map(|(_, key)| key));
         tally.all(self.libraries.0.values().map(|library| &library.code));
         self.journal.tally(tally);
-        self.others.parked.iter().for_each(|(_, keys)| keys.tally(tally));
+        for (_, database) in &self.others.parked {
+            database.tally(tally);
+        }
     }
 }
 

@@ -23,14 +23,25 @@ impl Keyspace {
         if self.len < KEYS_MIN || commands.len() < 2 {
             return;
         }
+
+        // Each loop does one step of the lookup for a whole batch, so that cache misses overlap.
         for batch in commands.chunks(BATCH) {
-            let keys = batch.iter().filter_map(|command| command.get(1));
-            let lookups: SmallVec<[_; BATCH]> = keys
-                .filter_map(|key| Some((self.table.slot(Slot::of_key(key))?, hash_of(key), key)))
-                .collect();
-            lookups.iter().for_each(|(slot, hash, _)| slot.prefetch(*hash));
-            for (slot, _, key) in lookups {
+            let mut lookups: SmallVec<[_; BATCH]> = SmallVec::new();
+            for command in batch {
+                if let Some(key) = command.get(1)
+                    && let Some(slot) = self.table.slot(Slot::of_key(key))
+                {
+                    lookups.push((slot, hash_of(key), key));
+                }
+            }
+
+            for (slot, hash, _) in &lookups {
+                slot.prefetch(*hash);
+            }
+
+            for (slot, _, key) in &lookups {
                 if let Some(StoredValue { value: Value::String(bytes), .. }) = slot.get(key) {
+                    // Reading a byte loads the start of the value into the cache.
                     black_box(bytes.first().copied());
                 }
             }

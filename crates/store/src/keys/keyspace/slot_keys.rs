@@ -56,21 +56,22 @@ fn expected_position(keys: &[SlotEntry], hash: u32) -> usize {
 /// search starts at the expected index, which causes fewer cache misses than a binary search.
 #[inline]
 fn position(keys: &[SlotEntry], hash: u32, key: &[u8]) -> usize {
-    let mut at = expected_position(keys, hash);
-    while keys.get(at).is_some_and(|(other, _)| other.precedes(hash, key)) {
-        at += 1;
+    let mut index = expected_position(keys, hash);
+    while keys.get(index).is_some_and(|(other, _)| other.precedes(hash, key)) {
+        index += 1;
     }
-    while at > 0 && !keys[at - 1].0.precedes(hash, key) {
-        at -= 1;
+    while index > 0 && !keys[index - 1].0.precedes(hash, key) {
+        index -= 1;
     }
-    at
+    index
 }
 
 /// Returns the index of `key`. Most slots of a simulation hold one key, which needs no hash.
 #[inline]
 fn search(keys: &[SlotEntry], key: &[u8]) -> Option<usize> {
-    let at = if keys.len() == 1 { 0 } else { position(keys, hash_of(key), key) };
-    (*keys.get(at)?.0 == *key).then_some(at)
+    let index = if keys.len() == 1 { 0 } else { position(keys, hash_of(key), key) };
+    let (found, _) = keys.get(index)?;
+    (**found == *key).then_some(index)
 }
 
 impl SlotKeys {
@@ -84,7 +85,7 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).map(|at| &keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).map(|index| &keys[index].1),
             SlotKeys::Many(keys) => keys.entries.get(key),
         }
     }
@@ -92,7 +93,7 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).map(|at| &mut keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).map(|index| &mut keys[index].1),
             SlotKeys::Many(keys) => keys.entries.get_mut(key),
         }
     }
@@ -101,17 +102,18 @@ impl SlotKeys {
     #[inline]
     pub(super) fn prefetch(&self, hash: u32) {
         let SlotKeys::Few(keys) = self else { return };
-        let (expected, last) = (expected_position(keys, hash), keys.len().saturating_sub(1));
-        for at in [expected.saturating_sub(1), expected, last.min(expected + 1)] {
-            std::hint::black_box(keys.get(at).map(|(key, entry)| (key.hash(), entry.raw)));
+        let expected = expected_position(keys, hash);
+        let last = keys.len().saturating_sub(1);
+        for index in [expected.saturating_sub(1), expected, last.min(expected + 1)] {
+            std::hint::black_box(keys.get(index).map(|(key, entry)| (key.hash(), entry.raw)));
         }
     }
 
-    /// Returns the key at index `at` of the scan order.
-    pub(super) fn key_at(&self, at: usize) -> Option<&[u8]> {
+    /// Returns the key at `index` of the scan order.
+    pub(super) fn key_at(&self, index: usize) -> Option<&[u8]> {
         let entry = match self {
-            SlotKeys::Few(keys) => keys.get(at),
-            SlotKeys::Many(keys) => keys.entries.get_index(at),
+            SlotKeys::Few(keys) => keys.get(index),
+            SlotKeys::Many(keys) => keys.entries.get_index(index),
         };
         entry.map(|(key, _)| &**key)
     }
@@ -126,7 +128,9 @@ impl SlotKeys {
             }
             SlotKeys::Few(keys) => {
                 let mut many = ManyKeys::default();
-                keys.drain(..).for_each(|(name, entry)| many.insert(name, entry));
+                for (name, entry) in keys.drain(..) {
+                    many.insert(name, entry);
+                }
                 many.insert(name, entry);
                 *self = SlotKeys::Many(Box::new(many));
             }
@@ -136,7 +140,11 @@ impl SlotKeys {
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).map(|at| keys.remove(at).1),
+            SlotKeys::Few(keys) => {
+                let index = search(keys, key)?;
+                let (_, entry) = keys.remove(index);
+                Some(entry)
+            }
             SlotKeys::Many(keys) => {
                 let entry = keys.entries.remove(key)?;
                 keys.names.remove(keys.rank(key));
@@ -157,8 +165,11 @@ impl SlotKeys {
 
     /// Iterates over the keys in byte order, starting at index `first`, which must be in bounds.
     pub(super) fn iter_from(&self, first: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        // One of the two sources is empty. Chaining them gives both variants one iterator type.
         let (mut few, many): (SmallVec<[_; 4]>, _) = match self {
-            SlotKeys::Few(keys) => (keys.iter().map(|(key, it)| (&**key, it)).collect(), None),
+            SlotKeys::Few(keys) => {
+                (keys.iter().map(|(key, entry)| (&**key, entry)).collect(), None)
+            }
             SlotKeys::Many(keys) => (SmallVec::new(), Some(keys)),
         };
         sort_by_name(&mut few);

@@ -42,15 +42,19 @@ impl SlotKeyTable {
 
     /// Inserts a key. The key must not already exist.
     pub(super) fn insert(&mut self, slot: Slot, key: &[u8], entry: StoredValue) {
-        let at = slot.index() / PAGE_SLOTS;
-        if at >= self.0.len() {
-            self.0.resize_with(at + 1, CountedPage::default);
+        let page_index = slot.index() / PAGE_SLOTS;
+        let offset = slot.index() % PAGE_SLOTS;
+        if page_index >= self.0.len() {
+            self.0.resize_with(page_index + 1, CountedPage::default);
         }
-        let page = &mut self.0[at];
+
+        let page = &mut self.0[page_index];
         page.len += 1;
-        page.occupied |= 1 << (slot.index() % PAGE_SLOTS);
+        page.occupied |= 1 << offset;
+
         let slots = page.slots.get_or_insert_with(|| Box::new([const { None }; PAGE_SLOTS]));
-        Arc::make_mut(slots[slot.index() % PAGE_SLOTS].get_or_insert_default()).insert(key, entry);
+        let keys = slots[offset].get_or_insert_default();
+        Arc::make_mut(keys).insert(key, entry);
     }
 
     pub(super) fn remove(&mut self, slot: Slot, key: &[u8]) -> Option<StoredValue> {
@@ -74,22 +78,28 @@ impl SlotKeyTable {
         Some(keys)
     }
 
-    /// Returns the slot of the key at index `at` of the whole table, and its index in that slot.
-    pub(super) fn locate(&self, mut at: usize) -> Option<(Slot, usize)> {
-        let mut is_within = |len: usize| {
-            let is_within = at < len;
-            at -= if is_within { 0 } else { len };
-            is_within
-        };
-        let page = self.0.iter().position(|page| is_within(page.len))?;
-        let mut slots = self.occupied_from(page * PAGE_SLOTS);
-        let (slot, _) = slots.find(|(_, keys)| is_within(keys.len()))?;
-        Some((slot, at))
+    /// Returns the slot of the key at `index` of the whole table, and its index in that slot.
+    pub(super) fn locate(&self, mut index: usize) -> Option<(Slot, usize)> {
+        // Skip whole pages first, and then whole slots.
+        let mut page = 0;
+        while index >= self.0.get(page)?.len {
+            index -= self.0[page].len;
+            page += 1;
+        }
+
+        for (slot, keys) in self.occupied_from(page * PAGE_SLOTS) {
+            if index < keys.len() {
+                return Some((slot, index));
+            }
+            index -= keys.len();
+        }
+        None
     }
 
     /// Iterates over the non-empty slots from number `first` on, in ascending order.
     pub(super) fn occupied_from(&self, first: usize) -> impl Iterator<Item = (Slot, &SlotKeys)> {
         let mut page = first / PAGE_SLOTS;
+        // A bit for each occupied slot of the current page that has not been returned yet.
         let mut remaining = self.0.get(page).map_or(0, |page| page.occupied);
         remaining &= u64::MAX << (first % PAGE_SLOTS);
         std::iter::from_fn(move || {
@@ -97,6 +107,8 @@ impl SlotKeyTable {
                 page += 1;
                 remaining = self.0.get(page)?.occupied;
             }
+
+            // Take the lowest set bit.
             let offset = remaining.trailing_zeros() as usize;
             remaining &= remaining - 1;
             let slot = Slot::new((page * PAGE_SLOTS + offset) as u16)?;
