@@ -9,7 +9,7 @@ use std::fmt;
 
 pub(crate) use self::idempotency::IdempotencyLog;
 pub(crate) use self::trim::{ReferencePolicy, TrimRequest};
-use crate::keys::rdb::item_bytes;
+use crate::keys::rdb::{item_bytes, node_bytes};
 use crate::keys::stream_group::StreamGroup;
 
 /// The maximum size of a stream node in bytes, whatever the configuration.
@@ -53,14 +53,16 @@ impl StreamId {
     /// Parses `ms-seq`, or `ms` alone with `missing_seq` as the sequence number.
     #[must_use]
     pub fn parse(text: &[u8], missing_seq: u64) -> Option<StreamId> {
-        let text = std::str::from_utf8(text).ok().filter(|text| text.len() < 128)?;
-        let (ms, seq) = match text.split_once('-') {
-            Some((ms, seq)) => (ms, Some(seq)),
-            None => (text, None),
-        };
-        // `strtoull` accepts leading white space and a plus sign.
-        let number = |digits: &str| digits.trim_ascii_start().parse::<u64>().ok();
-        Some(StreamId { ms: number(ms)?, seq: seq.map_or(Some(missing_seq), number)? })
+        const LENGTH_MAX: usize = 127;
+        if text.len() > LENGTH_MAX {
+            return None;
+        }
+
+        let text = std::str::from_utf8(text).ok()?;
+        match text.split_once('-') {
+            Some((ms, seq)) => Some(StreamId { ms: parse_id_part(ms)?, seq: parse_id_part(seq)? }),
+            None => Some(StreamId { ms: parse_id_part(text)?, seq: missing_seq }),
+        }
     }
 
     /// Returns the next ID, or `None` on overflow.
@@ -98,6 +100,11 @@ impl StreamId {
     }
 }
 
+/// Parses a number like `strtoull`, which accepts leading white space and a plus sign.
+fn parse_id_part(digits: &str) -> Option<u64> {
+    digits.trim_ascii_start().parse().ok()
+}
+
 impl fmt::Display for StreamId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.ms, self.seq)
@@ -124,6 +131,17 @@ pub struct StreamNode {
     /// The number of entries ever added, including deleted ones.
     added: usize,
     bytes: usize,
+}
+
+impl StreamNode {
+    /// Returns true if the node can take another entry and `headroom` more bytes.
+    fn has_room(&self, settings: StreamSettings, headroom: usize) -> bool {
+        if settings.node_entries != 0 && self.added >= settings.node_entries {
+            return false;
+        }
+        let max_bytes = if settings.node_bytes == 0 { NODE_BYTES_MAX } else { settings.node_bytes };
+        self.bytes + headroom < max_bytes
+    }
 }
 
 /// A stream with its counters and consumer groups.
@@ -190,9 +208,10 @@ impl Stream {
     /// Returns the ID that `XADD *` would generate, or `None` if the IDs are exhausted.
     #[must_use]
     pub fn next_id(&self, now_ms: u64) -> Option<StreamId> {
-        match now_ms > self.last_id.ms {
-            true => Some(StreamId { ms: now_ms, seq: 0 }),
-            false => self.last_id.next(),
+        if now_ms > self.last_id.ms {
+            Some(StreamId { ms: now_ms, seq: 0 })
+        } else {
+            self.last_id.next()
         }
     }
 
@@ -212,28 +231,26 @@ impl Stream {
         if item.id <= self.last_id {
             return false;
         }
-        self.last_id = item.id;
-        self.added += 1;
-        let StreamSettings { node_entries, node_bytes, .. } = settings;
-        let node_bytes = if node_bytes == 0 { NODE_BYTES_MAX } else { node_bytes };
-        let has_room = |node: &&mut StreamNode| {
-            (node_entries == 0 || node.added < node_entries) && node.bytes + headroom < node_bytes
-        };
-        match self.nodes.back_mut().filter(has_room) {
-            Some(node) => {
-                node.items += 1;
-                node.last = item.id;
-                node.added += 1;
-                node.bytes += item_bytes(&node.master, &item);
-            }
-            None => self.nodes.push_back(StreamNode {
+
+        if let Some(node) = self.nodes.back_mut()
+            && node.has_room(settings, headroom)
+        {
+            node.items += 1;
+            node.last = item.id;
+            node.added += 1;
+            node.bytes += item_bytes(&node.master, &item);
+        } else {
+            self.nodes.push_back(StreamNode {
                 master: item.clone(),
                 items: 1,
                 last: item.id,
                 added: 1,
-                bytes: crate::keys::rdb::node_bytes(&item),
-            }),
+                bytes: node_bytes(&item),
+            });
         }
+
+        self.last_id = item.id;
+        self.added += 1;
         self.items.push_back(item);
         true
     }
@@ -247,7 +264,7 @@ impl Stream {
     ) -> bool {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
-        let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
+        let is_sorted = items.is_sorted_by(|item, next| item.id < next.id);
         let last = items.last().map_or(master.id, |item| item.id);
         self.nodes.push_back(StreamNode { master, items: items.len(), last, added, bytes });
         self.items.extend(items);
@@ -282,12 +299,14 @@ impl Stream {
 
     /// Deletes an entry. Returns true if it existed.
     pub fn delete(&mut self, id: StreamId) -> bool {
-        let at = self.lower_bound(id);
-        if self.items.get(at).is_none_or(|item| item.id != id) {
+        let index = self.lower_bound(id);
+        if self.items.get(index).is_none_or(|item| item.id != id) {
             return false;
         }
-        self.items.remove(at);
+        self.items.remove(index);
         self.last_deleted = self.last_deleted.max(id);
+
+        // The entry was in the last node that starts at or before its ID.
         let node = self.nodes.partition_point(|node| node.master.id <= id).checked_sub(1);
         if let Some(node) = node {
             self.nodes[node].items -= 1;

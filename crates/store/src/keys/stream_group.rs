@@ -27,11 +27,9 @@ pub struct StreamGroup {
 // counts.
 impl PartialEq for StreamGroup {
     fn eq(&self, other: &StreamGroup) -> bool {
-        let readers = |group: &StreamGroup| {
-            let pending = group.pending.iter().map(|(id, item)| (*id, item.consumer.clone()));
-            pending.collect::<Vec<_>>()
-        };
-        self.last_id == other.last_id && readers(self) == readers(other)
+        let owners = self.pending.iter().map(|(id, item)| (id, &item.consumer));
+        let other_owners = other.pending.iter().map(|(id, item)| (id, &item.consumer));
+        self.last_id == other.last_id && owners.eq(other_owners)
     }
 }
 
@@ -53,8 +51,13 @@ pub struct PendingItem {
 
 impl PendingItem {
     pub(crate) fn new(consumer: &[u8], delivered: Millis, deliveries: u64) -> PendingItem {
-        let (consumer, deliveries) = (consumer.to_vec(), deliveries.min(DELIVERIES_MAX));
-        PendingItem { consumer, delivered, deliveries, is_released: false, sequence: 0 }
+        PendingItem {
+            consumer: consumer.to_vec(),
+            delivered,
+            deliveries: deliveries.min(DELIVERIES_MAX),
+            is_released: false,
+            sequence: 0,
+        }
     }
 
     pub(crate) fn released(deliveries: u64) -> PendingItem {
@@ -90,7 +93,8 @@ impl StreamGroup {
     /// is transferred.
     pub fn deliver(&mut self, id: StreamId, item: PendingItem) {
         self.acknowledge(id);
-        if let Some(consumer) = self.consumers.get_mut(&item.consumer).filter(|_| !item.is_released)
+        if !item.is_released
+            && let Some(consumer) = self.consumers.get_mut(&item.consumer)
         {
             consumer.pending.insert(id);
         }
@@ -102,8 +106,9 @@ impl StreamGroup {
     /// entries first, then by delivery time.
     pub(crate) fn claim_order(&self, select: &dyn Fn(&PendingItem) -> bool) -> Vec<StreamId> {
         let selected = self.pending.iter().filter(|(_, item)| select(item));
-        let mut ranked: Vec<_> =
-            selected.map(|(id, it)| (!it.is_released, it.delivered, it.sequence, *id)).collect();
+        let mut ranked: Vec<_> = selected
+            .map(|(id, item)| (!item.is_released, item.delivered, item.sequence, *id))
+            .collect();
         ranked.sort_unstable();
         ranked.into_iter().map(|(.., id)| id).collect()
     }
@@ -120,7 +125,9 @@ impl StreamGroup {
     /// Deletes a consumer and returns the number of entries it had pending.
     pub fn delete_consumer(&mut self, consumer: &[u8]) -> Option<usize> {
         let deleted = self.consumers.remove(consumer)?;
-        deleted.pending.iter().for_each(|id| drop(self.pending.remove(id)));
+        for id in &deleted.pending {
+            self.pending.remove(id);
+        }
         Some(deleted.pending.len())
     }
 }

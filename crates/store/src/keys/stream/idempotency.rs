@@ -53,7 +53,9 @@ impl IdempotencyLog {
     pub(crate) fn find(&mut self, producer: &[u8], name: &[u8], now: Millis) -> Option<StreamId> {
         let expired = self.expired(self.producers.get(producer)?, now);
         let log = self.producers.get_mut(producer)?;
-        (0..expired).for_each(|_| log.forget_oldest());
+        for _ in 0..expired {
+            log.forget_oldest();
+        }
         log.index.get(name).copied()
     }
 
@@ -72,7 +74,15 @@ impl IdempotencyLog {
 
     /// Returns the number of producers and the number of IDs that have not expired.
     pub(crate) fn tracked(&self, now: Millis) -> (usize, usize) {
-        let live = self.producers.values().map(|log| log.records.len() - self.expired(log, now));
-        live.fold((0, 0), |(producers, ids), live| (producers + usize::from(live > 0), ids + live))
+        let mut producers = 0;
+        let mut ids = 0;
+        for log in self.producers.values() {
+            let live = log.records.len() - self.expired(log, now);
+            if live > 0 {
+                producers += 1;
+                ids += live;
+            }
+        }
+        (producers, ids)
     }
 }

@@ -27,26 +27,41 @@ impl Stream {
     /// Returns the total number of entries added up to `id`, or `None` if deletions make it
     /// impossible to tell.
     pub(crate) fn entries_added_up_to(&self, id: StreamId, release: Release) -> Option<u64> {
-        let precedes_deletion = id != StreamId::default() && id < self.last_deleted;
-        let first = self.first_id();
-        if self.added == 0 || self.is_empty() && id <= self.last_id {
-            Some(self.added)
-        } else if precedes_deletion && DETECTS_EARLIER_DELETIONS.is_in(release) {
-            None
-        } else if id >= self.last_id {
-            (id == self.last_id).then_some(self.added)
-        } else {
-            let trimmed = self.added.saturating_sub(self.len() as u64);
-            (id <= first && self.last_deleted < first).then_some(trimmed + u64::from(id == first))
+        if self.added == 0 || (self.is_empty() && id <= self.last_id) {
+            return Some(self.added);
         }
+
+        let precedes_deletion = id != StreamId::default() && id < self.last_deleted;
+        if precedes_deletion && DETECTS_EARLIER_DELETIONS.is_in(release) {
+            return None;
+        }
+
+        if id == self.last_id {
+            return Some(self.added);
+        }
+        if id > self.last_id {
+            return None;
+        }
+
+        // Otherwise the count is only known up to the first entry, and only if all removed entries
+        // precede that entry.
+        let first = self.first_id();
+        if id > first || self.last_deleted >= first {
+            return None;
+        }
+        let removed = self.added.saturating_sub(self.len() as u64);
+        if id == first { Some(removed + 1) } else { Some(removed) }
     }
 
     /// Returns true if XDEL has removed an entry at or after `id`.
     fn has_tombstone_from(&self, id: StreamId, release: Release) -> bool {
-        let counts =
-            self.last_deleted >= self.first_id() || DETECTS_EARLIER_DELETIONS.is_in(release);
-        let has_deleted = !self.is_empty() && self.last_deleted > StreamId::default();
-        has_deleted && counts && self.last_deleted >= id
+        if self.is_empty() || self.last_deleted == StreamId::default() {
+            return false;
+        }
+        if self.last_deleted < self.first_id() && !DETECTS_EARLIER_DELETIONS.is_in(release) {
+            return false;
+        }
+        self.last_deleted >= id
     }
 
     /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
@@ -56,6 +71,8 @@ impl Stream {
         self.count_up_to_in(id, group, count, REFERENCE)
     }
 
+    /// Returns the group's `entries-read` value in `release` after reading `count` more entries,
+    /// ending at `id`.
     pub(crate) fn count_up_to_in(
         &self,
         id: StreamId,
@@ -63,15 +80,20 @@ impl Stream {
         count: u64,
         release: Release,
     ) -> Option<u64> {
+        // A known counter can simply advance, unless the group may have missed removed entries.
         let from = if DETECTS_EARLIER_DELETIONS.is_in(release) { group.last_id } else { id };
-        let has_skipped = group.last_id < self.first_id() && DETECTS_TRIMMING.is_in(release);
-        match group.read {
-            Some(read) if !has_skipped && !self.has_tombstone_from(from, release) => {
-                Some(read.saturating_add(count))
-            }
-            read if self.added == 0 => read,
-            _ => self.entries_added_up_to(id, release),
+        let missed_trimmed = group.last_id < self.first_id() && DETECTS_TRIMMING.is_in(release);
+        if let Some(read) = group.read
+            && !missed_trimmed
+            && !self.has_tombstone_from(from, release)
+        {
+            return Some(read.saturating_add(count));
         }
+
+        if self.added == 0 {
+            return group.read;
+        }
+        self.entries_added_up_to(id, release)
     }
 
     /// Returns the number of entries the group has not read, or `None` if that is unknown.
@@ -82,12 +104,16 @@ impl Stream {
 
     /// Returns the lag that `release` reports. It is negative if ENTRIESREAD was set too high.
     pub(crate) fn lag_in(&self, group: &StreamGroup, release: Release) -> Option<i64> {
+        if self.added == 0 {
+            return Some(0);
+        }
+
         let is_at_start = group.last_id.max(self.last_deleted) < self.first_id();
+        if (is_at_start || self.is_empty()) && UNREAD_LAG_IS_LENGTH.is_in(release) {
+            return Some(self.len() as i64);
+        }
+
         let read = match group.read {
-            _ if self.added == 0 => return Some(0),
-            _ if (is_at_start || self.is_empty()) && UNREAD_LAG_IS_LENGTH.is_in(release) => {
-                return Some(self.len() as i64);
-            }
             Some(read) if !self.has_tombstone_from(group.last_id, release) => read,
             _ => self.entries_added_up_to(group.last_id, release)?,
         };

@@ -40,52 +40,84 @@ impl Stream {
 
     /// Removes the oldest entries and returns how many were removed (`streamTrim`).
     pub(crate) fn trim_with(&mut self, request: TrimRequest) -> usize {
-        let TrimRequest { limit, only_nodes, max_removed, policy } = request;
-        let (before, mut node_at, mut at) = (self.len(), 0, 0);
-        while let Some(node) = self.nodes.get(node_at) {
-            let (count, start) = (node.items, at);
-            let is_excess = match limit {
-                StreamLimit::Length(length) => self.len() - count >= length,
-                StreamLimit::Id(id) => node.last < id,
-            };
-            let exceeds_limit = max_removed > 0 && before - self.len() + count > max_removed;
-            if exceeds_limit || only_nodes && !(is_excess && policy == ReferencePolicy::Keep) {
+        let mut removed = 0;
+        let mut node_index = 0;
+        // The index of the current node's first entry.
+        let mut node_start = 0;
+
+        while let Some(node) = self.nodes.get(node_index) {
+            let node_len = node.items;
+            if request.max_removed > 0 && removed + node_len > request.max_removed {
                 break;
             }
-            let mut left = count;
-            while let Some(id) = self.items.get(at).map(|item| item.id).filter(|_| left > 0) {
-                match limit {
-                    StreamLimit::Length(length) if self.len() <= length => break,
-                    StreamLimit::Id(first) if id >= first => break,
-                    _ if self.release(id, policy) => drop(self.items.remove(at)),
-                    _ => at += 1,
-                }
-                left -= 1;
+
+            let is_all_excess = match request.limit {
+                StreamLimit::Length(length) => self.len() - node_len >= length,
+                StreamLimit::Id(min_id) => node.last < min_id,
+            };
+            let can_drop_node = is_all_excess && request.policy == ReferencePolicy::Keep;
+            if request.only_nodes && !can_drop_node {
+                break;
             }
-            match at - start + left {
-                0 => drop(self.nodes.remove(node_at)),
-                kept => {
-                    self.nodes[node_at].items = kept;
-                    node_at += 1;
-                }
+
+            let kept = self.trim_entries(node_start, node_len, request);
+            removed += node_len - kept;
+            if kept == 0 {
+                self.nodes.remove(node_index);
+            } else {
+                self.nodes[node_index].items = kept;
+                node_index += 1;
+                node_start += kept;
             }
-            if !is_excess {
+
+            // Trimming ends with the node that contains the limit.
+            if !is_all_excess {
                 break;
             }
         }
-        before - self.len()
+        removed
+    }
+
+    /// Trims the `count` entries from index `start` on, and returns how many of them remain.
+    fn trim_entries(&mut self, start: usize, count: usize, request: TrimRequest) -> usize {
+        let mut index = start;
+        let mut kept = count;
+        for _ in 0..count {
+            let Some(id) = self.items.get(index).map(|item| item.id) else { break };
+            let is_excess = match request.limit {
+                StreamLimit::Length(length) => self.len() > length,
+                StreamLimit::Id(min_id) => id < min_id,
+            };
+            if !is_excess {
+                break;
+            }
+
+            // The policy may protect an entry that a consumer group still needs.
+            let may_delete = self.release(id, request.policy);
+            if may_delete {
+                self.items.remove(index);
+                kept -= 1;
+            } else {
+                index += 1;
+            }
+        }
+        kept
     }
 
     /// Applies `policy` to the references to an entry. Returns true if the entry may be deleted.
     pub(crate) fn release(&mut self, id: StreamId, policy: ReferencePolicy) -> bool {
-        let mut groups = self.groups.values_mut();
         match policy {
-            ReferencePolicy::Keep => {}
-            ReferencePolicy::Delete => groups.for_each(|group| _ = group.acknowledge(id)),
-            ReferencePolicy::Acknowledged => {
-                return groups.all(|group| id <= group.last_id && !group.pending.contains_key(&id));
+            ReferencePolicy::Keep => true,
+            ReferencePolicy::Delete => {
+                for group in self.groups.values_mut() {
+                    group.acknowledge(id);
+                }
+                true
             }
+            ReferencePolicy::Acknowledged => self
+                .groups
+                .values()
+                .all(|group| id <= group.last_id && !group.pending.contains_key(&id)),
         }
-        true
     }
 }
