@@ -4,6 +4,7 @@
 //! estimate takes constant time: the elements of a large collection are sampled.
 
 use crate::keys::keyspace::StoredValue;
+use crate::keys::stream::StreamEntry;
 use crate::keys::value::{Set, Value};
 
 /// The hash table entry, the object header and the string headers of a key.
@@ -29,32 +30,41 @@ pub fn allocated_bytes(key: &[u8], entry: &StoredValue) -> u64 {
 pub fn value_bytes(value: &Value) -> u64 {
     match value {
         Value::String(bytes) => bytes.len() as u64,
-        Value::List(list) => elements(list.len(), PACKED, &mut list.iter().map(|it| it.len())),
+        Value::List(list) => collection_bytes(list.len(), PACKED, &mut list.iter().map(Vec::len)),
         Value::Set(set @ Set::Integers(_)) => set.len() as u64 * PACKED,
         Value::Set(Set::Members(members)) => {
-            elements(members.len(), HASHED, &mut members.iter().map(|it| it.len()))
+            let mut lengths = members.iter().map(|member| member.len());
+            collection_bytes(members.len(), HASHED, &mut lengths)
         }
-        // A member is in both the hash table and the skip list.
         Value::SortedSet(set) => {
-            elements(set.len(), 2 * HASHED, &mut set.iter().map(|it| it.member.len()))
+            let mut lengths = set.iter().map(|scored| scored.member.len());
+            // A member is in both the hash table and the skip list.
+            collection_bytes(set.len(), 2 * HASHED, &mut lengths)
         }
         Value::Hash(hash) => {
             let mut lengths =
                 hash.fields.unordered().map(|(field, value)| field.len() + value.len());
-            elements(hash.fields.len(), HASHED, &mut lengths)
+            collection_bytes(hash.fields.len(), HASHED, &mut lengths)
         }
         Value::Stream(stream) => {
-            let mut lengths = stream.iter().map(|it| it.words.iter().map(|it| it.len() + 2).sum());
-            elements(stream.len(), 2 * PACKED, &mut lengths)
+            let mut lengths = stream.iter().map(stream_entry_bytes);
+            collection_bytes(stream.len(), 2 * PACKED, &mut lengths)
         }
     }
 }
 
+fn stream_entry_bytes(entry: &StreamEntry) -> usize {
+    const WORD_OVERHEAD: usize = 2;
+    entry.words.iter().map(|word| word.len() + WORD_OVERHEAD).sum()
+}
+
 /// Returns the size of `count` elements. `overhead` applies to those of a large collection.
-fn elements(count: usize, overhead: u64, lengths: &mut dyn Iterator<Item = usize>) -> u64 {
+fn collection_bytes(count: usize, overhead: u64, lengths: &mut dyn Iterator<Item = usize>) -> u64 {
     let sampled: u64 = lengths.take(SAMPLE).map(|length| length as u64).sum();
-    match count <= SAMPLE {
-        true => sampled + count as u64 * PACKED,
-        false => sampled * count as u64 / SAMPLE as u64 + count as u64 * overhead,
+    if count <= SAMPLE {
+        return sampled + count as u64 * PACKED;
     }
+
+    let extrapolated = sampled * count as u64 / SAMPLE as u64;
+    extrapolated + count as u64 * overhead
 }

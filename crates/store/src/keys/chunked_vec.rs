@@ -52,98 +52,120 @@ impl<T: Clone> ChunkedVec<T> {
     }
 
     /// Returns the number of elements before a chunk.
-    fn start_of(&self, chunk: usize) -> usize {
-        self.chunks[..chunk].last().map_or(0, |part| part.end)
+    fn start_of(&self, chunk_index: usize) -> usize {
+        self.chunks[..chunk_index].last().map_or(0, |previous| previous.end)
     }
 
-    /// Returns the index of the chunk that contains position `at`, and the offset within that
+    /// Returns the index of the chunk that contains element `index`, and the offset within that
     /// chunk. The position just past the end belongs to the last chunk.
-    fn find(&self, at: usize) -> (usize, usize) {
-        let number = self.chunks.partition_point(|part| part.end <= at);
-        let number = number.min(self.chunks.len().saturating_sub(1));
-        (number, at - self.start_of(number))
+    fn find(&self, index: usize) -> (usize, usize) {
+        let last_chunk = self.chunks.len().saturating_sub(1);
+        let chunk_index = self.chunks.partition_point(|chunk| chunk.end <= index).min(last_chunk);
+        (chunk_index, index - self.start_of(chunk_index))
     }
 
     /// Returns the number of leading elements that satisfy the predicate, like
     /// `slice::partition_point`.
     pub fn partition_point(&self, pred: impl Fn(&T) -> bool) -> usize {
-        let is_whole = |part: &VecChunk<T>| part.items.last().is_some_and(&pred);
-        let whole = self.chunks.partition_point(is_whole);
-        let before = self.start_of(whole);
-        before + self.chunks.get(whole).map_or(0, |part| part.items.partition_point(pred))
+        // If the last element of a chunk satisfies the predicate, the whole chunk does.
+        let chunk_index =
+            self.chunks.partition_point(|chunk| chunk.items.last().is_some_and(&pred));
+        let start = self.start_of(chunk_index);
+        match self.chunks.get(chunk_index) {
+            Some(chunk) => start + chunk.items.partition_point(pred),
+            None => start,
+        }
     }
 
     #[must_use]
-    pub fn get(&self, at: usize) -> Option<&T> {
-        let (part, at) = self.find(at);
-        self.chunks.get(part)?.items.get(at)
+    pub fn get(&self, index: usize) -> Option<&T> {
+        let (chunk_index, offset) = self.find(index);
+        self.chunks.get(chunk_index)?.items.get(offset)
     }
 
     /// Returns a mutable reference to an element. The caller must not modify the element in a way
     /// that changes its sort order.
-    pub fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        let (part, at) = self.find(at);
-        Arc::make_mut(&mut self.chunks.get_mut(part)?.items).get_mut(at)
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+        let (chunk_index, offset) = self.find(index);
+        let chunk = self.chunks.get_mut(chunk_index)?;
+        Arc::make_mut(&mut chunk.items).get_mut(offset)
     }
 
-    /// Inserts an element at index `at`.
-    pub fn insert(&mut self, at: usize, item: T) {
-        let (number, at) = self.find(at);
-        let Some(part) = self.chunks.get_mut(number) else {
-            return self.chunks.push(VecChunk { end: 1, items: Arc::new(vec![item]) });
+    /// Inserts an element at `index`.
+    pub fn insert(&mut self, index: usize, item: T) {
+        let (chunk_index, offset) = self.find(index);
+        let Some(chunk) = self.chunks.get_mut(chunk_index) else {
+            // The vector is empty.
+            self.chunks.push(VecChunk { end: 1, items: Arc::new(vec![item]) });
+            return;
         };
-        let items = Arc::make_mut(&mut part.items);
+
+        let items = Arc::make_mut(&mut chunk.items);
         reserve_one(items);
-        items.insert(at, item);
+        items.insert(offset, item);
+
         if items.len() >= CHUNK_LEN {
-            let behind = items.split_off(CHUNK_LEN / 2);
+            let upper_half = items.split_off(CHUNK_LEN / 2);
             items.shrink_to_fit();
-            let end = part.end;
-            part.end -= behind.len();
-            self.chunks.insert(number + 1, VecChunk { end, items: Arc::new(behind) });
+            let end = chunk.end;
+            chunk.end -= upper_half.len();
+            self.chunks.insert(chunk_index + 1, VecChunk { end, items: Arc::new(upper_half) });
         }
-        self.shift_ends(number, 1);
+
+        // No chunk's `end` counts the new element yet.
+        self.shift_ends(chunk_index, 1);
     }
 
-    /// Removes and returns the element at index `at`.
-    pub fn remove(&mut self, at: usize) -> Option<T> {
-        let (number, at) = self.find(at);
-        let part = self.chunks.get_mut(number).filter(|part| at < part.items.len())?;
-        let item = Arc::make_mut(&mut part.items).remove(at);
-        if part.items.is_empty() {
-            self.chunks.remove(number);
+    /// Removes and returns the element at `index`.
+    pub fn remove(&mut self, index: usize) -> Option<T> {
+        let (chunk_index, offset) = self.find(index);
+        let chunk = self.chunks.get_mut(chunk_index)?;
+        if offset >= chunk.items.len() {
+            return None;
         }
-        self.shift_ends(number, -1);
+
+        let item = Arc::make_mut(&mut chunk.items).remove(offset);
+        if chunk.items.is_empty() {
+            self.chunks.remove(chunk_index);
+        }
+        self.shift_ends(chunk_index, -1);
         Some(item)
     }
 
-    fn shift_ends(&mut self, first: usize, by: isize) {
-        self.chunks[first..]
-            .iter_mut()
-            .for_each(|part| part.end = part.end.wrapping_add_signed(by));
-        if let Some(part) = self.chunks.get(first) {
-            debug_assert_eq!(part.end, self.start_of(first) + part.items.len(), "wrong chunk end");
+    /// Adds `delta` to the `end` of every chunk from `first` on.
+    fn shift_ends(&mut self, first: usize, delta: isize) {
+        for chunk in &mut self.chunks[first..] {
+            chunk.end = chunk.end.wrapping_add_signed(delta);
+        }
+        if let Some(chunk) = self.chunks.get(first) {
+            debug_assert_eq!(
+                chunk.end,
+                self.start_of(first) + chunk.items.len(),
+                "wrong chunk end"
+            );
         }
     }
 
     /// Iterates over a range of indices, which must be in bounds.
     pub fn range(&self, indices: Range<usize>) -> impl DoubleEndedIterator<Item = &T> {
-        let ((first, start), (last, end)) = (self.find(indices.start), self.find(indices.end));
-        let parts = self.chunks.get(first..=last).unwrap_or_default();
-        parts.iter().enumerate().flat_map(move |(number, part)| {
-            let start = if number == 0 { start } else { 0 };
-            let end = if first + number == last { end } else { part.items.len() };
-            part.items[start..end.max(start)].iter()
+        let (first_chunk, start_offset) = self.find(indices.start);
+        let (last_chunk, end_offset) = self.find(indices.end);
+        let chunks = self.chunks.get(first_chunk..=last_chunk).unwrap_or_default();
+
+        chunks.iter().enumerate().flat_map(move |(nth, chunk)| {
+            let start = if nth == 0 { start_offset } else { 0 };
+            let end = if first_chunk + nth == last_chunk { end_offset } else { chunk.items.len() };
+            chunk.items[start..end.max(start)].iter()
         })
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
-        self.chunks.iter().flat_map(|part| part.items.iter())
+        self.chunks.iter().flat_map(|chunk| chunk.items.iter())
     }
 
     /// Iterates mutably over the elements. The caller must not change their sort order.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.chunks.iter_mut().flat_map(|part| Arc::make_mut(&mut part.items).iter_mut())
+        self.chunks.iter_mut().flat_map(|chunk| Arc::make_mut(&mut chunk.items).iter_mut())
     }
 }
 

@@ -33,25 +33,43 @@ impl Digest {
         self.xor(&pair.0);
     }
 
+    /// Adds a key's type, its value and the presence of a TTL. The order of the elements only
+    /// matters for lists and streams.
     fn add_entry(&mut self, entry: &StoredValue) {
         self.mix(&type_number(&entry.value).to_be_bytes());
+
         match &entry.value {
             Value::String(bytes) => self.mix(bytes),
-            Value::List(list) => list.iter().for_each(|element| self.mix(element)),
-            Value::Set(set) => set.members().iter().for_each(|member| self.xor(member)),
+            Value::List(list) => {
+                for element in list.iter() {
+                    self.mix(element);
+                }
+            }
+            Value::Set(set) => {
+                for member in set.members() {
+                    self.xor(&member);
+                }
+            }
             Value::SortedSet(set) => {
-                set.iter().for_each(|it| self.add_pair(&it.member, float::general(it.score)));
+                for scored in set.iter() {
+                    self.add_pair(&scored.member, float::general(scored.score));
+                }
             }
             Value::Hash(hash) => {
-                hash.fields.iter().for_each(|(field, value)| self.add_pair(field, value));
+                for (field, value) in hash.fields.iter() {
+                    self.add_pair(field, value);
+                }
             }
             Value::Stream(stream) => {
                 for item in stream.iter() {
                     self.mix(format!("{}.{}", item.id.ms, item.id.seq).as_bytes());
-                    item.words.iter().for_each(|word| self.mix(word));
+                    for word in &item.words {
+                        self.mix(word);
+                    }
                 }
             }
         }
+
         if entry.expires.is_some() {
             self.xor(b"!!expire!!");
         }
@@ -83,17 +101,21 @@ pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
 /// Returns the digest of the whole keyspace, or all zeros if it is empty.
 #[must_use]
 pub fn of_keys(keys: &Keyspace) -> Digest {
-    let mut all = Digest::default();
-    for (number, keys) in keys.databases().filter(|(_, keys)| !keys.is_empty()) {
-        all.mix(&number.to_be_bytes());
-        for (key, entry) in keys.iter() {
-            let mut one = Digest::default();
-            one.mix(key);
-            one.add_entry(entry);
-            all.xor(&one.0);
+    let mut digest = Digest::default();
+    for (number, database) in keys.databases() {
+        if database.is_empty() {
+            continue;
+        }
+
+        digest.mix(&number.to_be_bytes());
+        for (key, entry) in database.iter() {
+            let mut key_digest = Digest::default();
+            key_digest.mix(key);
+            key_digest.add_entry(entry);
+            digest.xor(&key_digest.0);
         }
     }
-    all
+    digest
 }
 
 impl fmt::Display for Digest {

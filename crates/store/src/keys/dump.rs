@@ -125,8 +125,9 @@ impl Dump {
     /// Returns the number of bytes and keys in a part.
     #[must_use]
     pub fn part(&self, part: usize) -> DumpOffset {
-        let (begin, end) = (self.part_begins(part), self.marks[part]);
-        DumpOffset { bytes: end.bytes - begin.bytes, keys: end.keys - begin.keys }
+        let start = self.part_begins(part);
+        let end = self.marks[part];
+        DumpOffset { bytes: end.bytes - start.bytes, keys: end.keys - start.keys }
     }
 
     #[must_use]
@@ -144,30 +145,39 @@ fn replication_bytes(keys: &Keyspace) -> u64 {
 /// Returns the size of the function libraries, plus the SELECTDB and RESIZEDB opcodes of each
 /// database that has keys.
 fn head_bytes(keys: &Keyspace) -> u64 {
-    let libraries = keys.libraries.0.values();
-    let libraries: u64 = libraries.map(|library| 1 + rdb::string_bytes(&library.code)).sum();
-    let databases = keys.databases().filter(|(_, keys)| !keys.is_empty()).map(|(number, keys)| {
-        2 + [number as usize, keys.len(), keys.expiring()]
-            .map(rdb::length_bytes)
-            .iter()
-            .sum::<u64>()
-    });
-    libraries + databases.sum::<u64>()
+    const OPCODE_BYTES: u64 = 1;
+
+    let mut bytes = 0;
+    for library in keys.libraries.0.values() {
+        bytes += OPCODE_BYTES + rdb::string_bytes(&library.code);
+    }
+    for (number, database) in keys.databases() {
+        if database.is_empty() {
+            continue;
+        }
+        let select_db = OPCODE_BYTES + rdb::length_bytes(number as usize);
+        let resize_db = OPCODE_BYTES
+            + rdb::length_bytes(database.len())
+            + rdb::length_bytes(database.expiring());
+        bytes += select_db + resize_db;
+    }
+    bytes
 }
 
 /// Splits a file into parts, assuming that strings are not compressed. `head` is the number of
 /// bytes in the file excluding the keys.
 fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
-    let mut at = DumpOffset { bytes: head, keys: 0 };
+    let mut offset = DumpOffset { bytes: head, keys: 0 };
     for (_, key, entry) in keys.entries_from(0) {
-        let bytes = at.bytes + entry_bytes(key, entry);
-        if bytes / PART_BYTES > at.bytes / PART_BYTES && at.keys > 0 {
-            marks.push(at);
+        let entry_end = offset.bytes + entry_bytes(key, entry);
+        let crosses_boundary = entry_end / PART_BYTES > offset.bytes / PART_BYTES;
+        if crosses_boundary && offset.keys > 0 {
+            marks.push(offset);
         }
-        at = DumpOffset { bytes, keys: at.keys + 1 };
+        offset = DumpOffset { bytes: entry_end, keys: offset.keys + 1 };
     }
-    marks.push(at);
+    marks.push(offset);
     marks
 }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use crate::keys::keyspace::StoredValue;
+use crate::keys::stream::Stream;
 use crate::keys::value::{Set, Value};
 use crate::resp::Reply;
 use crate::resp3;
@@ -31,7 +32,9 @@ impl MemoryTally {
 
     #[inline]
     pub fn all<'a, T: Footprint + ?Sized + 'a>(&mut self, items: impl IntoIterator<Item = &'a T>) {
-        items.into_iter().for_each(|item| item.tally(self));
+        for item in items {
+            item.tally(self);
+        }
     }
 }
 
@@ -121,27 +124,39 @@ impl Footprint for Value {
         match self {
             Value::String(bytes) => bytes.tally(tally),
             Value::List(list) => tally.all(list.iter()),
-            Value::Set(Set::Integers(integers)) => integers.iter().for_each(|_| tally.object(0)),
+            Value::Set(Set::Integers(integers)) => {
+                for _ in integers {
+                    tally.object(0);
+                }
+            }
             Value::Set(Set::Members(members)) => tally.all(members.iter()),
             Value::SortedSet(set) => tally.all(set.iter().map(|scored| &scored.member)),
             Value::Hash(hash) => {
-                tally.all(hash.fields.unordered().flat_map(|(field, value)| [field, value]));
+                for (field, value) in hash.fields.unordered() {
+                    field.tally(tally);
+                    value.tally(tally);
+                }
                 tally.all(hash.expiring_fields().map(|(field, _)| field));
             }
-            Value::Stream(stream) => {
-                tally.all(stream.iter().map(|item| &item.words));
-                tally.all(stream.nodes().map(|(node, _)| &node.master.words));
-                for (producer, log) in &stream.idempotency.producers {
-                    producer.tally(tally);
-                    tally.all(log.records.iter().flat_map(|(name, _)| [name, name]));
-                }
-                for (name, group) in &stream.groups {
-                    name.tally(tally);
-                    tally.all(group.consumers.keys());
-                    tally.all(group.pending.values().map(|item| &item.consumer));
-                }
-            }
+            Value::Stream(stream) => tally_stream(stream, tally),
         }
+    }
+}
+
+fn tally_stream(stream: &Stream, tally: &mut MemoryTally) {
+    tally.all(stream.iter().map(|item| &item.words));
+    tally.all(stream.nodes().map(|(node, _)| &node.master.words));
+
+    for (producer, log) in &stream.idempotency.producers {
+        producer.tally(tally);
+        // Each name is stored twice: in the records and in their index.
+        tally.all(log.records.iter().flat_map(|(name, _)| [name, name]));
+    }
+
+    for (name, group) in &stream.groups {
+        name.tally(tally);
+        tally.all(group.consumers.keys());
+        tally.all(group.pending.values().map(|item| &item.consumer));
     }
 }
 

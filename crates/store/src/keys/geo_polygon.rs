@@ -11,45 +11,68 @@ pub(crate) struct GeoPolygon(pub(crate) Vec<GeoPoint>);
 impl GeoPolygon {
     /// Returns the mean direction of the vertices, from which distances are measured.
     pub(crate) fn centre(&self) -> GeoPoint {
-        let (mut x, mut y, mut z) = (0.0, 0.0, 0.0_f64);
+        // Sum the vertices as unit vectors in Cartesian coordinates.
+        let mut x = 0.0_f64;
+        let mut y = 0.0_f64;
+        let mut z = 0.0_f64;
         for vertex in &self.0 {
-            let (longitude, latitude) =
-                (vertex.longitude.to_radians(), vertex.latitude.to_radians());
+            let longitude = vertex.longitude.to_radians();
+            let latitude = vertex.latitude.to_radians();
             x += latitude.cos() * longitude.cos();
             y += latitude.cos() * longitude.sin();
             z += latitude.sin();
         }
-        let degrees = |radians: f64| radians / 1.0_f64.to_radians();
+
+        let radians_per_degree = 1.0_f64.to_radians();
+        let distance_from_axis = (x * x + y * y).sqrt();
         GeoPoint {
-            longitude: degrees(y.atan2(x)),
-            latitude: degrees(z.atan2((x * x + y * y).sqrt())),
+            longitude: y.atan2(x) / radians_per_degree,
+            latitude: z.atan2(distance_from_axis) / radians_per_degree,
         }
     }
 
     /// Returns true if a ray from `point` to the east crosses an odd number of edges.
     pub(crate) fn contains(&self, point: GeoPoint) -> bool {
-        let previous = self.0.last().into_iter().chain(&self.0);
-        let crossed = self.0.iter().zip(previous).filter(|(from, to)| {
-            let (width, height) = (to.longitude - from.longitude, to.latitude - from.latitude);
-            (from.latitude > point.latitude) != (to.latitude > point.latitude)
-                && point.longitude
-                    < width * (point.latitude - from.latitude) / height + from.longitude
-        });
-        crossed.count() % 2 == 1
+        let previous_vertices = self.0.last().into_iter().chain(&self.0);
+        let mut is_inside = false;
+        for (from, to) in self.0.iter().zip(previous_vertices) {
+            let spans_latitude = (from.latitude > point.latitude) != (to.latitude > point.latitude);
+            if !spans_latitude {
+                continue;
+            }
+
+            let width = to.longitude - from.longitude;
+            let height = to.latitude - from.latitude;
+            let crossing = width * (point.latitude - from.latitude) / height + from.longitude;
+            if point.longitude < crossing {
+                is_inside = !is_inside;
+            }
+        }
+        is_inside
     }
 
     /// Returns the score ranges that cover the polygon, in the order in which they are searched.
     pub(crate) fn scores(&self) -> Vec<Range<f64>> {
-        let corner = |pick: fn(f64, f64) -> f64| GeoPoint {
-            longitude: self.0.iter().map(|it| it.longitude).reduce(pick).unwrap_or_default(),
-            latitude: self.0.iter().map(|it| it.latitude).reduce(pick).unwrap_or_default(),
-        };
-        let (centre, low, high) = (self.centre(), corner(f64::min), corner(f64::max));
-        let others = [
-            GeoPoint { latitude: high.latitude, ..low },
-            GeoPoint { latitude: low.latitude, ..high },
-        ];
-        let distances = [low, high].into_iter().chain(others).map(|it| centre.distance(it));
-        centre.scores_within((low, high), distances.fold(0.0, f64::max))
+        let south_west = self.bounding_corner(f64::min);
+        let north_east = self.bounding_corner(f64::max);
+        let north_west = GeoPoint { latitude: north_east.latitude, ..south_west };
+        let south_east = GeoPoint { latitude: south_west.latitude, ..north_east };
+
+        let centre = self.centre();
+        let mut radius = 0.0_f64;
+        for corner in [south_west, north_east, north_west, south_east] {
+            radius = radius.max(centre.distance(corner));
+        }
+        centre.scores_within((south_west, north_east), radius)
+    }
+
+    /// Returns the corner of the bounding box that has the `extreme` of both coordinates.
+    fn bounding_corner(&self, extreme: fn(f64, f64) -> f64) -> GeoPoint {
+        let longitudes = self.0.iter().map(|vertex| vertex.longitude);
+        let latitudes = self.0.iter().map(|vertex| vertex.latitude);
+        GeoPoint {
+            longitude: longitudes.reduce(extreme).unwrap_or_default(),
+            latitude: latitudes.reduce(extreme).unwrap_or_default(),
+        }
     }
 }

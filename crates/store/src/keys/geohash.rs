@@ -60,7 +60,8 @@ impl GeoPoint {
     /// Returns the haversine distance to `other` in metres.
     #[must_use]
     pub fn distance(self, other: GeoPoint) -> f64 {
-        let (latitude, other_latitude) = (self.latitude.to_radians(), other.latitude.to_radians());
+        let latitude = self.latitude.to_radians();
+        let other_latitude = other.latitude.to_radians();
         let u = ((other_latitude - latitude) / 2.0).sin();
         let v = ((other.longitude.to_radians() - self.longitude.to_radians()) / 2.0).sin();
         let a = u * u + latitude.cos() * other_latitude.cos() * v * v;
@@ -101,24 +102,26 @@ impl GeoPoint {
     /// metres from this point.
     pub(super) fn scores_within(
         self,
-        limits: (GeoPoint, GeoPoint),
+        bounds: (GeoPoint, GeoPoint),
         radius: f64,
     ) -> Vec<Range<f64>> {
+        // The precision is an estimate. Use larger cells if nine of them do not cover the box.
         let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
-        if cell.steps > 1 && !cell.neighbours_reach(limits) {
+        if cell.steps > 1 && !cell.neighbours_reach(bounds) {
             cell = GeoCell::of(self, LATITUDE, cell.steps - 1);
         }
-        let (low, high) = cell.corners();
-        let (south_west, north_east) = limits;
+
+        // A neighbour is needed on each side where the box reaches the edge of the cell.
+        let (cell_min, cell_max) = cell.corners();
+        let (box_min, box_max) = bounds;
         let is_coarse = cell.steps < 2;
-        let has = [
-            is_coarse || low.longitude >= south_west.longitude,
-            is_coarse || high.longitude <= north_east.longitude,
-            is_coarse || low.latitude >= south_west.latitude,
-            is_coarse || high.latitude <= north_east.latitude,
-        ];
-        let [west, east, south, north] = has;
-        let neighbours = [
+        let west = is_coarse || cell_min.longitude >= box_min.longitude;
+        let east = is_coarse || cell_max.longitude <= box_max.longitude;
+        let south = is_coarse || cell_min.latitude >= box_min.latitude;
+        let north = is_coarse || cell_max.latitude <= box_max.latitude;
+
+        let mut cells = Vec::new();
+        for (is_needed, columns, rows) in [
             (true, 0, 0),
             (north, 0, 1),
             (south, 0, -1),
@@ -128,9 +131,12 @@ impl GeoPoint {
             (north && west, -1, 1),
             (south && east, 1, -1),
             (south && west, -1, -1),
-        ];
-        let cells = neighbours.into_iter().filter(|(is_needed, ..)| *is_needed);
-        let mut cells: Vec<GeoCell> = cells.map(|(_, x, y)| cell.neighbour(x, y)).collect();
+        ] {
+            if is_needed {
+                cells.push(cell.neighbour(columns, rows));
+            }
+        }
+
         // At low precision, opposite neighbours wrap around to the same cell.
         cells.dedup();
         cells.into_iter().map(GeoCell::scores).collect()
@@ -138,31 +144,43 @@ impl GeoPoint {
 
     /// Returns the south-west and north-east corners of the bounding box.
     fn bounding_box(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
-        let latitude = (half_height / EARTH_RADIUS).to_degrees();
+        let latitude_delta = (half_height / EARTH_RADIUS).to_degrees();
+        let south = self.latitude - latitude_delta;
+        let north = self.latitude + latitude_delta;
+
         // Use the edge that is closer to the pole, because the same width spans more degrees of
         // longitude there.
-        let parallel = self.latitude + if self.latitude < 0.0 { -latitude } else { latitude };
-        let longitude = (half_width / EARTH_RADIUS / parallel.to_radians().cos()).to_degrees();
-        let corner = |sign: f64| GeoPoint {
-            longitude: self.longitude + sign * longitude,
-            latitude: self.latitude + sign * latitude,
-        };
-        (corner(-1.0), corner(1.0))
+        let edge = if self.latitude < 0.0 { south } else { north };
+        let longitude_delta = (half_width / EARTH_RADIUS / edge.to_radians().cos()).to_degrees();
+
+        let south_west = GeoPoint { longitude: self.longitude - longitude_delta, latitude: south };
+        let north_east = GeoPoint { longitude: self.longitude + longitude_delta, latitude: north };
+        (south_west, north_east)
     }
 }
 
 /// Estimates the precision at which a cell and its neighbours cover `radius`.
-fn steps(radius: f64, latitude: f64) -> u32 {
+fn steps(mut radius: f64, latitude: f64) -> u32 {
     if radius == 0.0 {
         return STEPS;
     }
-    let (mut steps, mut radius) = (1, radius);
+
+    let mut steps = 1;
     while radius < MERCATOR_MAX {
         radius *= 2.0;
         steps += 1;
     }
-    let near_the_pole = i32::from(latitude.abs() > 66.0) + i32::from(latitude.abs() > 80.0);
-    (steps - 2 - near_the_pole).clamp(1, STEPS as i32) as u32
+    // Leave a margin, so that the cells cover the radius in most cases.
+    steps -= 2;
+
+    // Cells get narrower towards the poles.
+    if latitude.abs() > 66.0 {
+        steps -= 1;
+    }
+    if latitude.abs() > 80.0 {
+        steps -= 1;
+    }
+    steps.clamp(1, STEPS as i32) as u32
 }
 
 /// A cell in a grid of `2^steps` columns and rows.
@@ -185,27 +203,36 @@ impl GeoCell {
 
     /// Interleaves the bits of the column and the row.
     fn bits(self) -> u64 {
-        let bit = |number: u32, at: u32| u64::from(number >> at & 1);
-        (0..=STEPS).fold(0, |bits, at| {
-            bits | bit(self.row, at) << (2 * at) | bit(self.column, at) << (2 * at + 1)
-        })
+        let mut bits = 0;
+        for step in 0..=STEPS {
+            bits |= u64::from((self.row >> step) & 1) << (2 * step);
+            bits |= u64::from((self.column >> step) & 1) << (2 * step + 1);
+        }
+        bits
     }
 
     fn of_bits(bits: u64) -> GeoCell {
-        let every_other = |bits: u64| {
-            (0..=STEPS).fold(0, |number, at| number | ((bits >> (2 * at) & 1) as u32) << at)
-        };
-        GeoCell { column: every_other(bits >> 1), row: every_other(bits), steps: STEPS }
+        let mut cell = GeoCell { column: 0, row: 0, steps: STEPS };
+        for step in 0..=STEPS {
+            let pair = (bits >> (2 * step)) as u32;
+            cell.row |= (pair & 1) << step;
+            cell.column |= ((pair >> 1) & 1) << step;
+        }
+        cell
     }
 
     /// Returns the south-west and north-east corners.
     fn corners(self) -> (GeoPoint, GeoPoint) {
+        let diagonal = GeoCell { column: self.column + 1, row: self.row + 1, ..self };
+        (self.south_west(), diagonal.south_west())
+    }
+
+    fn south_west(self) -> GeoPoint {
         let cells = f64::from(1 << self.steps);
-        let corner = |more: u32| GeoPoint {
-            longitude: -LONGITUDE + f64::from(self.column + more) / cells * (2.0 * LONGITUDE),
-            latitude: -LATITUDE + f64::from(self.row + more) / cells * (2.0 * LATITUDE),
-        };
-        (corner(0), corner(1))
+        GeoPoint {
+            longitude: -LONGITUDE + f64::from(self.column) / cells * (2.0 * LONGITUDE),
+            latitude: -LATITUDE + f64::from(self.row) / cells * (2.0 * LATITUDE),
+        }
     }
 
     fn middle(self) -> GeoPoint {

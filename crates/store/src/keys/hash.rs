@@ -64,10 +64,10 @@ impl Fields {
         self.get(field).is_some()
     }
 
-    /// Returns the field at index `at`. The order is arbitrary, but stable until the hash changes.
+    /// Returns the field at `index`. The order is arbitrary, but stable until the hash changes.
     #[must_use]
-    pub fn get_index(&self, at: usize) -> Option<(&[u8], &[u8])> {
-        self.0.entries.get_index(at).map(|(field, (_, value))| (&**field, value.as_slice()))
+    pub fn get_index(&self, index: usize) -> Option<(&[u8], &[u8])> {
+        self.0.entries.get_index(index).map(|(field, (_, value))| (&**field, value.as_slice()))
     }
 
     /// Iterates over the fields and values in insertion order.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 /// The longest name that fits into a 24-byte [`HashedName`] without an allocation.
 const INLINE_BYTES: usize = 18;
+/// The multiplier of the hash function: 2^64 divided by the golden ratio.
+const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A byte string and its [hash](hash_of).
 #[derive(Clone, PartialEq, Eq)]
@@ -18,28 +20,33 @@ pub(crate) enum HashedName {
 /// and node, so a cursor stays valid when a value is rebuilt or reloaded.
 #[inline]
 pub(crate) fn hash_of(name: &[u8]) -> u32 {
-    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-    let mix = |state: u64, word: u64| {
-        let product = (state ^ word).wrapping_mul(MULTIPLIER);
-        product ^ (product >> 32)
-    };
     let (words, tail) = name.as_chunks::<8>();
-    let words = words.iter().map(|word| u64::from_le_bytes(*word));
-    let state = words.fold(mix(0, name.len() as u64), mix);
-    let tail = tail.iter().fold(0, |word, &byte| (word << 8) | u64::from(byte));
-    (mix(state, tail).wrapping_mul(MULTIPLIER) >> 32) as u32
+    let mut state = mix(0, name.len() as u64);
+    for word in words {
+        state = mix(state, u64::from_le_bytes(*word));
+    }
+
+    let last_word = tail.iter().fold(0, |word, &byte| (word << 8) | u64::from(byte));
+    state = mix(state, last_word);
+    (state.wrapping_mul(MULTIPLIER) >> 32) as u32
+}
+
+#[inline]
+fn mix(state: u64, word: u64) -> u64 {
+    let product = (state ^ word).wrapping_mul(MULTIPLIER);
+    product ^ (product >> 32)
 }
 
 impl HashedName {
     pub(crate) fn new(name: &[u8]) -> HashedName {
-        let (hash, mut bytes) = (hash_of(name), [0; INLINE_BYTES]);
-        match bytes.get_mut(..name.len()) {
-            Some(start) => {
-                start.copy_from_slice(name);
-                HashedName::Inline { hash, len: name.len() as u8, bytes }
-            }
-            None => HashedName::Shared { hash, bytes: name.into() },
+        let hash = hash_of(name);
+        if name.len() > INLINE_BYTES {
+            return HashedName::Shared { hash, bytes: name.into() };
         }
+
+        let mut bytes = [0; INLINE_BYTES];
+        bytes[..name.len()].copy_from_slice(name);
+        HashedName::Inline { hash, len: name.len() as u8, bytes }
     }
 
     /// Returns the name in an `Arc`. A long name is shared instead of copied.

@@ -13,6 +13,10 @@ const REGISTER_BITS: u32 = 14;
 const PATTERN_BITS: usize = 50;
 const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8] = b"HYLL";
+const DENSE_ENCODING: u8 = 0;
+const SPARSE_ENCODING: u8 = 1;
+/// The six bits of a dense register.
+const REGISTER_MASK: u16 = 0x3f;
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
 /// The size above which the sparse encoding is converted to dense (`hll-sparse-max-bytes`).
 const SPARSE_BYTES: usize = 3_000;
@@ -65,25 +69,37 @@ impl HyperLogLog {
     /// Decodes a HyperLogLog from a string value.
     pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, BadHyperLogLog> {
         let (header, body) = bytes.split_at_checked(HEADER_BYTES).ok_or(BadHyperLogLog::Other)?;
-        let remembered = header[8..].try_into().map_err(|_| BadHyperLogLog::Other)?;
-        let registers = match header[4] {
-            _ if !header.starts_with(MAGIC) => return Err(BadHyperLogLog::Other),
-            0 if body.len() == DENSE_BYTES => Registers::Dense(body.to_vec()),
-            1 => Registers::Sparse(parse_runs(body).ok_or(BadHyperLogLog::Corrupted)?),
+        if !header.starts_with(MAGIC) {
+            return Err(BadHyperLogLog::Other);
+        }
+        let encoding = header[4];
+        let cache = header[8..].try_into().map_err(|_| BadHyperLogLog::Other)?;
+
+        let registers = match encoding {
+            DENSE_ENCODING if body.len() == DENSE_BYTES => Registers::Dense(body.to_vec()),
+            SPARSE_ENCODING => {
+                Registers::Sparse(parse_runs(body).ok_or(BadHyperLogLog::Corrupted)?)
+            }
             _ => return Err(BadHyperLogLog::Other),
         };
-        Ok(HyperLogLog { registers, cache: remembered })
+        Ok(HyperLogLog { registers, cache })
     }
 
     /// Encodes the HyperLogLog as a string value.
     #[must_use]
     pub fn write(&self) -> Vec<u8> {
+        let encoding = if self.is_dense() { DENSE_ENCODING } else { SPARSE_ENCODING };
         let mut out = MAGIC.to_vec();
-        out.extend([u8::from(matches!(self.registers, Registers::Sparse(_))), 0, 0, 0]);
+        out.extend([encoding, 0, 0, 0]);
         out.extend(self.cache);
+
         match &self.registers {
             Registers::Dense(bytes) => out.extend(bytes),
-            Registers::Sparse(runs) => runs.iter().for_each(|run| run.write(&mut out)),
+            Registers::Sparse(runs) => {
+                for run in runs {
+                    run.write(&mut out);
+                }
+            }
         }
         out
     }
@@ -104,26 +120,22 @@ impl HyperLogLog {
     /// Sets a register to `value` if its current value is lower. Returns true if the register
     /// changed.
     fn raise(&mut self, register: usize, value: u8) -> bool {
-        if let Registers::Sparse(runs) = &mut self.registers {
-            let Some(is_changed) = raise_in_runs(runs, register, value) else {
-                self.make_dense();
-                return self.raise(register, value);
-            };
-            return is_changed;
-        }
-        let Registers::Dense(bytes) = &mut self.registers else { return false };
-        let is_less = dense_register(bytes, register) < value;
-        if is_less {
-            let (at, shift) = (register * 6 / 8, register * 6 % 8);
-            let mut two = u16::from(bytes[at]) | u16::from(*bytes.get(at + 1).unwrap_or(&0)) << 8;
-            two = two & !(0x3f << shift) | u16::from(value) << shift;
-            let [low, high] = two.to_le_bytes();
-            bytes[at] = low;
-            if let Some(next) = bytes.get_mut(at + 1) {
-                *next = high;
+        match &mut self.registers {
+            Registers::Dense(bytes) => {
+                if dense_register(bytes, register) >= value {
+                    return false;
+                }
+                set_dense_register(bytes, register, value);
+                true
             }
+            Registers::Sparse(runs) => match raise_in_runs(runs, register, value) {
+                Some(is_changed) => is_changed,
+                None => {
+                    self.make_dense();
+                    self.raise(register, value)
+                }
+            },
         }
-        is_less
     }
 
     /// Converts to the dense encoding.
@@ -161,7 +173,10 @@ impl HyperLogLog {
     /// Returns the cached cardinality, if it is still valid.
     #[must_use]
     pub fn cached_count(&self) -> Option<u64> {
-        (self.cache[7] & CACHE_STALE == 0).then(|| u64::from_le_bytes(self.cache))
+        if self.cache[7] & CACHE_STALE != 0 {
+            return None;
+        }
+        Some(u64::from_le_bytes(self.cache))
     }
 
     /// Marks the cached cardinality as stale.
@@ -178,16 +193,23 @@ impl HyperLogLog {
     pub fn count(&self) -> u64 {
         /// The constant `1 / (2 ln 2)`.
         const ALPHA: f64 = 0.721_347_520_444_481_7;
+
         let mut histogram = [0_u32; 64];
-        self.registers().into_iter().for_each(|value| histogram[usize::from(value)] += 1);
-        let all = REGISTERS as f64;
-        let full = f64::from(histogram[PATTERN_BITS + 1]);
-        let mut sum = all * tau((all - full) / all);
+        for value in self.registers() {
+            histogram[usize::from(value)] += 1;
+        }
+        let total = REGISTERS as f64;
+        let saturated = f64::from(histogram[PATTERN_BITS + 1]);
+        let empty = f64::from(histogram[0]);
+
+        // Sum `2^-value` over the registers, with corrections for saturated and empty ones.
+        let mut sum = total * tau((total - saturated) / total);
         for value in (1..=PATTERN_BITS).rev() {
             sum = (sum + f64::from(histogram[value])) * 0.5;
         }
-        sum += all * sigma(f64::from(histogram[0]) / all);
-        (ALPHA * all * all / sum).round() as u64
+        sum += total * sigma(empty / total);
+
+        (ALPHA * total * total / sum).round() as u64
     }
 }
 
@@ -207,66 +229,111 @@ impl RegisterRun {
     }
 }
 
+/// Decodes the sparse encoding. Returns `None` unless the runs cover exactly all registers.
 fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
-    let (mut runs, mut rest) = (Vec::new(), bytes.iter().copied());
-    while let Some(first) = rest.next() {
-        runs.push(match first {
-            0..0x40 => RegisterRun { value: 0, len: usize::from(first) + 1 },
+    let mut runs = Vec::new();
+    let mut input = bytes.iter().copied();
+    while let Some(opcode) = input.next() {
+        // Lengths (`l`) and values (`v`) are stored minus one.
+        let run = match opcode {
+            // ZERO: 00llllll
+            0..0x40 => RegisterRun { value: 0, len: usize::from(opcode) + 1 },
+            // XZERO: 01llllll llllllll
             0x40..0x80 => {
-                let len = usize::from(first & 0x3f) << 8 | usize::from(rest.next()?);
-                RegisterRun { value: 0, len: len + 1 }
+                let len = u16::from_be_bytes([opcode & 0x3f, input.next()?]);
+                RegisterRun { value: 0, len: usize::from(len) + 1 }
             }
-            _ => RegisterRun { value: (first >> 2 & 0x1f) + 1, len: usize::from(first & 3) + 1 },
-        });
+            // VAL: 1vvvvvll
+            _ => {
+                RegisterRun { value: ((opcode >> 2) & 0x1f) + 1, len: usize::from(opcode & 3) + 1 }
+            }
+        };
+        runs.push(run);
     }
-    (runs.iter().map(|run| run.len).sum::<usize>() == REGISTERS).then_some(runs)
+
+    let registers: usize = runs.iter().map(|run| run.len).sum();
+    (registers == REGISTERS).then_some(runs)
 }
 
 /// Sets a register in the sparse encoding to `value` if its current value is lower. Returns whether
 /// the register changed, or `None` if the update requires the dense encoding.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
-    /// The number of runs to scan when merging adjacent equal values, as in Redis.
-    const MERGE_SCAN_LEN: usize = 5;
     if value > SPARSE_VALUE {
         return None;
     }
-    let (mut at, mut before) = (0, 0);
-    while before + runs[at].len <= register {
-        before += runs[at].len;
-        at += 1;
+
+    // Find the run that contains the register.
+    let mut index = 0;
+    let mut run_start = 0;
+    while run_start + runs[index].len <= register {
+        run_start += runs[index].len;
+        index += 1;
     }
-    let old = runs[at];
+    let old = runs[index];
     if old.value >= value {
         return Some(false);
     }
-    let in_front = RegisterRun { len: register - before, ..old };
-    let behind = RegisterRun { len: before + old.len - register - 1, ..old };
-    let cut = [in_front, RegisterRun { value, len: 1 }, behind];
-    let cut: Vec<RegisterRun> = cut.into_iter().filter(|run| run.len > 0).collect();
-    let bytes = |runs: &[RegisterRun]| runs.iter().map(|run| run.bytes()).sum::<usize>();
-    let (new_bytes, old_bytes) = (bytes(&cut), old.bytes());
-    if new_bytes > old_bytes && HEADER_BYTES + bytes(runs) + new_bytes - old_bytes > SPARSE_BYTES {
+
+    // Split that run around the register.
+    let before = RegisterRun { len: register - run_start, ..old };
+    let after = RegisterRun { len: old.len - before.len - 1, ..old };
+    let mut replacement = vec![before, RegisterRun { value, len: 1 }, after];
+    replacement.retain(|run| run.len > 0);
+
+    let growth = encoded_bytes(&replacement).saturating_sub(old.bytes());
+    if growth > 0 && HEADER_BYTES + encoded_bytes(runs) + growth > SPARSE_BYTES {
         return None;
     }
-    runs.splice(at..=at, cut);
-    let mut at = at.saturating_sub(1);
-    for _ in 0..MERGE_SCAN_LEN {
-        let [one, next] = runs.get(at..at + 2).unwrap_or_default() else { break };
-        let len = one.len + next.len;
-        if one.value > 0 && one.value == next.value && len <= SPARSE_RUN {
-            runs[at].len = len;
-            runs.remove(at + 1);
-        } else {
-            at += 1;
-        }
-    }
+
+    runs.splice(index..=index, replacement);
+    merge_runs_from(runs, index.saturating_sub(1));
     Some(true)
 }
 
+fn encoded_bytes(runs: &[RegisterRun]) -> usize {
+    runs.iter().map(|run| run.bytes()).sum()
+}
+
+/// Merges adjacent runs with the same non-zero value, among the first few from `index` on.
+fn merge_runs_from(runs: &mut Vec<RegisterRun>, mut index: usize) {
+    /// The number of runs to scan, as in Redis.
+    const MERGE_SCAN_LEN: usize = 5;
+
+    for _ in 0..MERGE_SCAN_LEN {
+        let Some([run, next]) = runs.get(index..index + 2) else { break };
+        let merged_len = run.len + next.len;
+        if run.value > 0 && run.value == next.value && merged_len <= SPARSE_RUN {
+            runs[index].len = merged_len;
+            runs.remove(index + 1);
+        } else {
+            index += 1;
+        }
+    }
+}
+
 fn dense_register(bytes: &[u8], register: usize) -> u8 {
-    let (at, shift) = (register * 6 / 8, register * 6 % 8);
-    let two = u16::from(bytes[at]) | u16::from(*bytes.get(at + 1).unwrap_or(&0)) << 8;
-    (two >> shift & 0x3f) as u8
+    let index = register * 6 / 8;
+    let shift = register * 6 % 8;
+    ((byte_pair(bytes, index) >> shift) & REGISTER_MASK) as u8
+}
+
+fn set_dense_register(bytes: &mut [u8], register: usize, value: u8) {
+    let index = register * 6 / 8;
+    let shift = register * 6 % 8;
+    let mut pair = byte_pair(bytes, index);
+    pair &= !(REGISTER_MASK << shift);
+    pair |= u16::from(value) << shift;
+
+    let [low, high] = pair.to_le_bytes();
+    bytes[index] = low;
+    if let Some(next) = bytes.get_mut(index + 1) {
+        *next = high;
+    }
+}
+
+/// Reads the two bytes that a dense register can span. A byte past the end counts as zero.
+fn byte_pair(bytes: &[u8], index: usize) -> u16 {
+    u16::from_le_bytes([bytes[index], bytes.get(index + 1).copied().unwrap_or(0)])
 }
 
 /// The correction term for registers that are zero.
@@ -274,7 +341,10 @@ fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
     }
-    let (mut factor, mut sum) = (1.0, x);
+
+    // Sum the series until its terms are too small to change the result.
+    let mut factor = 1.0;
+    let mut sum = x;
     loop {
         x *= x;
         let before = sum;
@@ -291,7 +361,10 @@ fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;
     }
-    let (mut factor, mut sum) = (1.0, 1.0 - x);
+
+    // Sum the series until its terms are too small to change the result.
+    let mut factor = 1.0;
+    let mut sum = 1.0 - x;
     loop {
         x = x.sqrt();
         let before = sum;
@@ -307,22 +380,24 @@ fn tau(mut x: f64) -> f64 {
 fn hash(bytes: &[u8]) -> u64 {
     const SEED: u64 = 0xadc8_3b19;
     const FACTOR: u64 = 0xc6a4_a793_5bd1_e995;
-    let mix = |word: u64| {
-        let word = word.wrapping_mul(FACTOR);
-        (word ^ word >> 47).wrapping_mul(FACTOR)
-    };
+    const SHIFT: u32 = 47;
+
     let mut hash = SEED ^ (bytes.len() as u64).wrapping_mul(FACTOR);
-    let (words, rest) = bytes.as_chunks::<8>();
+    let (words, tail) = bytes.as_chunks::<8>();
     for word in words {
-        hash = (hash ^ mix(u64::from_le_bytes(*word))).wrapping_mul(FACTOR);
+        let mut mixed = u64::from_le_bytes(*word).wrapping_mul(FACTOR);
+        mixed = (mixed ^ (mixed >> SHIFT)).wrapping_mul(FACTOR);
+        hash = (hash ^ mixed).wrapping_mul(FACTOR);
     }
-    if !rest.is_empty() {
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        hash = (hash ^ u64::from_le_bytes(last)).wrapping_mul(FACTOR);
+
+    if !tail.is_empty() {
+        let mut padded = [0; 8];
+        padded[..tail.len()].copy_from_slice(tail);
+        hash = (hash ^ u64::from_le_bytes(padded)).wrapping_mul(FACTOR);
     }
-    hash = (hash ^ hash >> 47).wrapping_mul(FACTOR);
-    hash ^ hash >> 47
+
+    hash = (hash ^ (hash >> SHIFT)).wrapping_mul(FACTOR);
+    hash ^ (hash >> SHIFT)
 }
 
 #[cfg(test)]

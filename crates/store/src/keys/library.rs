@@ -32,11 +32,14 @@ impl Libraries {
     /// Finds a function and its library by name, ignoring case.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<(&Library, &LibraryFunction)> {
-        let all = self
-            .0
-            .values()
-            .flat_map(|library| library.functions.iter().map(move |function| (library, function)));
-        all.into_iter().find(|(_, function)| function.name.eq_ignore_ascii_case(name))
+        for library in self.0.values() {
+            for function in &library.functions {
+                if function.name.eq_ignore_ascii_case(name) {
+                    return Some((library, function));
+                }
+            }
+        }
+        None
     }
 
     /// Returns the total number of functions.
@@ -50,14 +53,17 @@ impl Libraries {
     /// # Errors
     /// Fails with the function's name if another library already defines it.
     pub fn insert(&mut self, name: String, library: Library) -> Result<(), String> {
-        let before = self.0.remove(&name);
-        let taken = library.functions.iter().find(|function| self.find(&function.name).is_some());
-        if let Some(taken) = taken.map(|function| function.name.clone()) {
-            if let Some(before) = before {
-                self.0.insert(name, before);
+        // The functions of the replaced library must not count as conflicts.
+        let replaced = self.0.remove(&name);
+        let conflict =
+            library.functions.iter().find(|function| self.find(&function.name).is_some());
+        if let Some(function) = conflict {
+            if let Some(replaced) = replaced {
+                self.0.insert(name, replaced);
             }
-            return Err(taken);
+            return Err(function.name.clone());
         }
+
         self.0.insert(name, library);
         Ok(())
     }

@@ -38,26 +38,29 @@ impl List {
         self.chunks.is_empty()
     }
 
-    /// Returns the chunk index and the offset within it for element `at`.
-    fn locate(&self, at: usize) -> (usize, usize) {
-        match self.chunks.front().map_or(0, |first| first.len()) {
-            first if at < first => (0, at),
-            first => (1 + (at - first) / CHUNK_LEN, (at - first) % CHUNK_LEN),
+    /// Returns the chunk index and the offset within it for the element at `index`.
+    fn locate(&self, index: usize) -> (usize, usize) {
+        let first_len = self.chunks.front().map_or(0, |first| first.len());
+        if index < first_len {
+            return (0, index);
         }
+
+        let after_first = index - first_len;
+        (1 + after_first / CHUNK_LEN, after_first % CHUNK_LEN)
     }
 
-    /// Returns the element at index `at`, counting from the head.
+    /// Returns the element at `index`, counting from the head.
     #[must_use]
-    pub fn get(&self, at: usize) -> Option<&Vec<u8>> {
-        let (part, at) = self.locate(at);
-        self.chunks.get(part)?.get(at)
+    pub fn get(&self, index: usize) -> Option<&Vec<u8>> {
+        let (chunk_index, offset) = self.locate(index);
+        self.chunks.get(chunk_index)?.get(offset)
     }
 
-    /// Replaces the element at index `at`. Returns false if the index is out of range.
-    pub fn set(&mut self, at: usize, element: Vec<u8>) -> bool {
-        let (part, at) = self.locate(at);
-        let part = self.chunks.get_mut(part).map(Arc::make_mut);
-        let Some(old) = part.and_then(|part| part.get_mut(at)) else { return false };
+    /// Replaces the element at `index`. Returns false if the index is out of range.
+    pub fn set(&mut self, index: usize, element: Vec<u8>) -> bool {
+        let (chunk_index, offset) = self.locate(index);
+        let Some(chunk) = self.chunks.get_mut(chunk_index) else { return false };
+        let Some(old) = Arc::make_mut(chunk).get_mut(offset) else { return false };
         *old = element;
         true
     }
@@ -67,9 +70,9 @@ impl List {
         &self,
         indices: Range<usize>,
     ) -> impl ExactSizeIterator<Item = &Vec<u8>> + DoubleEndedIterator {
-        indices.map(|at| {
-            let (part, at) = self.locate(at);
-            &self.chunks[part][at]
+        indices.map(|index| {
+            let (chunk_index, offset) = self.locate(index);
+            &self.chunks[chunk_index][offset]
         })
     }
 
@@ -113,41 +116,60 @@ impl List {
         element
     }
 
-    /// Inserts an element before index `at`.
-    pub fn insert(&mut self, at: usize, element: Vec<u8>) {
-        self.edit_near(at..at, |moved, first| moved.insert(at - first, element));
+    /// Inserts an element before `index`.
+    pub fn insert(&mut self, index: usize, element: Vec<u8>) {
+        self.edit_near(index..index, |moved, first| moved.insert(index - first, element));
     }
 
     /// Removes the elements at `indices`, which must be sorted and in bounds.
     pub(crate) fn remove_all(&mut self, indices: &[usize]) {
-        let (Some(&low), Some(&high)) = (indices.first(), indices.last()) else { return };
-        self.edit_near(low..high + 1, |moved, first| {
-            let mut positions = first..;
-            moved
-                .retain(|_| positions.next().is_some_and(|at| indices.binary_search(&at).is_err()));
+        let Some(&lowest) = indices.first() else { return };
+        let highest = indices[indices.len() - 1];
+
+        self.edit_near(lowest..highest + 1, |elements, mut index| {
+            elements.retain(|_| {
+                let is_removed = indices.binary_search(&index).is_ok();
+                index += 1;
+                !is_removed
+            });
         });
     }
 
     /// Takes out the elements between the nearer end of the list and the far side of `indices`, and
     /// puts them back after `edit` has changed them. `edit` also gets the index of the first one.
     fn edit_near(&mut self, indices: Range<usize>, edit: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
-        let behind = self.len().saturating_sub(indices.start);
-        if indices.end < behind {
-            let mut moved = (0..indices.end).filter_map(|_| self.pop_front()).collect();
-            edit(&mut moved, 0);
-            moved.into_iter().rev().for_each(|element| self.push_front(element));
+        let count_from_head = indices.end;
+        let count_from_tail = self.len().saturating_sub(indices.start);
+        let mut elements = Vec::new();
+
+        if count_from_head < count_from_tail {
+            for _ in 0..count_from_head {
+                elements.extend(self.pop_front());
+            }
+            edit(&mut elements, 0);
+            for element in elements.into_iter().rev() {
+                self.push_front(element);
+            }
         } else {
-            let mut moved: Vec<_> = (0..behind).filter_map(|_| self.pop_back()).collect();
-            moved.reverse();
-            edit(&mut moved, indices.start);
-            moved.into_iter().for_each(|element| self.push_back(element));
+            for _ in 0..count_from_tail {
+                elements.extend(self.pop_back());
+            }
+            elements.reverse();
+            edit(&mut elements, indices.start);
+            for element in elements {
+                self.push_back(element);
+            }
         }
     }
 
     /// Removes all elements outside the range.
     pub fn trim(&mut self, indices: Range<usize>) {
-        (indices.end..self.len()).for_each(|_| drop(self.pop_back()));
-        (0..indices.start).for_each(|_| drop(self.pop_front()));
+        for _ in indices.end..self.len() {
+            self.pop_back();
+        }
+        for _ in 0..indices.start {
+            self.pop_front();
+        }
     }
 }
 
@@ -168,7 +190,9 @@ impl fmt::Debug for List {
 impl FromIterator<Vec<u8>> for List {
     fn from_iter<T: IntoIterator<Item = Vec<u8>>>(elements: T) -> List {
         let mut list = List::new();
-        elements.into_iter().for_each(|element| list.push_back(element));
+        for element in elements {
+            list.push_back(element);
+        }
         list
     }
 }

@@ -23,7 +23,8 @@ impl<'a, V> ScanPage<(&'a [u8], &'a V)> {
     /// Takes `count` entries, and any further ones with the same hash as the last, because a cursor
     /// cannot point between those. Returns them in byte order.
     pub(crate) fn take(entries: impl Iterator<Item = &'a (HashedName, V)>, count: usize) -> Self {
-        let (mut page, mut last) = (ScanPage { items: Vec::new(), next: None }, None);
+        let mut page = ScanPage { items: Vec::new(), next: None };
+        let mut last = None;
         for (name, value) in entries {
             if page.items.len() >= count && last != Some(name.hash()) {
                 page.next = Some(name.hash());
@@ -65,8 +66,8 @@ impl<V: Clone> ScanTable<V> {
     }
 
     fn find(&self, name: &[u8]) -> Option<(usize, &V)> {
-        let at = self.position(hash_of(name), name);
-        self.0.get(at).filter(|(found, _)| **found == *name).map(|(_, value)| (at, value))
+        let index = self.position(hash_of(name), name);
+        self.0.get(index).filter(|(found, _)| **found == *name).map(|(_, value)| (index, value))
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<&V> {
@@ -74,13 +75,13 @@ impl<V: Clone> ScanTable<V> {
     }
 
     pub(crate) fn get_mut(&mut self, name: &[u8]) -> Option<&mut V> {
-        let (at, _) = self.find(name)?;
-        self.0.get_mut(at).map(|(_, value)| value)
+        let (index, _) = self.find(name)?;
+        self.0.get_mut(index).map(|(_, value)| value)
     }
 
-    /// Returns the entry at index `at` of the scan order.
-    pub(crate) fn get_index(&self, at: usize) -> Option<&(HashedName, V)> {
-        self.0.get(at)
+    /// Returns the entry at `index` of the scan order.
+    pub(crate) fn get_index(&self, index: usize) -> Option<&(HashedName, V)> {
+        self.0.get(index)
     }
 
     /// Inserts an entry. The name must not already exist.
@@ -89,8 +90,8 @@ impl<V: Clone> ScanTable<V> {
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) -> Option<V> {
-        let (at, _) = self.find(name)?;
-        self.0.remove(at).map(|(_, value)| value)
+        let (index, _) = self.find(name)?;
+        self.0.remove(index).map(|(_, value)| value)
     }
 
     /// Iterates over the entries in scan order.

@@ -71,10 +71,14 @@ impl SetMembers {
 
     /// Returns the members in insertion order for a listpack, and otherwise in byte order.
     pub(crate) fn ordered(&self, as_listpack: bool) -> Vec<&[u8]> {
-        let rank = |number: u64| if as_listpack { number } else { 0 };
-        let mut members: Vec<_> = self.table.iter().map(|(it, at)| (rank(*at), &**it)).collect();
-        members.sort_unstable();
-        members.into_iter().map(|(_, member)| member).collect()
+        let mut ranked = Vec::with_capacity(self.len());
+        for (member, insertion) in self.table.iter() {
+            // Members with equal ranks are sorted by their bytes.
+            let rank = if as_listpack { *insertion } else { 0 };
+            ranked.push((rank, &**member));
+        }
+        ranked.sort_unstable();
+        ranked.into_iter().map(|(_, member)| member).collect()
     }
 
     pub(crate) fn is_listpack(&self, release: Release) -> bool {
@@ -129,6 +133,8 @@ impl Set {
         {
             return integers.insert(integer);
         }
+
+        // The member is not an integer, or the intset is full, so convert the set.
         let mut members = SetMembers::default();
         for &integer in integers.iter() {
             members.insert(&digits(integer));
@@ -141,7 +147,10 @@ impl Set {
     /// Removes a member. Returns true if it was present.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         match self {
-            Set::Integers(integers) => number::parse(member).is_some_and(|n| integers.remove(&n)),
+            Set::Integers(integers) => {
+                let Some(integer) = number::parse(member) else { return false };
+                integers.remove(&integer)
+            }
             Set::Members(members) => members.table.remove(member).is_some(),
         }
     }
@@ -166,11 +175,15 @@ impl Set {
         }
     }
 
-    /// Returns the member at index `at`. The order is arbitrary, but stable until the set changes.
-    pub(crate) fn get_index(&self, at: usize) -> Option<Cow<'_, [u8]>> {
+    /// Returns the member at `index`. The order is arbitrary, but stable until the set changes.
+    pub(crate) fn get_index(&self, index: usize) -> Option<Cow<'_, [u8]>> {
         match self {
-            Set::Integers(integers) => integers.iter().nth(at).map(|&it| Cow::Owned(digits(it))),
-            Set::Members(members) => members.table.get_index(at).map(|(it, _)| Cow::from(&**it)),
+            Set::Integers(integers) => {
+                integers.iter().nth(index).map(|&integer| Cow::Owned(digits(integer)))
+            }
+            Set::Members(members) => {
+                members.table.get_index(index).map(|(member, _)| Cow::from(&**member))
+            }
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Sorted sets, ordered by score and then by member bytes.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,9 +19,10 @@ const ZIPLIST_MEMBER_BYTES: usize = 64;
 
 /// Formats a score as the given release would.
 pub(crate) fn format_score(number: f64, release: Release) -> String {
-    match PRINTS_SHORTEST_SCORES.is_in(release) {
-        true => float::shortest(number),
-        false => float::general(number),
+    if PRINTS_SHORTEST_SCORES.is_in(release) {
+        float::shortest(number)
+    } else {
+        float::general(number)
     }
 }
 
@@ -78,22 +78,22 @@ pub enum RangeBound<T> {
 
 impl<T: PartialOrd + Copy> RangeBound<T> {
     /// Returns true if the value is below this lower bound.
-    fn starts_after(self, it: T) -> bool {
+    fn starts_after(self, value: T) -> bool {
         match self {
             RangeBound::Front => false,
             RangeBound::Back => true,
-            RangeBound::With(start) => it < start,
-            RangeBound::Without(start) => it <= start,
+            RangeBound::With(start) => value < start,
+            RangeBound::Without(start) => value <= start,
         }
     }
 
     /// Returns true if the value satisfies this upper bound.
-    fn reaches(self, it: T) -> bool {
+    fn reaches(self, value: T) -> bool {
         match self {
             RangeBound::Front => false,
             RangeBound::Back => true,
-            RangeBound::With(end) => it <= end,
-            RangeBound::Without(end) => it < end,
+            RangeBound::With(end) => value <= end,
+            RangeBound::Without(end) => value < end,
         }
     }
 }
@@ -110,8 +110,7 @@ impl SortedSet {
     }
 
     fn rank_of(&self, score: f64, member: &[u8]) -> usize {
-        let order = |other: &ScoredMember| other.sort_key().partial_cmp(&(score, member));
-        self.index.by_score.partition_point(|other| order(other) == Some(Ordering::Less))
+        self.index.by_score.partition_point(|other| other.sort_key() < (score, member))
     }
 
     #[must_use]
@@ -127,25 +126,27 @@ impl SortedSet {
 
     /// Sets a member's score, which must not be `NaN`. Returns the previous score.
     pub fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
-        let before = self.score(member);
-        let shared = match before {
-            Some(before) if before == score => return Some(score),
-            Some(before) => {
-                *self.index.by_member.get_mut(member)? = score;
-                let rank = self.rank_of(before, member);
-                self.index.by_score.remove(rank)?.member
-            }
-            None => {
-                let name = HashedName::new(member);
-                let shared = name.to_shared();
-                self.index.by_member.insert(name, score);
-                shared
-            }
+        let old_score = self.score(member);
+        if old_score == Some(score) {
+            return Some(score);
+        }
+
+        // Update the index by member. An existing member also leaves its old rank.
+        let shared_member = if let Some(old_score) = old_score {
+            *self.index.by_member.get_mut(member)? = score;
+            let old_rank = self.rank_of(old_score, member);
+            self.index.by_score.remove(old_rank)?.member
+        } else {
+            let name = HashedName::new(member);
+            let shared_member = name.to_shared();
+            self.index.by_member.insert(name, score);
+            shared_member
         };
+
         let rank = self.rank_of(score, member);
-        self.index.by_score.insert(rank, ScoredMember { score, member: shared });
+        self.index.by_score.insert(rank, ScoredMember { score, member: shared_member });
         self.is_large |= self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES;
-        before
+        old_score
     }
 
     /// Removes a member and returns its score.
@@ -156,9 +157,9 @@ impl SortedSet {
         Some(score)
     }
 
-    /// Removes the member with rank `at`.
-    pub fn remove_at(&mut self, at: usize) -> Option<ScoredMember> {
-        let removed = self.index.by_score.remove(at)?;
+    /// Removes the member at `rank`.
+    pub fn remove_at(&mut self, rank: usize) -> Option<ScoredMember> {
+        let removed = self.index.by_score.remove(rank)?;
         self.index.by_member.remove(&removed.member);
         Some(removed)
     }
@@ -167,10 +168,10 @@ impl SortedSet {
         self.index.by_member.page(cursor, count).map(|(member, score)| (member, *score))
     }
 
-    /// Returns the member with rank `at`.
+    /// Returns the member at `rank`.
     #[must_use]
-    pub fn get(&self, at: usize) -> Option<&ScoredMember> {
-        self.index.by_score.get(at)
+    pub fn get(&self, rank: usize) -> Option<&ScoredMember> {
+        self.index.by_score.get(rank)
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &ScoredMember> {
@@ -185,8 +186,8 @@ impl SortedSet {
     /// Returns the ranks of the members within a score range.
     #[must_use]
     pub fn with_scores(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
-        let start = self.index.by_score.partition_point(|it| from.starts_after(it.score));
-        let end = self.index.by_score.partition_point(|it| to.reaches(it.score));
+        let start = self.index.by_score.partition_point(|entry| from.starts_after(entry.score));
+        let end = self.index.by_score.partition_point(|entry| to.reaches(entry.score));
         start..end.max(start)
     }
 
@@ -194,8 +195,8 @@ impl SortedSet {
     /// if all scores are equal.
     #[must_use]
     pub fn between(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
-        let start = self.index.by_score.partition_point(|it| from.starts_after(&it.member));
-        let end = self.index.by_score.partition_point(|it| to.reaches(&it.member));
+        let start = self.index.by_score.partition_point(|entry| from.starts_after(&entry.member));
+        let end = self.index.by_score.partition_point(|entry| to.reaches(&entry.member));
         start..end.max(start)
     }
 

@@ -73,37 +73,40 @@ impl Value {
             Value::Set(Set::Members(_)) | Value::Hash(_) => "hashtable",
         }
     }
-}
 
-impl Value {
     /// Returns the OBJECT ENCODING name in `release`. Redis 7.0 replaced ziplists with listpacks,
     /// and 7.2 also uses listpacks for small sets and lists.
     #[must_use]
     pub fn encoding_in(&self, release: Release) -> &'static str {
-        /// The maximum size of a listpack list in bytes (`list-max-listpack-size`).
-        const SMALL_LIST: usize = 8_192;
-        /// The approximate per-element overhead of a listpack.
-        const FRAME: usize = 2;
-        let is_small = match self {
-            _ if !SMALL_COLLECTIONS_ARE_LISTPACKS.is_in(release) => false,
-            Value::Set(Set::Members(members)) => members.is_listpack(release),
-            Value::List(list) => {
-                list.len() <= SMALL_LIST
-                    && list.iter().map(|it| it.len() + FRAME).sum::<usize>() <= SMALL_LIST
+        match self {
+            // A hash keeps this encoding even after its field TTLs are removed.
+            Value::Hash(hash) if hash.has_had_deadlines() => {
+                if !hash.table && HAS_LISTPACKEX.is_in(release) {
+                    "listpackex"
+                } else {
+                    "hashtable"
+                }
             }
-            _ => false,
-        };
-        // A hash keeps this encoding even after its field TTLs are removed.
-        if let Value::Hash(hash) = self
-            && hash.has_had_deadlines()
-        {
-            let is_small = !hash.table && HAS_LISTPACKEX.is_in(release);
-            return if is_small { "listpackex" } else { "hashtable" };
-        }
-        match self.encoding() {
-            "ziplist" if LISTPACK_REPLACES_ZIPLIST.is_in(release) => "listpack",
-            _ if is_small => "listpack",
-            encoding => encoding,
+            Value::Set(Set::Members(members)) if members.is_listpack(release) => "listpack",
+            Value::List(list) if is_listpack(list, release) => "listpack",
+            _ => match self.encoding() {
+                "ziplist" if LISTPACK_REPLACES_ZIPLIST.is_in(release) => "listpack",
+                encoding => encoding,
+            },
         }
     }
+}
+
+/// Returns true if `release` stores the list as a single listpack.
+fn is_listpack(list: &List, release: Release) -> bool {
+    /// The maximum size of a listpack list in bytes (`list-max-listpack-size`).
+    const BYTES_MAX: usize = 8_192;
+    /// The approximate per-element overhead of a listpack.
+    const OVERHEAD: usize = 2;
+
+    if !SMALL_COLLECTIONS_ARE_LISTPACKS.is_in(release) || list.len() > BYTES_MAX {
+        return false;
+    }
+    let bytes: usize = list.iter().map(|element| element.len() + OVERHEAD).sum();
+    bytes <= BYTES_MAX
 }
