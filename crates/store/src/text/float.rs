@@ -14,27 +14,38 @@ pub fn parse_lax(text: &[u8]) -> Option<f64> {
 #[must_use]
 pub fn parse(text: &[u8]) -> Option<f64> {
     let number = parse_lax(text)?;
+
+    // Infinity and zero are only valid if the text spells them out.
     let mut mantissa = text.iter().take_while(|byte| !byte.eq_ignore_ascii_case(&b'e'));
-    let is_out_of_range = match number {
-        _ if number.is_infinite() => text.iter().any(u8::is_ascii_digit),
-        0.0 => mantissa.any(|digit| matches!(digit, b'1'..=b'9')),
-        _ => false,
-    };
-    (!is_out_of_range).then_some(number)
+    let overflowed = number.is_infinite() && text.iter().any(u8::is_ascii_digit);
+    let underflowed = number == 0.0 && mantissa.any(|digit| matches!(digit, b'1'..=b'9'));
+    if overflowed || underflowed {
+        return None;
+    }
+    Some(number)
 }
 
 /// Splits a hexadecimal float such as `-0x1.8p3` into its sign (true if negative), mantissa and
 /// binary exponent. The mantissa must fit into 64 bits.
 pub(crate) fn hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
     let text = std::str::from_utf8(text).ok()?;
+    let is_negative = text.starts_with('-');
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let number = unsigned.strip_prefix('0')?.strip_prefix(['x', 'X'])?;
     let (mantissa, exponent) = number.split_once(['p', 'P']).unwrap_or((number, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = Some([whole, fraction].concat()).filter(|digits| !digits.starts_with('+'))?;
-    let exponent = i32::from(exponent.parse::<i16>().ok()?)
-        - 4 * i32::from(u16::try_from(fraction.len()).ok()?);
-    Some((text.starts_with('-'), u64::from_str_radix(&digits, 16).ok()?, exponent))
+
+    let digits = [whole, fraction].concat();
+    // `from_str_radix` would accept a plus sign here.
+    if digits.starts_with('+') {
+        return None;
+    }
+    let mantissa = u64::from_str_radix(&digits, 16).ok()?;
+
+    // Each digit after the point lowers the exponent by four bits.
+    let exponent = i32::from(exponent.parse::<i16>().ok()?);
+    let fraction_digits = i32::from(u16::try_from(fraction.len()).ok()?);
+    Some((is_negative, mantissa, exponent - 4 * fraction_digits))
 }
 
 /// Parses a hexadecimal float. Overflow gives infinity.
@@ -71,21 +82,29 @@ pub fn shortest(number: f64) -> String {
     if number.abs() <= WHOLE && number.trunc() == number {
         return (number as i64).to_string();
     }
+
+    // The magnitude is `digits * 10^power`. `exponent` is for scientific notation.
     let (digits, power) = super::grisu::decimal(number);
-    let (digits, sign) = (digits.to_string(), if number < 0.0 { "-" } else { "" });
+    let digits = digits.to_string();
     let exponent = digits.len() as i32 + power - 1;
     let places = power.unsigned_abs() as usize;
+    let sign = if number < 0.0 { "-" } else { "" };
+
+    // An integer with at most seven trailing zeros is written out.
     if (0..8).contains(&power) {
         return format!("{sign}{digits}{}", "0".repeat(places));
     }
-    if power < 0 && (power > -7 || exponent.abs() < 4) {
-        let digits = format!("{digits:0>width$}", width = places + 1);
-        let (whole, fraction) = digits.split_at(digits.len() - places);
+
+    // So is a fraction with at most six decimal places, or with a small exponent.
+    if power < 0 && (places < 7 || exponent.abs() < 4) {
+        let padded = format!("{digits:0>width$}", width = places + 1);
+        let (whole, fraction) = padded.split_at(padded.len() - places);
         return format!("{sign}{whole}.{fraction}");
     }
-    let (first, rest) = digits.split_at(1);
-    let point = if rest.is_empty() { "" } else { "." };
-    format!("{sign}{first}{point}{rest}e{exponent:+}")
+
+    let (first_digit, fraction) = digits.split_at(1);
+    let point = if fraction.is_empty() { "" } else { "." };
+    format!("{sign}{first_digit}{point}{fraction}e{exponent:+}")
 }
 
 /// Splits scientific notation into the mantissa and the exponent.
@@ -96,10 +115,10 @@ fn split(scientific: &str) -> (&str, i32) {
 
 /// Strips trailing zeros, and then a trailing point, from a decimal fraction.
 pub fn without_zeros(text: &str) -> &str {
-    match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.'),
-        false => text,
+    if !text.contains('.') {
+        return text;
     }
+    text.trim_end_matches('0').trim_end_matches('.')
 }
 
 #[cfg(test)]

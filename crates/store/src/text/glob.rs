@@ -15,13 +15,18 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
             last_star = Some((pattern, text));
             continue;
         }
+
         let Some((&byte, tail)) = text.split_first() else { return pattern.is_empty() };
         if let Some(rest) = match_one(pattern, byte) {
-            (pattern, text) = (rest, tail);
+            pattern = rest;
+            text = tail;
             continue;
         }
+
+        // On a mismatch, let the last `*` consume one more byte and try again.
         let Some((after_star, [_, tail @ ..])) = last_star else { return false };
-        (pattern, text) = (after_star, tail);
+        pattern = after_star;
+        text = tail;
         last_star = Some((pattern, text));
     }
 }

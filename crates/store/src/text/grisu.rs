@@ -11,6 +11,9 @@ use num_bigint::BigUint;
 const FIRST_POWER: i32 = -348;
 const POWER_STEP: i32 = 8;
 
+/// The implicit leading bit of a double's mantissa.
+const HIDDEN_BIT: u64 = 1 << 52;
+
 /// The cached powers of ten, each as a rounded 64-bit mantissa and a binary exponent.
 static POWERS: LazyLock<Vec<(u64, i32)>> = LazyLock::new(|| {
     /// A scale that leaves more than 64 bits of the smallest power.
@@ -43,49 +46,84 @@ fn cached_power(exponent: i32) -> ((u64, i32), i32) {
 
 /// Converts the magnitude of a finite, nonzero number to `digits * 10^exponent`.
 pub(super) fn decimal(number: f64) -> (u64, i32) {
-    const HIDDEN_BIT: u64 = 1 << 52;
-    let bits = number.abs().to_bits();
-    let (mantissa, exponent) = match (bits >> 52) as i32 {
-        0 => (bits, -1_074),
-        biased => (bits & (HIDDEN_BIT - 1) | HIDDEN_BIT, biased - 1_075),
-    };
-    // The number and the midpoints to its neighbours, in quarters of the last place.
-    let below = if mantissa == HIDDEN_BIT { 1 } else { 2 };
-    let points = [4 * mantissa - below, 4 * mantissa, 4 * mantissa + 2];
-    let zeros = points[2].leading_zeros();
-    let exponent = exponent - 2 - zeros as i32;
-    let ((factor, factor_exponent), power) = cached_power(exponent);
-    let [lower, value, upper] =
-        points.map(|point| (u128::from(point << zeros) * u128::from(factor) + (1 << 63)) >> 64);
-    // Narrow the interval by the possible rounding error.
-    let (lower, upper) = (lower + 1, upper - 1);
-    let (mut width, mut excess) = (upper - lower, upper - value);
+    let (mantissa, exponent) = decompose(number);
 
-    // Take digits from the upper bound until the rest is within the interval.
-    let one = 1_u128 << -(exponent + factor_exponent + 64);
-    let (mut digits, mut rest, mut unit, mut place) = (0, upper, one * 10_u128.pow(10), 10);
+    // The number and the midpoints to its neighbours, in quarters of the last place. Below a power
+    // of two, the neighbour is half as far away.
+    let value = 4 * mantissa;
+    let lower = if mantissa == HIDDEN_BIT { value - 1 } else { value - 2 };
+    let upper = value + 2;
+    let exponent = exponent - 2;
+
+    // Normalise the three points to 64 bits, and scale them by a power of ten.
+    let shift = upper.leading_zeros();
+    let exponent = exponent - shift as i32;
+    let ((factor, factor_exponent), power) = cached_power(exponent);
+    let lower = multiply_high(lower << shift, factor);
+    let value = multiply_high(value << shift, factor);
+    let upper = multiply_high(upper << shift, factor);
+    let fraction_bits = -(exponent + factor_exponent + 64);
+
+    // Narrow the interval by the possible rounding error.
+    let (digits, place) = generate_digits(lower + 1, value, upper - 1, fraction_bits);
+    (digits, place - power)
+}
+
+/// Splits the magnitude of an IEEE 754 double into `mantissa * 2^exponent`.
+fn decompose(number: f64) -> (u64, i32) {
+    let bits = number.abs().to_bits();
+    let fraction = bits & (HIDDEN_BIT - 1);
+    match (bits >> 52) as i32 {
+        // A subnormal number has no hidden bit.
+        0 => (fraction, -1_074),
+        biased_exponent => (fraction | HIDDEN_BIT, biased_exponent - 1_075),
+    }
+}
+
+/// Returns the upper 64 bits of a product, rounded to nearest.
+fn multiply_high(left: u64, right: u64) -> u128 {
+    (u128::from(left) * u128::from(right) + (1 << 63)) >> 64
+}
+
+/// Finds a short decimal `digits * 10^place` between `lower` and `upper` that is close to `value`.
+/// All three are fixed-point numbers with `fraction_bits` bits after the point.
+fn generate_digits(lower: u128, value: u128, upper: u128, fraction_bits: i32) -> (u64, i32) {
+    // The distances from `upper` down to the lower bound, to the value and to the digits so far.
+    let mut to_lower = upper - lower;
+    let mut to_value = upper - value;
+    let mut remainder = upper;
+
+    // The integer part has at most ten digits. `unit` is the weight of the current place.
+    let mut digits = 0;
+    let mut place = 10;
+    let mut unit = (1_u128 << fraction_bits) * 10_u128.pow(10);
+
+    // Take digits from the upper bound until the result is within the interval.
     loop {
         if place > 0 {
             unit /= 10;
         } else {
-            (rest, width, excess) = (10 * rest, 10 * width, 10 * excess);
+            // After the point, dividing the unit would be inexact, so scale everything else up.
+            remainder *= 10;
+            to_lower *= 10;
+            to_value *= 10;
         }
         place -= 1;
-        digits = 10 * digits + (rest / unit) as u64;
-        rest %= unit;
-        if rest < width || rest == width && place >= 0 {
+        digits = 10 * digits + (remainder / unit) as u64;
+        remainder %= unit;
+        if remainder < to_lower || (remainder == to_lower && place >= 0) {
             break;
         }
     }
-    // Move the last digit towards the number itself.
-    while rest < excess
-        && width - rest >= unit
-        && (rest + unit < excess || excess - rest > rest + unit - excess)
+
+    // Lower the last digit while that stays within the interval and gets closer to the value.
+    while remainder + unit <= to_lower
+        && to_value.abs_diff(remainder + unit) < to_value.abs_diff(remainder)
     {
         digits -= 1;
-        rest += unit;
+        remainder += unit;
     }
-    (digits, place - power)
+    (digits, place)
 }
 
 #[cfg(test)]

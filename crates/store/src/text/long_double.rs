@@ -41,86 +41,109 @@ impl LongDouble {
     /// Parses a number. The whole input must be valid.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<LongDoubleText> {
-        let text = std::str::from_utf8(text).ok().filter(|text| text.len() < LONGEST)?;
-        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text.as_bytes())
-        {
-            let number = LongDouble::rounded(is_negative, &mantissa.into(), exponent.into());
-            return number.map(LongDoubleText::Finite);
+        if text.len() >= LONGEST {
+            return None;
         }
+        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text) {
+            let number = LongDouble::rounded(is_negative, &mantissa.into(), exponent.into())?;
+            return Some(LongDoubleText::Finite(number));
+        }
+
         // Rust's float syntax is close enough to C's to validate the input; only the range differs.
+        let text = std::str::from_utf8(text).ok()?;
         if text.parse::<f64>().ok()?.is_nan() {
             return None;
         }
+
+        // Apart from NaN, only infinity is written without digits.
         if !text.contains(|c: char| c.is_ascii_digit()) {
             return Some(LongDoubleText::Infinite);
         }
+        LongDouble::parse_decimal(text).map(LongDoubleText::Finite)
+    }
+
+    /// Converts a well-formed decimal number. Returns `None` if it is out of range.
+    fn parse_decimal(text: &str) -> Option<LongDouble> {
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let is_negative = mantissa.starts_with('-');
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits: Vec<u8> =
-            whole.bytes().chain(fraction.bytes()).filter(u8::is_ascii_digit).collect();
+        let fraction_len = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+
+        let digits: Vec<u8> = mantissa.bytes().filter(u8::is_ascii_digit).collect();
         let number = BigUint::parse_bytes(&digits, 10)?;
         if number == BigUint::ZERO {
-            return Some(LongDoubleText::Finite(LongDouble { is_negative, ..LongDouble::ZERO }));
+            return Some(LongDouble { is_negative, ..LongDouble::ZERO });
         }
-        let power = exponent.parse::<i64>().ok()?.checked_sub(fraction.len() as i64)?;
-        // Given the limit on the input length, an exponent of 20,000 or more is always out of
-        // range.
-        let scale = BigUint::from(10_u8)
-            .pow(u32::try_from(power.unsigned_abs()).ok().filter(|it| *it < 20_000)?);
-        let number = match power {
-            0.. => LongDouble::rounded(is_negative, &(number * scale), 0),
-            _ => {
-                // Shift far enough that the quotient has more bits than the mantissa.
-                let shift = (scale.bits() + MANTISSA + 2).saturating_sub(number.bits());
-                let numerator = number << shift;
-                let quotient = &numerator / &scale;
-                let is_exact = &quotient * &scale == numerator;
-                // Append a sticky bit for the discarded remainder.
-                let quotient = (quotient << 1_u8) + u8::from(!is_exact);
-                LongDouble::rounded(is_negative, &quotient, -(shift as i64) - 1)
-            }
-        };
-        number.map(LongDoubleText::Finite)
+
+        let power = exponent.parse::<i64>().ok()?.checked_sub(fraction_len as i64)?;
+        LongDouble::from_decimal(is_negative, number, power)
+    }
+
+    /// Rounds `number * 10^power`. Returns `None` if the result is out of range.
+    fn from_decimal(is_negative: bool, number: BigUint, power: i64) -> Option<LongDouble> {
+        // Given the limit on the input length, such an exponent is always out of range.
+        if power.unsigned_abs() >= 20_000 {
+            return None;
+        }
+
+        let scale = BigUint::from(10_u8).pow(power.unsigned_abs() as u32);
+        if power >= 0 {
+            return LongDouble::rounded(is_negative, &(number * scale), 0);
+        }
+
+        // Shift far enough that the quotient has more bits than the mantissa.
+        let shift = (scale.bits() + MANTISSA + 2).saturating_sub(number.bits());
+        let numerator = number << shift;
+        let quotient = &numerator / &scale;
+
+        // Append a sticky bit, so that rounding accounts for the discarded remainder.
+        let is_exact = &quotient * &scale == numerator;
+        let quotient = (quotient << 1_u8) + u8::from(!is_exact);
+        LongDouble::rounded(is_negative, &quotient, -(shift as i64) - 1)
     }
 
     /// Rounds `bits * 2^exponent` to nearest, ties to even. Returns `None` if the result is out of
     /// range.
     fn rounded(is_negative: bool, bits: &BigUint, exponent: i64) -> Option<LongDouble> {
         let surplus = bits.bits().saturating_sub(MANTISSA);
-        let mut kept = bits >> surplus;
+        let mut kept = shift_right_rounded(bits, surplus);
         let mut exponent = exponent + surplus as i64;
-        if surplus > 0 {
-            let rest = bits - (&kept << surplus);
-            let half = BigUint::from(1_u8) << (surplus - 1);
-            if rest > half || (rest == half && kept.bit(0)) {
-                kept += 1_u8;
-            }
-            if kept.bits() > MANTISSA {
-                kept >>= 1_u8;
-                exponent += 1;
-            }
+
+        // Rounding up can carry into an extra bit.
+        if kept.bits() > MANTISSA {
+            kept >>= 1_u8;
+            exponent += 1;
         }
-        let is_in_range = EXPONENTS.contains(&(exponent + kept.bits() as i64 - 1));
+
         let mantissa = kept.iter_u64_digits().next().unwrap_or(0);
-        (mantissa == 0 || is_in_range).then_some(LongDouble { is_negative, mantissa, exponent })
+        let top_bit_exponent = exponent + kept.bits() as i64 - 1;
+        if mantissa != 0 && !EXPONENTS.contains(&top_bit_exponent) {
+            return None;
+        }
+        Some(LongDouble { is_negative, mantissa, exponent })
     }
 
     /// Returns the sum, or `None` on overflow.
     #[must_use]
     pub fn plus(self, other: LongDouble) -> Option<LongDouble> {
-        if self.mantissa == 0 || other.mantissa == 0 {
-            return Some(if self.mantissa == 0 { other } else { self });
+        if self.mantissa == 0 {
+            return Some(other);
         }
+        if other.mantissa == 0 {
+            return Some(self);
+        }
+
+        // Align both magnitudes to the smaller exponent, so that the sum is exact before rounding.
         let exponent = self.exponent.min(other.exponent);
-        let bits = |it: LongDouble| BigUint::from(it.mantissa) << (it.exponent - exponent) as u64;
-        let (one, two) = (bits(self), bits(other));
-        let (is_negative, sum) = match self.is_negative == other.is_negative {
-            true => (self.is_negative, one + two),
-            false if one >= two => (self.is_negative, one - two),
-            false => (other.is_negative, two - one),
-        };
-        LongDouble::rounded(is_negative, &sum, exponent)
+        let left = BigUint::from(self.mantissa) << (self.exponent - exponent) as u64;
+        let right = BigUint::from(other.mantissa) << (other.exponent - exponent) as u64;
+
+        if self.is_negative == other.is_negative {
+            LongDouble::rounded(self.is_negative, &(left + right), exponent)
+        } else if left >= right {
+            LongDouble::rounded(self.is_negative, &(left - right), exponent)
+        } else {
+            LongDouble::rounded(other.is_negative, &(right - left), exponent)
+        }
     }
 
     pub(crate) fn negated(self) -> LongDouble {
@@ -141,25 +164,33 @@ impl LongDouble {
     #[must_use]
     pub fn print(self) -> String {
         const DECIMALS: usize = 17;
+
+        // Compute the magnitude in units of the last decimal place.
         let scaled = BigUint::from(self.mantissa) * BigUint::from(10_u8).pow(DECIMALS as u32);
-        let scaled = match u64::try_from(self.exponent) {
-            Ok(exponent) => scaled << exponent,
-            Err(_) => {
-                let shift = self.exponent.unsigned_abs();
-                let whole = &scaled >> shift;
-                let rest = scaled - (&whole << shift);
-                let half = BigUint::from(1_u8) << (shift - 1);
-                let rounds_up = rest > half || (rest == half && whole.bit(0));
-                whole + u8::from(rounds_up)
-            }
-        };
-        let digits = format!("{:0>width$}", scaled.to_string(), width = DECIMALS + 1);
+        let shift = self.exponent.unsigned_abs();
+        let units =
+            if self.exponent >= 0 { scaled << shift } else { shift_right_rounded(&scaled, shift) };
+
+        let digits = format!("{:0>width$}", units.to_string(), width = DECIMALS + 1);
         let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
-        let number = format!("{whole}.{fraction}");
-        let number = super::float::without_zeros(&number);
+        let padded = format!("{whole}.{fraction}");
+        let number = super::float::without_zeros(&padded);
         let sign = if self.is_negative && number != "0" { "-" } else { "" };
         format!("{sign}{number}")
     }
+}
+
+/// Divides by `2^shift`, rounding to nearest, ties to even.
+fn shift_right_rounded(number: &BigUint, shift: u64) -> BigUint {
+    if shift == 0 {
+        return number.clone();
+    }
+
+    let quotient = number >> shift;
+    let remainder = number - (&quotient << shift);
+    let half = BigUint::from(1_u8) << (shift - 1);
+    let rounds_up = remainder > half || (remainder == half && quotient.bit(0));
+    quotient + u8::from(rounds_up)
 }
 
 #[cfg(test)]

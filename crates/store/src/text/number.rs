@@ -4,17 +4,22 @@
 #[must_use]
 pub fn parse(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
+    let is_negative = digits.len() < text.len();
     match digits {
-        [b'0'] => return (digits.len() == text.len()).then_some(0),
+        [b'0'] if !is_negative => return Some(0),
         [b'1'..=b'9', ..] => {}
         _ => return None,
     }
+
     // Accumulate as a negative number so that `i64::MIN` does not overflow.
-    let negative = digits.iter().try_fold(0_i64, |number, digit| {
-        let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
-        number.checked_mul(10)?.checked_sub(digit)
-    })?;
-    if digits.len() < text.len() { Some(negative) } else { negative.checked_neg() }
+    let mut negated = 0_i64;
+    for digit in digits {
+        if !digit.is_ascii_digit() {
+            return None;
+        }
+        negated = negated.checked_mul(10)?.checked_sub(i64::from(digit - b'0'))?;
+    }
+    if is_negative { Some(negated) } else { negated.checked_neg() }
 }
 
 /// Appends an integer in decimal.
@@ -54,19 +59,23 @@ pub fn parse_bytes(text: &str) -> Option<i64> {
 /// overflow.
 #[must_use]
 pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
-    let number = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
-    let mut parts = number.splitn(2, |byte| *byte == b'.');
-    let (whole, fraction) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-    let digits = || whole.iter().chain(fraction);
-    if digits().next().is_none() || !digits().all(u8::is_ascii_digit) {
+    let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
+    let mut parts = unsigned.splitn(2, |byte| *byte == b'.');
+    let whole = parts.next().unwrap_or_default();
+    let fraction = parts.next().unwrap_or_default();
+    if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    let seconds = whole
-        .iter()
-        .try_fold(0_i64, |sum, digit| sum.checked_mul(10)?.checked_add(i64::from(digit - b'0')))?;
-    let thousandths = (0..3)
-        .fold(0, |sum, at| sum * 10 + fraction.get(at).map_or(0, |digit| i64::from(digit - b'0')));
-    let millis = seconds.checked_mul(1_000)?.checked_add(thousandths)?;
+    if !whole.iter().chain(fraction).all(u8::is_ascii_digit) {
+        return None;
+    }
+
+    // The seconds followed by exactly three decimals are the digits of the milliseconds.
+    let decimals = fraction.iter().chain(b"000").take(3);
+    let mut millis = 0_i64;
+    for digit in whole.iter().chain(decimals) {
+        millis = millis.checked_mul(10)?.checked_add(i64::from(digit - b'0'))?;
+    }
     Some(if text.starts_with(b"-") { -millis } else { millis })
 }
 
@@ -74,24 +83,24 @@ pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
 /// text and returns zero if there is no number.
 #[must_use]
 pub fn micros_of_seconds(text: &[u8]) -> u64 {
-    let digit = |byte: &u8| byte.is_ascii_digit().then(|| u64::from(byte - b'0'));
-    let whole_len = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let (whole, rest) = text.split_at(whole_len);
-    let seconds = whole
-        .iter()
-        .filter_map(digit)
-        .fold(0_u64, |sum, next| sum.saturating_mul(10).saturating_add(next));
-    let fraction = rest.strip_prefix(b".").unwrap_or_default();
-    let mut unit = 1_000_000;
-    let micros: u64 = fraction
-        .iter()
-        .map_while(digit)
-        .map(|next| {
-            unit /= 10;
-            next * unit
-        })
-        .sum();
-    seconds.saturating_mul(1_000_000).saturating_add(micros)
+    let whole = leading_digits(text);
+    let fraction = match &text[whole.len()..] {
+        [b'.', rest @ ..] => leading_digits(rest),
+        _ => &[],
+    };
+
+    // The seconds followed by exactly six decimals are the digits of the microseconds.
+    let decimals = fraction.iter().chain(b"000000").take(6);
+    let mut micros = 0_u64;
+    for digit in whole.iter().chain(decimals) {
+        micros = micros.saturating_mul(10).saturating_add(u64::from(digit - b'0'));
+    }
+    micros
+}
+
+fn leading_digits(text: &[u8]) -> &[u8] {
+    let count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    &text[..count]
 }
 
 #[cfg(test)]
