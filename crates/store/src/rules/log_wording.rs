@@ -61,9 +61,10 @@ impl Release {
     /// Converts a Redis 6.2.3 log message and level to the form this release uses.
     #[must_use]
     pub fn reword_log(self, level: Level, line: String) -> (Level, String) {
-        let is_notice =
-            self.logs_node_names() && NOTICES.iter().any(|begin| line.starts_with(begin));
-        (if is_notice { level.min(Level::Notice) } else { level }, reword(self, line))
+        let is_demoted =
+            self.logs_node_names() && NOTICES.iter().any(|prefix| line.starts_with(prefix));
+        let level = if is_demoted { level.min(Level::Notice) } else { level };
+        (level, reword(self, line))
     }
 }
 

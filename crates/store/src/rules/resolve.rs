@@ -1,7 +1,7 @@
 //! Maps a real Redis or Valkey release, or a version string entered by the user, to a modelled
 //! version.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 
 use thiserror::Error;
 
@@ -132,14 +132,17 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
     let (major, minor) = series(release);
     // Valkey 7.2 behaves like Redis 7.2, so match it against the modelled Redis versions.
     let candidates = models(is_valkey(release) && major > FIRST_VALKEY);
+
     let nearest = candidates.min_by_key(|(_, version)| {
-        let model = series(version.release());
-        let minor = match model.0.cmp(&major) {
-            std::cmp::Ordering::Less => u8::MAX,
-            std::cmp::Ordering::Equal => minor,
-            std::cmp::Ordering::Greater => 0,
+        let (model_major, model_minor) = series(version.release());
+        // The closest model is the last of an older major version, or the first of a newer one.
+        let ideal_minor = match model_major.cmp(&major) {
+            Ordering::Less => u8::MAX,
+            Ordering::Equal => minor,
+            Ordering::Greater => 0,
         };
-        (model.0.abs_diff(major), model.1.abs_diff(minor), Reverse(model))
+        let newest_first = Reverse((model_major, model_minor));
+        (model_major.abs_diff(major), model_minor.abs_diff(ideal_minor), newest_first)
     });
     nearest.unwrap_or(Version::ALL[0])
 }
@@ -147,9 +150,11 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
 /// Finds a modelled version with the same cluster rules as `release`. Returns `None` for releases
 /// newer than all modelled versions, since their rules are unknown.
 fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
-    let has_same_rules = |(_, model): &(&str, Version)| model.has_rules_of(release);
+    if is_newer_than_models(release) {
+        return None;
+    }
     let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
-    candidates.find(has_same_rules).filter(|_| !is_newer_than_models(release))
+    candidates.find(|(_, model)| model.has_rules_of(release))
 }
 
 struct ParsedRelease {
@@ -158,45 +163,93 @@ struct ParsedRelease {
     has_patch: bool,
 }
 
+/// The components of a version string.
+struct VersionParts<'a> {
+    /// The product name, which may be empty.
+    product: &'a str,
+    major: u8,
+    minor: Option<u8>,
+    patch: Option<u8>,
+}
+
+/// Parses a version string, and fills in the product and the numbers that it omits.
 fn parse(text: &str) -> Result<ParsedRelease, UnknownVersion> {
-    let unknown = || UnknownVersion::NoSuchRelease(text.to_owned());
     let lowercase = text.trim().to_ascii_lowercase();
-    let digits = lowercase.find(|c: char| c.is_ascii_digit()).ok_or_else(unknown)?;
-    let (product, number) = lowercase.split_at(digits);
-    let product = product.strip_suffix('v').unwrap_or(product);
-    // Ignore build suffixes, as in `7.2.4-alpine` or `8.0-rc1`.
-    let number = number.split_once('-').map_or(number, |(number, _)| number);
-    let number = number.strip_suffix(".x").unwrap_or(number);
-    let parts: Result<Vec<u8>, _> = number.split('.').map(str::parse).collect();
-    let (major, minor, patch) = match parts.map_err(|_| unknown())?[..] {
-        [major] => (major, None, None),
-        [major, minor] => (major, Some(minor), None),
-        [major, minor, patch] => (major, Some(minor), Some(patch)),
-        _ => return Err(unknown()),
+    let Some(VersionParts { product, major, minor, patch }) = split_version(&lowercase) else {
+        return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
     };
-    let of_major =
-        |valkey| models(valkey).map(|(_, it)| series(it.release())).filter(|it| it.0 == major);
-    let is_modelled = |valkey| of_major(valkey).any(|it| minor.is_none_or(|minor| minor == it.1));
-    let newest_major = |valkey| series(newest_of(valkey).1.release()).0;
-    let valkey = match product.trim_end_matches(['-', '_', ':', ' ']) {
+    let valkey = match product {
         "redis" => false,
         "valkey" => true,
-        // Versions 8.1 and 9.x only exist in Valkey.
-        "" => !is_modelled(false) && (is_modelled(true) || major > newest_major(false)),
-        _ => return Err(unknown()),
+        "" => implies_valkey(major, minor),
+        _ => return Err(UnknownVersion::NoSuchRelease(text.to_owned())),
     };
     if !valkey && (1..FIRST_REDIS).contains(&major) {
         return Err(UnknownVersion::BeforeCluster(text.to_owned()));
     }
-    let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
-    let minor = minor.or_else(|| of_major(valkey).next_back().map(|it| it.1)).unwrap_or(0);
+
+    // A bare major version means its newest modelled series.
+    let minor = minor.or_else(|| modelled_minors(valkey, major).last()).unwrap_or(0);
+
     // Also accept the next major version, which may have been released since this binary was built.
-    if !(first_major..=newest_major(valkey) + 1).contains(&major) || minor > MINOR_MAX {
-        return Err(unknown());
+    let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
+    let last_major = newest_major(valkey) + 1;
+    if !(first_major..=last_major).contains(&major) || minor > MINOR_MAX {
+        return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
     }
-    let product = if valkey { Valkey } else { Redis };
-    let release = product(major, minor, patch.unwrap_or(0));
-    Ok(ParsedRelease { release, has_patch: patch.is_some() })
+
+    let has_patch = patch.is_some();
+    let patch = patch.unwrap_or(0);
+    let release = if valkey { Valkey(major, minor, patch) } else { Redis(major, minor, patch) };
+    Ok(ParsedRelease { release, has_patch })
+}
+
+/// Splits a lowercase version string such as `redis-v7.2.4` or `7.x`.
+fn split_version(text: &str) -> Option<VersionParts<'_>> {
+    let first_digit = text.find(|c: char| c.is_ascii_digit())?;
+    let (prefix, number) = text.split_at(first_digit);
+    let product = prefix.strip_suffix('v').unwrap_or(prefix).trim_end_matches(['-', '_', ':', ' ']);
+
+    // Ignore build suffixes, as in `7.2.4-alpine` or `8.0-rc1`.
+    let number = number.split_once('-').map_or(number, |(number, _)| number);
+    let number = number.strip_suffix(".x").unwrap_or(number);
+
+    let parts: Vec<u8> = number.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
+    if parts.len() > 3 {
+        return None;
+    }
+    Some(VersionParts {
+        product,
+        major: *parts.first()?,
+        minor: parts.get(1).copied(),
+        patch: parts.get(2).copied(),
+    })
+}
+
+/// Returns true for a version number that only exists in Valkey, such as 8.1 or 9.x.
+fn implies_valkey(major: u8, minor: Option<u8>) -> bool {
+    let is_redis_model = is_modelled(false, major, minor);
+    let is_valkey_model = is_modelled(true, major, minor);
+    let is_newer_than_redis = major > newest_major(false);
+    !is_redis_model && (is_valkey_model || is_newer_than_redis)
+}
+
+fn is_modelled(valkey: bool, major: u8, minor: Option<u8>) -> bool {
+    modelled_minors(valkey, major).any(|modelled| minor.is_none_or(|minor| minor == modelled))
+}
+
+/// Returns the modelled minor versions of a major version, oldest first.
+fn modelled_minors(valkey: bool, major: u8) -> impl Iterator<Item = u8> {
+    models(valkey)
+        .map(|(_, model)| series(model.release()))
+        .filter(move |&(model_major, _)| model_major == major)
+        .map(|(_, minor)| minor)
+}
+
+fn newest_major(valkey: bool) -> u8 {
+    let (_, newest) = newest_of(valkey);
+    let (major, _) = series(newest.release());
+    major
 }
 
 /// Names the rules that `model` has but that an earlier patch release of its series lacks.
@@ -213,28 +266,34 @@ fn later_fixes_warning(release: Release, model: Version) -> Option<String> {
     Some(format!(". To remove fixes that {release} lacks, set `rules = [{}]`", changes.join(", ")))
 }
 
+/// Explains that the user's `text`, which denotes `release`, runs as the model `name`.
 fn note(text: &str, release: Release, name: &str, version: Version) -> String {
     let model = format!("`{name}` ({})", version.title());
     let (major, minor) = series(release);
     if (major, minor) == series(version.release()) {
         return format!("version `{text}` runs as {model}");
     }
-    let using = format!("version `{text}` is not modelled; using the nearest model, {model}");
-    if major < series(Version::ALL[0].1.release()).0 {
+
+    let note = format!("version `{text}` is not modelled; using the nearest model, {model}");
+    let (_, oldest_model) = Version::ALL[0];
+    let (oldest_major, _) = series(oldest_model.release());
+    if major < oldest_major {
         return format!(
-            "{using}. Redis {major} is much older than every model, so replication, commands and logs will differ \
-             from the real server"
+            "{note}. Redis {major} is much older than every model, so replication, commands and \
+             logs will differ from the real server"
         );
     }
-    match with_same_rules(release) {
-        Some((other, _)) if other != name => {
-            format!(
-                "{using}. For the cluster protocol of {major}.{minor}, `{other}` is the closer model"
-            )
-        }
-        _ if is_newer_than_models(release) => format!("{using}. Later changes are not simulated"),
-        _ => using,
+    if is_newer_than_models(release) {
+        return format!("{note}. Later changes are not simulated");
     }
+    if let Some((closer, _)) = with_same_rules(release)
+        && closer != name
+    {
+        return format!(
+            "{note}. For the cluster protocol of {major}.{minor}, `{closer}` is the closer model"
+        );
+    }
+    note
 }
 
 #[cfg(test)]

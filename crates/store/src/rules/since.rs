@@ -95,7 +95,9 @@ impl<T: Copy> ByRelease<T> {
     /// Returns the value that applies to `release`.
     #[must_use]
     pub fn get(&self, release: Release) -> T {
-        self.1.iter().rfind(|(since, _)| since.is_in(release)).map_or(self.0, |&(_, value)| value)
+        let ByRelease(baseline, changes) = *self;
+        let latest_change = changes.iter().rfind(|(since, _)| since.is_in(release));
+        latest_change.map_or(baseline, |&(_, value)| value)
     }
 }
 

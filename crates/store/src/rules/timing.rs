@@ -91,19 +91,20 @@ impl Timing {
     /// this version has no such limit (§8.4.5).
     #[must_use]
     pub const fn vote_spacing(self) -> Option<Millis> {
-        match self.version.has(Rule::VotesAreNotSpaced) {
-            true => None,
-            false => Some(self.node_timeout.times(2)),
+        if self.version.has(Rule::VotesAreNotSpaced) {
+            return None;
         }
+        Some(self.node_timeout.times(2))
     }
 
     /// Returns the fixed delay before an election, which gives the FAIL message time to propagate
     /// (§8.2.4).
     #[must_use]
     pub fn election_delay(self) -> Millis {
-        match self.version.has(Rule::DelaysAreShort) {
-            true => Millis(self.node_timeout.0 / 30).clamp(Millis(1), Millis(500)),
-            false => Millis(500),
+        if self.version.has(Rule::DelaysAreShort) {
+            Millis(self.node_timeout.0 / 30).clamp(Millis(1), Millis(500))
+        } else {
+            Millis(500)
         }
     }
 

@@ -527,12 +527,12 @@ impl Version {
 
     const fn new(release: Release) -> Version {
         let mut version = Version { release, rules: 0 };
-        let mut at = 0;
-        while at < Rule::ALL.len() {
-            if Rule::ALL[at].is_in(release) {
-                version = version.with(Rule::ALL[at]);
+        let mut index = 0;
+        while index < Rule::ALL.len() {
+            if Rule::ALL[index].is_in(release) {
+                version = version.with(Rule::ALL[index]);
             }
-            at += 1;
+            index += 1;
         }
         version
     }
@@ -575,8 +575,15 @@ impl Version {
     /// Returns a pair of enabled rules that are mutually exclusive, if there is one.
     #[must_use]
     pub fn contradiction(self) -> Option<(Rule, Rule)> {
-        let mut pairs = Rule::ALL.iter().filter_map(|&one| Some((one, one.conflicting_rule()?)));
-        pairs.find(|&(one, other)| self.has(one) && self.has(other))
+        for &rule in Rule::ALL {
+            if let Some(conflicting) = rule.conflicting_rule()
+                && self.has(rule)
+                && self.has(conflicting)
+            {
+                return Some((rule, conflicting));
+            }
+        }
+        None
     }
 
     /// Returns true if any enabled rule requires nodes to track shard IDs.
@@ -602,9 +609,11 @@ impl Version {
     /// Returns the rules that differ from the base release. Each rule is paired with `true` if it
     /// was added, or `false` if it was removed.
     pub fn changes(self) -> impl Iterator<Item = (Rule, bool)> {
-        let usual = Version::new(self.release);
-        let differs = move |rule: &Rule| self.has(*rule) != usual.has(*rule);
-        Rule::ALL.iter().copied().filter(differs).map(move |rule| (rule, self.has(rule)))
+        let base = Version::new(self.release);
+        Rule::ALL
+            .iter()
+            .map(move |&rule| (rule, self.has(rule)))
+            .filter(move |&(rule, is_enabled)| is_enabled != base.has(rule))
     }
 }
 
