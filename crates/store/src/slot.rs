@@ -57,7 +57,8 @@ impl Slot {
 /// the last slot.
 pub fn split_evenly(masters: usize) -> impl Iterator<Item = RangeInclusive<i32>> {
     let step = f32::from(SLOTS) / masters as f32;
-    let (mut cursor, mut first) = (0.0_f32, 0);
+    let mut cursor = 0.0_f32;
+    let mut first = 0;
     (1..=masters).map(move |nth| {
         let rounded = f64::from(cursor + step - 1.0).round() as i32;
         let last = if nth == masters { i32::from(SLOTS) - 1 } else { rounded }.max(first);
@@ -110,11 +111,12 @@ impl SlotSet {
 
     /// Adds the slots in `first..=last`.
     pub fn insert_run(&mut self, first: Slot, last: Slot) {
-        let (low, high) = (first.index() / 64, last.index() / 64);
-        for at in low..=high {
-            let from = if at == low { first.index() % 64 } else { 0 };
-            let to = if at == high { last.index() % 64 } else { 63 };
-            self.words[at] |= u64::MAX >> (63 - to) & u64::MAX << from;
+        let first_word = first.index() / 64;
+        let last_word = last.index() / 64;
+        for index in first_word..=last_word {
+            let low_bit = if index == first_word { first.index() % 64 } else { 0 };
+            let high_bit = if index == last_word { last.index() % 64 } else { 63 };
+            self.words[index] |= (u64::MAX >> (63 - high_bit)) & (u64::MAX << low_bit);
         }
     }
 
@@ -143,6 +145,7 @@ impl SlotSet {
             let mut rest = word;
             std::iter::from_fn(move || {
                 let bit = rest.trailing_zeros();
+                // Clear the lowest set bit, or stop if there is none.
                 rest = rest.checked_sub(1)? & rest;
                 Some(Slot((index as u16) * 64 + bit as u16))
             })
@@ -170,46 +173,56 @@ impl SlotSet {
         self.first_from(first.index()).is_some_and(|slot| slot <= last)
     }
 
-    /// Returns the first slot at or after `from` whose bit differs from `pattern`.
+    /// Returns the first slot at or after `from` whose bit differs from `pattern`. A pattern of
+    /// zeros finds the next slot in the set, and a pattern of ones finds the next gap.
     fn next_boundary(&self, from: u16, pattern: u64) -> Option<u16> {
-        let (first, mut ahead) = self.words.get(usize::from(from) / 64..)?.split_first()?;
-        let mut differing = (first ^ pattern) & u64::MAX << (from % 64);
+        // In the first word, ignore the bits before `from`.
+        let (first, mut unread) = self.words.get(usize::from(from) / 64..)?.split_first()?;
+        let mut differing = (first ^ pattern) & (u64::MAX << (from % 64));
+
         if differing == 0 {
-            // Most ranges are long, so skip 16 words at a time. An array comparison would call
-            // `memcmp`, which is slower at this size.
-            while let Some((some, rest)) = ahead.split_first_chunk::<16>()
-                && some.iter().fold(0, |differing, word| differing | word ^ pattern) == 0
+            // Most ranges are long, so skip 16 words at a time.
+            while let Some((block, rest)) = unread.split_first_chunk::<16>()
+                && all_equal(block, pattern)
             {
-                ahead = rest;
+                unread = rest;
             }
-            let mut words = ahead.iter();
-            differing = words.find(|&&word| word != pattern)? ^ pattern;
-            ahead = words.as_slice();
+
+            let mut words = unread.iter();
+            let word = words.find(|&&word| word != pattern)?;
+            differing = word ^ pattern;
+            unread = words.as_slice();
         }
-        let at = self.words.len() - ahead.len() - 1;
-        Some((at * 64) as u16 + differing.trailing_zeros() as u16)
+
+        // `differing` belongs to the word just before the unread ones.
+        let word_index = self.words.len() - unread.len() - 1;
+        Some((word_index * 64) as u16 + differing.trailing_zeros() as u16)
     }
 
     /// Adds all slots in `other`.
     pub fn union_with(&mut self, other: &SlotSet) {
-        self.words.iter_mut().zip(&other.words).for_each(|(word, other_word)| *word |= other_word);
+        for (word, other_word) in self.words.iter_mut().zip(&other.words) {
+            *word |= other_word;
+        }
     }
 
     /// Removes all slots in `other`.
     pub fn subtract(&mut self, other: &SlotSet) {
-        self.words.iter_mut().zip(&other.words).for_each(|(word, other_word)| *word &= !other_word);
+        for (word, other_word) in self.words.iter_mut().zip(&other.words) {
+            *word &= !other_word;
+        }
     }
 
     /// Returns the slots that are in `self` but not in `other`.
     #[must_use]
     pub fn without(&self, other: &SlotSet) -> SlotSet {
-        SlotSet { words: std::array::from_fn(|at| self.words[at] & !other.words[at]) }
+        SlotSet { words: std::array::from_fn(|index| self.words[index] & !other.words[index]) }
     }
 
     /// Returns the slots that are in both sets.
     #[must_use]
     pub fn intersection(&self, other: &SlotSet) -> SlotSet {
-        SlotSet { words: std::array::from_fn(|at| self.words[at] & other.words[at]) }
+        SlotSet { words: std::array::from_fn(|index| self.words[index] & other.words[index]) }
     }
 
     /// Returns the 2048-byte slot bitmap used in bus headers (§4.2).
@@ -228,6 +241,13 @@ impl SlotSet {
         }
         set
     }
+}
+
+/// Returns true if every word equals `pattern`. An array comparison would call `memcmp`, which is
+/// slower at this size.
+#[inline]
+fn all_equal(words: &[u64; 16], pattern: u64) -> bool {
+    words.iter().fold(0, |differing, word| differing | (word ^ pattern)) == 0
 }
 
 impl FromIterator<Slot> for SlotSet {

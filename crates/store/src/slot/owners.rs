@@ -70,6 +70,7 @@ impl<T: Copy + Eq> Owners<T> {
     /// Assigns the slots in `first..=last` to an owner, or unassigns them if `to` is `None`.
     pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
         debug_assert!(first.0 <= last.0, "the slot range is reversed");
+
         // Most maps are built in ascending order.
         if self.runs.last().is_none_or(|run| run.last < first) {
             if let Some(owner) = to {
@@ -78,35 +79,31 @@ impl<T: Copy + Eq> Owners<T> {
             return;
         }
 
-        let from = self.runs.partition_point(|run| run.last < first).saturating_sub(1);
-        let until = self.runs.partition_point(|run| run.first <= last) + 1;
-        let touched = from..until.min(self.runs.len());
-        let mut pieces: SmallVec<[OwnedRun<T>; 5]> = SmallVec::new();
-        let mut add = |run: OwnedRun<T>| match pieces.last_mut() {
-            Some(before) if before.owner == run.owner && follows(before, &run) => {
-                before.last = run.last;
-            }
-            _ => pieces.push(run),
-        };
-        let old = &self.runs[touched.clone()];
-        for run in old.iter().filter(|run| run.first < first) {
-            add(OwnedRun { last: run.last.min(slot(first.index() - 1)), ..*run });
+        // Find the overlapping runs, plus a neighbour on each side that may have to be merged.
+        let start = self.runs.partition_point(|run| run.last < first).saturating_sub(1);
+        let end = (self.runs.partition_point(|run| run.first <= last) + 1).min(self.runs.len());
+        let affected = &self.runs[start..end];
+
+        // Replace them with their parts before the range, the range itself and their parts after.
+        let mut replacement = SmallVec::new();
+        for run in affected.iter().filter(|run| run.first < first) {
+            let before = OwnedRun { last: run.last.min(slot(first.index() - 1)), ..*run };
+            push_merged(&mut replacement, before);
         }
         if let Some(owner) = to {
-            add(OwnedRun { first, last, owner });
+            push_merged(&mut replacement, OwnedRun { first, last, owner });
         }
-        for run in old.iter().filter(|run| run.last > last) {
-            add(OwnedRun { first: run.first.max(slot(last.index() + 1)), ..*run });
+        for run in affected.iter().filter(|run| run.last > last) {
+            let after = OwnedRun { first: run.first.max(slot(last.index() + 1)), ..*run };
+            push_merged(&mut replacement, after);
         }
-        self.runs.splice(touched, pieces);
+        self.runs.splice(start..end, replacement);
     }
 
     /// Adds a range that comes after all others.
     fn append(&mut self, run: OwnedRun<T>) {
         match self.runs.last_mut() {
-            Some(before) if before.owner == run.owner && follows(before, &run) => {
-                before.last = run.last;
-            }
+            Some(previous) if can_merge(previous, &run) => previous.last = run.last,
             _ => self.runs.push(run),
         }
     }
@@ -115,37 +112,49 @@ impl<T: Copy + Eq> Owners<T> {
     /// owners.
     #[must_use]
     pub fn changes(&self, to: &Owners<T>) -> Vec<OwnedRun<(Option<T>, Option<T>)>> {
-        let mut changes: Vec<OwnedRun<(Option<T>, Option<T>)>> = Vec::new();
-        let (mut old, mut new) = (self.runs(), to.runs());
-        let mut at = 0;
-        while at < usize::from(SLOTS) {
-            let ((from, until), (to, new_until)) =
-                (first_run(&mut old, at), first_run(&mut new, at));
-            let end = until.min(new_until);
-            if from != to {
-                let owner = (from, to);
-                changes.push(OwnedRun { first: slot(at), last: slot(end - 1), owner });
+        let mut changes = Vec::new();
+        let mut old_runs = self.runs();
+        let mut new_runs = to.runs();
+
+        // Each step covers the slots up to the next boundary in either map.
+        let mut start = 0;
+        while start < usize::from(SLOTS) {
+            let (old_owner, old_end) = advance_to(&mut old_runs, start);
+            let (new_owner, new_end) = advance_to(&mut new_runs, start);
+            let end = old_end.min(new_end);
+            if old_owner != new_owner {
+                let owner = (old_owner, new_owner);
+                changes.push(OwnedRun { first: slot(start), last: slot(end - 1), owner });
             }
-            at = end;
+            start = end;
         }
         changes
     }
 }
 
-fn follows<T>(before: &OwnedRun<T>, run: &OwnedRun<T>) -> bool {
-    before.last.index() + 1 == run.first.index()
+/// Appends `run`, or extends the last run if the two can be merged.
+#[inline]
+fn push_merged<T: Eq>(runs: &mut SmallVec<[OwnedRun<T>; 5]>, run: OwnedRun<T>) {
+    match runs.last_mut() {
+        Some(previous) if can_merge(previous, &run) => previous.last = run.last,
+        _ => runs.push(run),
+    }
 }
 
-/// Returns the owner of slot `at` and the exclusive end of its range. Advances `runs` past any
+fn can_merge<T: Eq>(previous: &OwnedRun<T>, next: &OwnedRun<T>) -> bool {
+    previous.owner == next.owner && previous.last.index() + 1 == next.first.index()
+}
+
+/// Returns the owner of slot `index` and the exclusive end of its range. Advances `runs` past any
 /// earlier ranges.
-fn first_run<T: Copy>(runs: &mut &[OwnedRun<T>], at: usize) -> (Option<T>, usize) {
+fn advance_to<T: Copy>(runs: &mut &[OwnedRun<T>], index: usize) -> (Option<T>, usize) {
     while let [run, rest @ ..] = *runs
-        && run.last.index() < at
+        && run.last.index() < index
     {
         *runs = rest;
     }
     match runs.first() {
-        Some(run) if run.first.index() <= at => (Some(run.owner), run.last.index() + 1),
+        Some(run) if run.first.index() <= index => (Some(run.owner), run.last.index() + 1),
         Some(run) => (None, run.first.index()),
         None => (None, usize::from(SLOTS)),
     }
@@ -197,7 +206,8 @@ mod tests {
             }
             for pair in owners.runs().windows(2) {
                 prop_assert!(pair[0].last < pair[1].first);
-                prop_assert!(pair[0].owner != pair[1].owner || !follows(&pair[0], &pair[1]));
+                let is_adjacent = pair[0].last.0 + 1 == pair[1].first.0;
+                prop_assert!(pair[0].owner != pair[1].owner || !is_adjacent);
             }
         }
 
