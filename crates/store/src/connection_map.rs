@@ -55,19 +55,19 @@ impl<K: Ord, V> ConnectionMap<K, V> {
 
     #[inline(never)]
     fn search(&self, key: &K) -> Result<usize, usize> {
-        let at = self.entries.binary_search_by(|(other, _)| other.cmp(key))?;
-        self.recent.store(at, Relaxed);
-        Ok(at)
+        let index = self.entries.binary_search_by(|(other, _)| other.cmp(key))?;
+        self.recent.store(index, Relaxed);
+        Ok(index)
     }
 
     #[inline]
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.find(key).ok().map(|at| &*self.entries[at].1)
+        self.find(key).ok().map(|index| &*self.entries[index].1)
     }
 
     #[inline]
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.find(key).ok().map(|at| &mut *self.entries[at].1)
+        self.find(key).ok().map(|index| &mut *self.entries[index].1)
     }
 
     pub fn contains_key(&self, key: &K) -> bool {
@@ -77,23 +77,28 @@ impl<K: Ord, V> ConnectionMap<K, V> {
     /// Returns the value of `key`, and inserts the result of `create` first if there is none.
     #[inline]
     pub fn get_or_insert_with(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
-        let at = self.find(&key).unwrap_or_else(|at| {
-            self.entries.insert(at, (key, Box::new(create())));
-            at
-        });
-        &mut self.entries[at].1
+        let index = match self.find(&key) {
+            Ok(index) => index,
+            Err(index) => {
+                self.entries.insert(index, (key, Box::new(create())));
+                index
+            }
+        };
+        &mut self.entries[index].1
     }
 
     /// Sets the value of `key`.
     pub fn insert(&mut self, key: K, value: V) {
         match self.find(&key) {
-            Ok(at) => *self.entries[at].1 = value,
-            Err(at) => self.entries.insert(at, (key, Box::new(value))),
+            Ok(index) => *self.entries[index].1 = value,
+            Err(index) => self.entries.insert(index, (key, Box::new(value))),
         }
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        self.find(key).ok().map(|at| *self.entries.remove(at).1)
+        let index = self.find(key).ok()?;
+        let (_, value) = self.entries.remove(index);
+        Some(*value)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {

@@ -107,20 +107,32 @@ impl Reply {
                 // Both enums have the same size, so `collect` reuses the buffer.
                 resp::Reply::Array(items.into_iter().map(Reply::into_resp2).collect())
             }
-            Reply::Pairs(pairs) => {
-                let items = pairs.into_iter().flat_map(|pair| match pair {
-                    Reply::Array(pair) => pair,
-                    single => vec![single],
-                });
-                Reply::Array(items.collect()).into_resp2()
-            }
-            Reply::PairedMap(items) => {
-                let mut items = items.into_iter();
-                let pair = || Some(Reply::Array(vec![items.next()?, items.next()?]));
-                Reply::Array(std::iter::from_fn(pair).collect()).into_resp2()
-            }
+            Reply::Pairs(pairs) => Reply::Array(flatten_pairs(pairs)).into_resp2(),
+            Reply::PairedMap(items) => Reply::Array(group_into_pairs(items)).into_resp2(),
         }
     }
+}
+
+fn flatten_pairs(pairs: Vec<Reply>) -> Vec<Reply> {
+    let mut items = Vec::with_capacity(2 * pairs.len());
+    for pair in pairs {
+        match pair {
+            Reply::Array(pair) => items.extend(pair),
+            single => items.push(single),
+        }
+    }
+    items
+}
+
+fn group_into_pairs(items: Vec<Reply>) -> Vec<Reply> {
+    let mut pairs = Vec::new();
+    let mut items = items.into_iter();
+    while let Some(key) = items.next()
+        && let Some(value) = items.next()
+    {
+        pairs.push(Reply::Array(vec![key, value]));
+    }
+    pairs
 }
 
 /// Every RESP2 type is also a RESP3 type.

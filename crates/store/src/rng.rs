@@ -138,22 +138,31 @@ impl SmoothNoise {
         if width == 0 {
             return low;
         }
-        // Each interval is longer than `high - low`, which prevents packets from being reordered.
-        // The width is capped at about an hour so that the products below fit in 64 bits.
+
+        // Capping the width at about an hour keeps the products below within 64 bits. This code
+        // runs for every TCP segment, so it uses wrapping operations to avoid overflow checks.
         let width = width.min(u64::from(u32::MAX) - 1);
-        let bits = u64::BITS - width.leading_zeros();
-        // No factor exceeds 2^32, so these operations never overflow. This code runs for every TCP
-        // segment, so it uses wrapping operations to avoid the cost of overflow checks.
-        let length = 1u64.wrapping_shl(bits);
-        let (interval, elapsed) = (now.0.wrapping_shr(bits), now.0 & length.wrapping_sub(1));
-        let value = |interval: u64| {
-            let word = mix(self.0.wrapping_add(interval.wrapping_mul(GOLDEN)));
-            (word >> 32).wrapping_mul(width + 1) >> 32
-        };
-        let (from, to) = (value(interval), value(interval.wrapping_add(1)));
-        let sum =
-            from.wrapping_mul(length.wrapping_sub(elapsed)).wrapping_add(to.wrapping_mul(elapsed));
-        Span(low.0 + sum.wrapping_shr(bits))
+
+        // Divide time into intervals whose length is the next power of two above the width. The
+        // value then falls more slowly than time advances, so packets are not reordered.
+        let length_log2 = u64::BITS - width.leading_zeros();
+        let length = 1u64.wrapping_shl(length_log2);
+        let interval = now.0.wrapping_shr(length_log2);
+        let elapsed = now.0 & length.wrapping_sub(1);
+        let remaining = length.wrapping_sub(elapsed);
+
+        // Interpolate between the values at the two ends of the interval.
+        let start = self.value_at_start(interval, width);
+        let end = self.value_at_start(interval.wrapping_add(1), width);
+        let weighted_sum = start.wrapping_mul(remaining).wrapping_add(end.wrapping_mul(elapsed));
+        Span(low.0 + weighted_sum.wrapping_shr(length_log2))
+    }
+
+    /// Returns the random value in `0..=width` at the start of an interval.
+    #[inline]
+    fn value_at_start(self, interval: u64, width: u64) -> u64 {
+        let word = mix(self.0.wrapping_add(interval.wrapping_mul(GOLDEN)));
+        (word >> 32).wrapping_mul(width + 1) >> 32
     }
 
     /// Returns an independent stream for random decisions made at time `now`.
@@ -190,10 +199,13 @@ impl SmallStream {
             self.0 = self.0.wrapping_add(GOLDEN);
             return low;
         }
+
         let word = self.bits();
-        match width < u64::from(u32::MAX) {
-            true => Span(low.0 + (((word >> 32) * (width + 1)) >> 32)),
-            false => Span(low.0 + word % width),
+        if width < u64::from(u32::MAX) {
+            // Scale 32 random bits to the range, which avoids a division.
+            Span(low.0 + (((word >> 32) * (width + 1)) >> 32))
+        } else {
+            Span(low.0 + word % width)
         }
     }
 }
@@ -217,13 +229,16 @@ impl SimdRng {
     /// Returns sixteen random `i16` values.
     #[inline]
     pub fn next_batch(&mut self) -> [i16x8; 2] {
-        [0, 1].map(|at| {
-            let (mut old, new) = (self.older[at], self.newer[at]);
-            old ^= old << 23_u64;
-            old ^= old >> 18_u64 ^ new ^ new >> 5_u64;
-            (self.older[at], self.newer[at]) = (new, old);
+        [0, 1].map(|half| {
+            let previous = self.newer[half];
+            let mut next = self.older[half];
+            next ^= next << 23_u64;
+            next ^= (next >> 18_u64) ^ previous ^ (previous >> 5_u64);
+            self.older[half] = previous;
+            self.newer[half] = next;
+
             // Normalise the byte order so that big-endian machines produce the same numbers.
-            let words = (old + new).to_array().map(u64::to_le);
+            let words = (next + previous).to_array().map(u64::to_le);
             i16x8::new(bytemuck::must_cast::<_, [i16; 8]>(words).map(i16::from_le))
         })
     }
