@@ -19,8 +19,12 @@ pub(super) fn reply(
     verbatim: bool,
 ) -> Vec<u8> {
     let mut text = Vec::new();
+    if verbatim {
+        push_raw(reply, &options.element_delimiter, &mut text);
+        return text;
+    }
+
     match options.format {
-        _ if verbatim => push_raw(reply, &options.element_delimiter, &mut text),
         ReplyFormat::Formatted => Formatter { release }.push(reply, "", &mut text),
         ReplyFormat::Raw => {
             push_raw(reply, &options.element_delimiter, &mut text);
@@ -58,10 +62,10 @@ impl Formatter {
     fn push(&self, reply: &Reply, prefix: &str, text: &mut Vec<u8>) {
         match reply {
             Reply::Array(items) | Reply::Pairs(items) => {
-                return self.push_numbered(items, ("array", ')'), prefix, text);
+                return self.push_numbered(items, "array", ')', prefix, text);
             }
-            Reply::Push(items) => return self.push_numbered(items, ("push", ')'), prefix, text),
-            Reply::Set(items) => return self.push_numbered(items, ("set", '~'), prefix, text),
+            Reply::Push(items) => return self.push_numbered(items, "push", ')', prefix, text),
+            Reply::Set(items) => return self.push_numbered(items, "set", '~', prefix, text),
             Reply::Map(items) | Reply::PairedMap(items) if !items.is_empty() => {
                 return self.push_fields(items, prefix, text);
             }
@@ -83,7 +87,8 @@ impl Formatter {
     fn push_numbered(
         &self,
         elements: &[Reply],
-        (kind, sign): (&str, char),
+        kind: &str,
+        sign: char,
         prefix: &str,
         text: &mut Vec<u8>,
     ) {
@@ -108,6 +113,7 @@ impl Formatter {
             let indent = if index == 0 { "" } else { prefix };
             text.extend(format!("{indent}{:width$}# ", index + 1).bytes());
             self.push(name, &inner, text);
+            // The value continues the name's line, so remove the newline.
             text.pop();
             text.extend(b" => ");
             if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && is_multiline(value) {
@@ -169,35 +175,31 @@ fn push_raw(reply: &Reply, delimiter: &str, text: &mut Vec<u8>) {
 }
 
 fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
-    let elements = match reply {
-        Reply::Status(status) => return text.extend(quoted(status.as_bytes()).bytes()),
+    match reply {
+        Reply::Status(status) => text.extend(quoted(status.as_bytes()).bytes()),
         Reply::Error(error) => {
             text.extend(b"ERROR,");
-            return text.extend(quoted(error.as_bytes()).bytes());
+            text.extend(quoted(error.as_bytes()).bytes());
         }
-        Reply::Int(number) => return text.extend(number.to_string().bytes()),
-        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => {
-            return text.extend(quoted(bytes).bytes());
-        }
-        Reply::Nil | Reply::NilArray => {
-            return text.extend(b"NULL");
-        }
-        Reply::Double(number) | Reply::BigNumber(number) => {
-            return text.extend(number.bytes());
-        }
-        Reply::Boolean(value) => return text.extend(value.to_string().bytes()),
+        Reply::Int(number) => text.extend(number.to_string().bytes()),
+        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => text.extend(quoted(bytes).bytes()),
+        Reply::Nil | Reply::NilArray => text.extend(b"NULL"),
+        Reply::Double(number) | Reply::BigNumber(number) => text.extend(number.bytes()),
+        Reply::Boolean(value) => text.extend(value.to_string().bytes()),
+        // CSV has no map syntax, so maps are flattened.
         Reply::Array(elements)
         | Reply::Pairs(elements)
         | Reply::Set(elements)
-        | Reply::Push(elements) => elements,
-        // CSV has no map syntax, so maps are flattened.
-        Reply::Map(fields) | Reply::PairedMap(fields) => fields,
-    };
-    for (index, element) in elements.iter().enumerate() {
-        if index > 0 {
-            text.push(b',');
+        | Reply::Push(elements)
+        | Reply::Map(elements)
+        | Reply::PairedMap(elements) => {
+            for (index, element) in elements.iter().enumerate() {
+                if index > 0 {
+                    text.push(b',');
+                }
+                push_csv(element, text);
+            }
         }
-        push_csv(element, text);
     }
 }
 

@@ -132,6 +132,8 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
         }
         Err(OptionError::Unsupported(word)) => return Err(Stop::Unsupported(word)),
     };
+
+    // A password from the environment causes no warning, so it is applied afterwards.
     if options.should_warn_about_password() {
         let warning = b"Warning: Using a password with '-a' or '-u' option on the command line \
             interface may not be safe.\n";
@@ -141,6 +143,7 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
         options.credentials.password.clone_from(&shell.password);
     }
     ask_passwords(host, shell, &mut options).await;
+
     match &options.cluster {
         Some(command) => cluster::run(host, shell, &options, command).await,
         None => session::run(host, shell, &options).await,

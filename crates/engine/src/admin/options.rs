@@ -280,7 +280,9 @@ impl<'a> Parser<'a> {
     /// Parses a `--cluster-*` option that takes no value. Returns false if `word` is not such an
     /// option.
     fn read_cluster_flag(&mut self, word: &str) -> bool {
-        let (options, release) = (&mut self.cluster, self.release);
+        let options = &mut self.cluster;
+        let release = self.release;
+
         // valkey-cli accepts both the old and the new spellings.
         let word = match word {
             "--cluster-only-primaries" if release.has(USES_PRIMARY) => "--cluster-only-masters",
@@ -293,6 +295,7 @@ impl<'a> Parser<'a> {
             }
             word => word,
         };
+
         let flag = match word {
             "--cluster-use-atomic-slot-migration" if release.has(MOVES_SLOT_RANGES) => {
                 &mut options.use_atomic_slot_migration
@@ -330,13 +333,17 @@ impl<'a> Parser<'a> {
                 _ => Ok(None),
             };
         };
+
         match word {
-            "--cluster" => return self.read_cluster_command(value, after).map(Some),
-            "--cluster-weight" => return self.read_weights(after).map(Some),
-            _ => {}
+            "--cluster" => self.read_cluster_command(value, after).map(Some),
+            "--cluster-weight" => self.read_weights(after).map(Some),
+            _ => {
+                // All other options take exactly one value.
+                let is_known =
+                    self.read_client_value(word, value)? || self.read_cluster_value(word, value);
+                Ok(is_known.then_some(1))
+            }
         }
-        let taken = self.read_client_value(word, value)? || self.read_cluster_value(word, value);
-        Ok(taken.then_some(1))
     }
 
     fn read_client_value(&mut self, word: &str, value: &str) -> Result<bool, OptionError> {

@@ -12,28 +12,24 @@ pub(super) fn apply(options: &mut ToolOptions, uri: &str) -> Result<(), String> 
     if !uri.to_ascii_lowercase().starts_with(scheme) {
         return Err("Invalid URI scheme\n".into());
     }
+
     let mut rest = &uri[scheme.len()..];
     if let Some((user_info, after)) = rest.split_once('@') {
-        let password = match user_info.split_once(':') {
-            Some((user, password)) => {
-                options.credentials.user = Some(percent_decode(user)?);
-                password
-            }
-            None => user_info,
-        };
-        options.credentials.password = Some(percent_decode(password)?);
+        if let Some((user, password)) = user_info.split_once(':') {
+            options.credentials.user = Some(percent_decode(user)?);
+            options.credentials.password = Some(percent_decode(password)?);
+        } else {
+            options.credentials.password = Some(percent_decode(user_info)?);
+        }
         rest = after;
     }
+
     let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-    if !authority.is_empty() {
-        let host = match authority.split_once(':') {
-            Some((host, port)) => {
-                options.address.port = atoi(port);
-                host
-            }
-            None => authority,
-        };
+    if let Some((host, port)) = authority.split_once(':') {
         options.address.host = host.to_owned();
+        options.address.port = atoi(port);
+    } else if !authority.is_empty() {
+        options.address.host = authority.to_owned();
     }
     if !database.is_empty() {
         options.database = atoi(database);

@@ -26,6 +26,7 @@ impl<H: Host> Manager<'_, H> {
         if self.release.has(COPIES_FUNCTIONS) && master.is_none() {
             self.copy_functions(node).await?;
         }
+
         self.info(format_args!(
             ">>> Send CLUSTER MEET to node {new} to make it join the cluster.\n"
         ));
@@ -69,25 +70,31 @@ impl<H: Host> Manager<'_, H> {
                 return Ok(());
             }
         };
+
+        self.require_no_functions(node).await?;
+        self.restore_functions(node, functions).await
+    }
+
+    async fn require_no_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
         let address = self[node].address.clone();
         self.info(format_args!(
             ">>> Send FUNCTION LIST to {address} to verify there is no functions in it\n"
         ));
         match self.send(node, args(["FUNCTION", "LIST"])).await {
-            Some(Reply::Array(libraries)) if libraries.is_empty() => {}
-            Some(Reply::Array(_)) => {
-                return Err(self.fail(
-                    ">>> New node already contains functions and can not be added to the cluster. Use \
+            Some(Reply::Array(libraries)) if libraries.is_empty() => Ok(()),
+            Some(Reply::Array(_)) => Err(self.fail(
+                ">>> New node already contains functions and can not be added to the cluster. Use \
                      FUNCTION FLUSH and try again.\r\n",
-                ));
-            }
+            )),
             other => {
                 let error = error_of(other.as_ref());
-                return Err(
-                    self.fail(format_args!(">>> Failed on CLUSTER LIST (error = '{error}')\r\n"))
-                );
+                Err(self.fail(format_args!(">>> Failed on CLUSTER LIST (error = '{error}')\r\n")))
             }
         }
+    }
+
+    async fn restore_functions(&mut self, node: MemberIx, functions: Vec<u8>) -> Result<(), Stop> {
+        let address = self[node].address.clone();
         self.info(format_args!(">>> Send FUNCTION RESTORE to {address}\n"));
         let mut restore = args(["FUNCTION", "RESTORE"]);
         restore.push(functions);
@@ -105,7 +112,9 @@ impl<H: Host> Manager<'_, H> {
     async fn make_replica(&mut self, node: MemberIx, master: MemberIx) -> Result<(), Stop> {
         self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
-        let (address, name) = (self[master].address.clone(), self[master].name.to_string());
+
+        let address = self[master].address.clone();
+        let name = self[master].name.to_string();
         self.info(format_args!(">>> Configure node as replica of {address}.\n"));
         self.send_checked(node, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
     }

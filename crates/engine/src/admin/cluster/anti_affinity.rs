@@ -10,6 +10,8 @@ mod layout;
 use super::{CliTerms, Host, Manager, MemberIx};
 use layout::{Layout, SAME_AS_MASTER};
 
+const SWAPS_PER_NODE: usize = 500;
+
 impl<H: Host> Manager<'_, H> {
     /// Reassigns replicas to reduce the anti-affinity cost, unless the cost is already zero.
     pub(super) fn optimize_anti_affinity(&mut self) {
@@ -17,27 +19,29 @@ impl<H: Host> Manager<'_, H> {
         if layout.cost() == 0 {
             return;
         }
-        let CliTerms { master: a_master, replicas, .. } = self.terms;
+
+        let CliTerms { master, replicas, .. } = self.terms;
         self.info(format_args!(">>> Trying to optimize {replicas} allocation for anti-affinity\n"));
         self.host.seed_draws();
-        for _ in 0..500 * self.nodes.len() {
-            if layout.cost() == 0 || !self.try_swap(&mut layout) {
+        for _ in 0..SWAPS_PER_NODE * self.nodes.len() {
+            let found_pair = self.try_swap(&mut layout);
+            if !found_pair || layout.cost() == 0 {
                 break;
             }
         }
-        let masters: Vec<_> = self.all().map(|node| layout.master(node.0)).collect();
-        for (node, master) in self.all().zip(masters) {
-            self[node].master = master;
+        for node in self.all() {
+            self[node].master = layout.master(node.0);
         }
+
         if layout.cost() == 0 {
             self.success("[OK] Perfect anti-affinity obtained!\n");
         } else if layout.cost() >= SAME_AS_MASTER {
             self.warn(format_args!(
-                "[WARNING] Some {replicas} are in the same host as their {a_master}\n"
+                "[WARNING] Some {replicas} are in the same host as their {master}\n"
             ));
         } else {
             self.warn(format_args!(
-                "[WARNING] Some {replicas} of the same {a_master} are in the same host\n"
+                "[WARNING] Some {replicas} of the same {master} are in the same host\n"
             ));
         }
     }

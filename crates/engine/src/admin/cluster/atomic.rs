@@ -41,44 +41,52 @@ impl<H: Host> Manager<'_, H> {
     /// Migrates slots atomically from `source` to `target` and waits for the task to complete.
     pub(super) async fn migrate_atomically(
         &mut self,
-        (source, target): (MemberIx, MemberIx),
+        source: MemberIx,
+        target: MemberIx,
         slots: impl IntoIterator<Item = Slot>,
         is_quiet: bool,
     ) -> Result<(), Stop> {
         let slots: SlotSet = slots.into_iter().collect();
-        let limits = slots.runs().flat_map(|(first, last)| [first.to_string(), last.to_string()]);
-        let head = ["CLUSTER", "MIGRATION", "IMPORT"].map(str::to_owned);
-        let reply = self.send_checked(target, args(head.into_iter().chain(limits))).await?;
-        let task = text_of(&reply).to_owned();
+        let mut command = args(["CLUSTER", "MIGRATION", "IMPORT"]);
+        for (first, last) in slots.runs() {
+            command.extend(args([first.to_string(), last.to_string()]));
+        }
+        let reply = self.send_checked(target, command).await?;
+        let task = text_of(&reply);
+
         if !is_quiet {
             self.print(format!("Waiting for migration task {task} to complete"));
         }
+        let outcome = self.wait_for_task(source, target, task, is_quiet).await;
+        if !is_quiet {
+            self.print("\n");
+        }
+        outcome.map_err(|error| self.fail(format_args!("clusterManagerAtomicMoveSlots: {error}\n")))
+    }
+
+    /// Polls both nodes until a migration task has ended.
+    async fn wait_for_task(
+        &mut self,
+        source: MemberIx,
+        target: MemberIx,
+        task: &str,
+        is_quiet: bool,
+    ) -> Result<(), &'static str> {
         loop {
             if !is_quiet {
                 self.print(".");
             }
             self.host.sleep(POLL_INTERVAL).await;
-            let states =
-                [self.task_state(target, &task).await, self.task_state(source, &task).await];
-            let error = match states {
-                [Some(target), Some(source)] if target == "completed" && source == "completed" => {
-                    break;
-                }
-                [Some(target), Some(_)] if target == "canceled" => {
-                    "atomic slot migration is canceled"
-                }
-                [Some(_), Some(_)] => continue,
-                _ => "reply error",
-            };
-            if !is_quiet {
-                self.print("\n");
+
+            let target_state = self.task_state(target, task).await;
+            let source_state = self.task_state(source, task).await;
+            match (target_state.as_deref(), source_state.as_deref()) {
+                (None, _) | (_, None) => return Err("reply error"),
+                (Some("completed"), Some("completed")) => return Ok(()),
+                (Some("canceled"), _) => return Err("atomic slot migration is canceled"),
+                _ => {}
             }
-            return Err(self.fail(format_args!("clusterManagerAtomicMoveSlots: {error}\n")));
         }
-        if !is_quiet {
-            self.print("\n");
-        }
-        Ok(())
     }
 
     /// Returns the state of a migration task on a node, or an empty string if the node has no such
@@ -87,7 +95,7 @@ impl<H: Host> Manager<'_, H> {
         let reply = self.send(node, args(["CLUSTER", "MIGRATION", "STATUS", "ID", task])).await?;
         let Reply::Array(tasks) = reply else { return None };
         let Some(Reply::Array(fields)) = tasks.first() else { return Some(String::new()) };
-        let at = fields.iter().position(|field| field.text() == Some("state"))?;
-        fields.get(at + 1)?.text().map(str::to_owned)
+        let index = fields.iter().position(|field| field.text() == Some("state"))?;
+        fields.get(index + 1)?.text().map(str::to_owned)
     }
 }

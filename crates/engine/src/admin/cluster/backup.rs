@@ -19,8 +19,9 @@ impl<H: Host> Manager<'_, H> {
             Err(Stop::Failed) => false,
             Err(stop) => return Err(stop),
         };
-        let typed = &arguments[1];
-        let directory = if typed.ends_with('/') { typed.clone() } else { format!("{typed}/") };
+
+        let path = &arguments[1];
+        let directory = if path.ends_with('/') { path.clone() } else { format!("{path}/") };
         let mut descriptions = Vec::new();
         for node in self.all() {
             let errors = if healthy { 0 } else { self.errors };
@@ -29,6 +30,7 @@ impl<H: Host> Manager<'_, H> {
                 self.save_data(node, &directory).await?;
             }
         }
+
         let file = format!("{directory}nodes.json");
         self.info(format_args!("Saving cluster configuration to: {file}\n"));
         let text = format!("[\n{}\n]", descriptions.join(",\n"));
@@ -37,22 +39,27 @@ impl<H: Host> Manager<'_, H> {
             self.success("[ERR] Failed to back cluster!\n");
             return Err(Stop::Failed);
         }
+
         if !healthy {
             self.warn(
                 "*** Cluster seems to have some problems, please be aware of it if you're going to \
                  restore this backup.\n",
             );
         }
-        self.success(format_args!("[OK] Backup created into: {typed}\n"));
+        self.success(format_args!("[OK] Backup created into: {path}\n"));
         Ok(())
     }
 
-    async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), Stop> {
+    fn rdb_path(&self, node: MemberIx, directory: &str) -> String {
         let ClusterMember { address, name, .. } = &self[node];
         let program = self.terms.server.to_ascii_lowercase();
         let Address { host, port } = address;
-        let (address, file) =
-            (address.clone(), format!("{directory}{program}-node-{host}-{port}-{name}.rdb"));
+        format!("{directory}{program}-node-{host}-{port}-{name}.rdb")
+    }
+
+    /// Fetches a master's snapshot with `SYNC`, and writes it to `directory`.
+    async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), Stop> {
+        let address = self[node].address.clone();
         let master = self.terms.master;
         self.info(format_args!(">>> Node {address} -> Saving RDB...\n"));
         let data = match self.send(node, args(["SYNC"])).await {
@@ -66,10 +73,13 @@ impl<H: Host> Manager<'_, H> {
                 return Err(Stop::exit(1));
             }
         };
+
         // Close the connection, or the server would start streaming writes after the snapshot.
         if let Some(connection) = self[node].connection.take() {
             self.host.close(connection);
         }
+
+        let file = self.rdb_path(node, directory);
         let size = data.len();
         self.eprint(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
         if let Err(error) = self.host.write_file(&file, &data) {
@@ -96,6 +106,7 @@ fn describe(member: &ClusterMember, errors: u32) -> String {
         member.flags_text(),
         member.config_epoch,
     );
+
     if errors > 0 {
         text += &format!(",\n    \"cluster_errors\": {errors}");
     }

@@ -6,9 +6,8 @@
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
-use super::model::{NodesLine, OpenSlotEntry, nodes_lines, slot_number};
+use super::model::{NodesLine, OpenSlotEntry, nodes_lines};
 use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
-use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
@@ -20,6 +19,8 @@ impl<H: Host> Manager<'_, H> {
         if list_nodes {
             self.show_nodes();
         }
+
+        // A check that finds a problem overwrites the result, so a repair hides earlier failures.
         let mut result = self.check_agreement().await;
         if let Some(outcome) = self.check_open_slots().await? {
             result = outcome;
@@ -56,10 +57,11 @@ impl<H: Host> Manager<'_, H> {
         if self.nodes.len() <= 1 {
             return true;
         }
-        let mut first = None;
-        for node in self.all() {
+
+        let Some(first) = self.signature(ENTRY_NODE).await else { return false };
+        for node in self.all().skip(1) {
             let Some(signature) = self.signature(node).await else { return false };
-            if *first.get_or_insert_with(|| signature.clone()) != signature {
+            if signature != first {
                 return false;
             }
         }
@@ -82,6 +84,31 @@ impl<H: Host> Manager<'_, H> {
     /// Reports open slots, and repairs them if `fixing` is set. Returns `None` if no slot is open.
     async fn check_open_slots(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for open slots...\n");
+        let open = self.report_open_slots();
+        if open.len() == 0 {
+            return Ok(None);
+        }
+
+        let numbers: Vec<&str> = open.iter().map(|(number, _)| number).collect();
+        self.error(format_args!(
+            "[WARNING] The following slots are open: {}.\n",
+            numbers.join(",")
+        ));
+        if !self.fixing {
+            return Ok(Some(false));
+        }
+
+        for (_, &slot) in open.iter() {
+            let is_fixed = succeeded(self.fix_open_slot(slot).await)?;
+            if !is_fixed {
+                return Ok(Some(false));
+            }
+        }
+        Ok(Some(true))
+    }
+
+    /// Warns about each node's open slots, and returns all of them in redis-cli's order.
+    fn report_open_slots(&mut self) -> HashOrdered<Slot> {
         let mut open = HashOrdered::new();
         for node in self.all() {
             for state in ["migrating", "importing"] {
@@ -91,29 +118,17 @@ impl<H: Host> Manager<'_, H> {
                     continue;
                 }
                 for entry in list {
-                    open.insert(&entry.slot.to_string(), ());
+                    open.insert(&entry.slot.to_string(), entry.slot);
                 }
-                let (address, slots) = (&member.address, slot_list(list));
+
+                let address = &member.address;
+                let slots = slot_list(list);
                 let message =
                     format!("[WARNING] Node {address} has slots in {state} state {slots}.");
                 self.count_error(message);
             }
         }
-        if open.len() == 0 {
-            return Ok(None);
-        }
-        let slots: Vec<&str> = open.iter().map(|(slot, ())| slot).collect();
-        self.error(format_args!("[WARNING] The following slots are open: {}.\n", slots.join(",")));
-        let mut verdict = false;
-        if self.fixing {
-            for slot in slots.iter().filter_map(|text| slot_number(atoi(text))) {
-                verdict = succeeded(self.fix_open_slot(slot).await)?;
-                if !verdict {
-                    break;
-                }
-            }
-        }
-        Ok(Some(verdict))
+        open
     }
 
     /// Reports uncovered slots, and repairs them if `fixing` is set. Returns `None` if all slots
@@ -121,43 +136,48 @@ impl<H: Host> Manager<'_, H> {
     async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
-        self.nodes.iter().for_each(|node| covered.union_with(&node.slots));
+        for node in &self.nodes {
+            covered.union_with(&node.slots);
+        }
         if covered.len() == SLOTS {
             self.success(format_args!("[OK] All {SLOTS} slots covered.\n"));
             return Ok(None);
         }
+
         self.count_error(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes.\n"));
-        Ok(Some(self.fixing && self.fix_coverage(&covered).await?))
+        if !self.fixing {
+            return Ok(Some(false));
+        }
+        self.fix_coverage(&covered).await.map(Some)
     }
 
     /// Checks for slots with multiple owners. Any master that holds keys in a slot counts as an
-    /// owner.
+    /// owner. Returns whether all such slots were repaired, or `None` if there are none.
     async fn check_owners(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for multiple slot owners...\n");
-        let mut verdict = None;
-        let mut unresolved = 0;
+        let mut has_conflicts = false;
         for slot in Slot::all() {
             let owners = self.owners(slot).await;
             if owners.len() <= 1 {
                 continue;
             }
-            verdict = Some(false);
-            unresolved += 1;
+
+            has_conflicts = true;
             self.show_owners(slot, &owners);
             if self.fixing {
-                let outcome = succeeded(self.fix_owners(slot, &owners).await)?;
-                verdict = Some(outcome);
-                if !outcome {
+                let is_fixed = succeeded(self.fix_owners(slot, &owners).await)?;
+                if !is_fixed {
                     self.error(format_args!("Failed to fix multiple owners for slot {slot}\n"));
-                    break;
+                    return Ok(Some(false));
                 }
-                unresolved -= 1;
             }
         }
-        if unresolved == 0 {
-            self.success("[OK] No multiple owners found.\n");
+
+        if has_conflicts && !self.fixing {
+            return Ok(Some(false));
         }
-        Ok(verdict)
+        self.success("[OK] No multiple owners found.\n");
+        Ok(if has_conflicts { Some(true) } else { None })
     }
 
     async fn owners(&mut self, slot: Slot) -> Vec<MemberIx> {
@@ -177,6 +197,18 @@ impl<H: Host> Manager<'_, H> {
             let address = self[owner].address.clone();
             self.error(format_args!("    {address}\n"));
         }
+    }
+
+    /// Requests up to `limit` of a node's keys in a slot, and returns true if there are any.
+    pub(super) async fn has_keys(
+        &mut self,
+        node: MemberIx,
+        slot: Slot,
+        limit: &str,
+    ) -> Result<bool, Stop> {
+        let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), limit]);
+        let reply = self.send_checked(node, command).await?;
+        Ok(matches!(reply, Reply::Array(keys) if !keys.is_empty()))
     }
 
     /// Returns the number of keys that a node holds in a slot.

@@ -13,6 +13,8 @@ use sim_store::slot::split_evenly;
 
 const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
 
+const MASTERS_MIN: i64 = 3;
+
 impl<H: Host> Manager<'_, H> {
     /// Runs `create host1:port1 ... hostN:portN`.
     pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), Stop> {
@@ -20,17 +22,19 @@ impl<H: Host> Manager<'_, H> {
             self.add_candidate(argument).await?;
         }
         let replicas = self.options.replicas;
-        let masters = self.count_masters(replicas).await?;
+        let master_count = self.count_masters(replicas).await?;
+
         let nodes = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
         self.info(format_args!(
             ">>> Performing hash slots allocation on {} {nodes}...\n",
             self.nodes.len()
         ));
         let sequence = self.interleave_by_host();
-        let (masters, pool) = sequence.split_at(masters.min(sequence.len()));
+        let (masters, pool) = sequence.split_at(master_count.min(sequence.len()));
         self.assign_slots(masters);
         self.assign_replicas(masters, pool, replicas);
         self.optimize_anti_affinity();
+
         self.show_nodes();
         if !self.options.yes && !self.confirm("Can I set the above configuration?").await {
             return Ok(());
@@ -54,11 +58,12 @@ impl<H: Host> Manager<'_, H> {
     /// fails, while valkey-cli asks for confirmation (cli §5.2).
     async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
         let total = self.nodes.len();
-        let each = i64::from(replicas) + 1;
-        let masters = (total as i64).checked_div(each).unwrap_or(0);
-        if masters >= 3 {
+        let shard_size = i64::from(replicas) + 1;
+        let masters = (total as i64).checked_div(shard_size).unwrap_or(0);
+        if masters >= MASTERS_MIN {
             return Ok(masters as usize);
         }
+
         if self.release.has(ALLOWS_FEW_MASTERS) {
             self.info(format_args!(
                 "Requested to create a cluster with {masters} primaries and {replicas} replicas per \
@@ -69,12 +74,14 @@ impl<H: Host> Manager<'_, H> {
             let is_sure = masters > 0 && (self.options.yes || self.confirm(question).await);
             return if is_sure { Ok(masters as usize) } else { Err(Stop::Failed) };
         }
+
+        let required = MASTERS_MIN * shard_size;
         self.error(format_args!(
             "*** ERROR: Invalid configuration for cluster creation.\n\
              *** Redis Cluster requires at least 3 master nodes.\n\
              *** This is not possible with {total} nodes and {replicas} replicas per node."
         ));
-        Err(self.fail(format_args!("\n*** At least {} nodes are required.\n", 3 * each)))
+        Err(self.fail(format_args!("\n*** At least {required} nodes are required.\n")))
     }
 
     /// Groups the nodes by host, in order of first appearance.
@@ -102,13 +109,17 @@ impl<H: Host> Manager<'_, H> {
     /// Assigns a slot range to each master (cli §5.3).
     fn assign_slots(&mut self, masters: &[MemberIx]) {
         for (index, (range, &master)) in split_evenly(masters.len()).zip(masters).enumerate() {
-            let (first, last) = (*range.start(), *range.end());
+            let first = *range.start();
+            let last = *range.end();
             let master_word = self.terms.master_capitalized;
             self.print(format!("{master_word}[{index}] -> Slots {first} - {last}\n"));
+
             let member = &mut self[master];
             member.slot_count = last - first + 1;
             member.dirty = true;
-            range.filter_map(slot_number).for_each(|slot| member.slots.insert(slot));
+            for slot in range.filter_map(slot_number) {
+                member.slots.insert(slot);
+            }
         }
     }
 
@@ -156,20 +167,24 @@ impl<H: Host> Manager<'_, H> {
             self.flush(node).await;
         }
         self.info(">>> Nodes configuration updated\n");
+
         self.info(">>> Assign a different config epoch to each node\n");
-        for (node, epoch) in self.all().zip(1..) {
-            let epoch: u32 = epoch;
+        for (node, epoch) in self.all().zip(1_u32..) {
             self.send(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
         }
+
         self.info(">>> Sending CLUSTER MEET messages to join the cluster\n");
         for node in self.all().skip(1) {
             self.meet_first(node).await?;
         }
         self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
+
+        // The replicas now know their masters, so CLUSTER REPLICATE can succeed.
         for node in self.all() {
             self.flush(node).await;
         }
+
         self.reload().await?;
         succeeded(self.check_cluster(true).await).map(drop)
     }

@@ -12,6 +12,7 @@ impl<H: Host> Manager<'_, H> {
         let id = &arguments[1];
         self.info(format_args!(">>> Removing node {id} from cluster {address}\n"));
         self.load(address).await?;
+
         let Some(removed) = self.by_name(id) else {
             return Err(self.fail(format_args!("[ERR] No such node ID {id}\n")));
         };
@@ -21,9 +22,20 @@ impl<H: Host> Manager<'_, H> {
                 "[ERR] Node {address} is not empty! Reshard data away and try again.\n"
             )));
         }
+
+        self.forget_everywhere(removed, id).await?;
+        self.reset_removed(removed).await?;
+        if self.release.has(REMOVES_UNREACHABLE) {
+            self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
+        }
+        Ok(())
+    }
+
+    /// Sends `CLUSTER FORGET id` to all nodes except `removed`.
+    async fn forget_everywhere(&mut self, removed: MemberIx, id: &str) -> Result<(), Stop> {
         self.info(">>> Sending CLUSTER FORGET messages to the cluster...\n");
         for node in self.all().filter(|&node| node != removed) {
-            if self.keep_unreachable && self[node].connection.is_none() {
+            if self.is_unreachable(node) {
                 let address = self[node].address.clone();
                 self.warn(format_args!(
                     ">>> Skipping unreachable node {address}. It may need manual reconfiguration when \
@@ -31,13 +43,19 @@ impl<H: Host> Manager<'_, H> {
                 ));
                 continue;
             }
+
+            // A replica cannot forget its own master.
             let master = self[node].master.as_ref();
             if master.is_some_and(|master| master.as_str().eq_ignore_ascii_case(id)) {
                 self.reassign_replica(node).await?;
             }
             self.send_checked(node, args(["CLUSTER", "FORGET", id])).await?;
         }
-        if self.keep_unreachable && self[removed].connection.is_none() {
+        Ok(())
+    }
+
+    async fn reset_removed(&mut self, removed: MemberIx) -> Result<(), Stop> {
+        if self.is_unreachable(removed) {
             let address = self[removed].address.clone();
             self.warn(format_args!(
                 ">>> WARNING: Could not connect to node {address}, unable to send CLUSTER RESET.\n"
@@ -46,9 +64,6 @@ impl<H: Host> Manager<'_, H> {
             self.info(">>> Sending CLUSTER RESET SOFT to the deleted node.\n");
             self.send_checked(removed, args(["CLUSTER", "RESET", "SOFT"])).await?;
         }
-        if self.release.has(REMOVES_UNREACHABLE) {
-            self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
-        }
         Ok(())
     }
 
@@ -56,8 +71,8 @@ impl<H: Host> Manager<'_, H> {
     /// (cli §7).
     async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), Stop> {
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
-        let (replica_addr, master_addr) =
-            (self[replica].address.clone(), self[master].address.clone());
+        let replica_addr = self[replica].address.clone();
+        let master_addr = self[master].address.clone();
         self.info(format_args!(">>> {replica_addr} as replica of {master_addr}\n"));
         let name = self[master].name.to_string();
         self.send_checked(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)

@@ -1,14 +1,13 @@
 //! Repairs slots that are not served by any node (cli §12.3).
 
 use super::hash_order::HashOrdered;
-use super::model::{ranges_text, slot_number};
+use super::model::ranges_text;
 use super::move_slot::{MoveMode, SlotMove};
 use super::{CliTerms, Host, Manager, MemberIx, Stop};
-use crate::admin::numbers::atoi;
-use sim_store::resp::{Reply, args};
 use sim_store::slot::{Slot, SlotSet};
 
 /// An uncovered slot and the nodes that hold keys in it.
+#[derive(Clone)]
 struct Uncovered {
     slot: Slot,
     holders: Vec<MemberIx>,
@@ -16,6 +15,7 @@ struct Uncovered {
 
 /// Uncovered slots, grouped by the number of nodes that hold their keys. Each group has its own
 /// confirmation prompt, which `--cluster-yes` does not skip.
+#[derive(Default)]
 struct UncoveredSlots {
     none: Vec<Uncovered>,
     single: Vec<Uncovered>,
@@ -52,9 +52,11 @@ impl<H: Host> Manager<'_, H> {
         Err(Stop::exit(1))
     }
 
+    /// Assigns the slots that are missing from `covered`, and returns the number of slots fixed.
     async fn cover(&mut self, covered: &SlotSet) -> Result<usize, Stop> {
         let kinds = self.find_uncovered(covered).await?;
         let mut fixed = 0;
+
         let question = "Fix these slots by covering with a random node?";
         if self.confirm_fix(&kinds.none, "no keys across the cluster", question).await {
             for uncovered in &kinds.none {
@@ -63,6 +65,7 @@ impl<H: Host> Manager<'_, H> {
                 fixed += 1;
             }
         }
+
         let question = "Fix these slots by covering with those nodes?";
         if self.confirm_fix(&kinds.single, "keys in just one node", question).await {
             for uncovered in &kinds.single {
@@ -70,6 +73,7 @@ impl<H: Host> Manager<'_, H> {
                 fixed += 1;
             }
         }
+
         let question = "Fix these slots by moving keys into a single node?";
         if self.confirm_fix(&kinds.several, "keys in multiple nodes", question).await {
             for uncovered in &kinds.several {
@@ -88,24 +92,22 @@ impl<H: Host> Manager<'_, H> {
         for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
             let mut holders = Vec::new();
             for &node in &masters {
-                let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "1"]);
-                if matches!(self.send_checked(node, command).await?, Reply::Array(keys) if !keys.is_empty())
-                {
+                if self.has_keys(node, slot, "1").await? {
                     holders.push(node);
                 }
             }
-            found.insert(&slot.to_string(), holders);
+            found.insert(&slot.to_string(), Uncovered { slot, holders });
         }
-        let mut kinds =
-            UncoveredSlots { none: Vec::new(), single: Vec::new(), several: Vec::new() };
-        for (text, holders) in found.iter() {
-            let Some(slot) = slot_number(atoi(text)) else { continue };
-            let kind = match holders.len() {
+
+        // redis-cli fixes the slots in the order of its hash table.
+        let mut kinds = UncoveredSlots::default();
+        for (_, uncovered) in found.iter() {
+            let kind = match uncovered.holders.len() {
                 0 => &mut kinds.none,
                 1 => &mut kinds.single,
                 _ => &mut kinds.several,
             };
-            kind.push(Uncovered { slot, holders: holders.clone() });
+            kind.push(uncovered.clone());
         }
         Ok(kinds)
     }

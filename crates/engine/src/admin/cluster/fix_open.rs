@@ -27,16 +27,17 @@ impl<H: Host> Manager<'_, H> {
     pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), Stop> {
         self.require_reachable_masters("open slots")?;
         self.info(format_args!(">>> Fixing open slot {slot}\n"));
+
         let owners = self.potential_owners(slot).await?;
         let clear_owner = if let [owner] = owners.as_slice() { Some(*owner) } else { None };
         let mut state = self.inspect_open_slot(slot, owners, clear_owner).await?;
-        for (text, list) in
-            [("migrating", &state.migrating_text), ("importing", &state.importing_text)]
-        {
-            if !list.is_empty() {
-                self.print(format!("Set as {text} in: {list}\n"));
-            }
+        if !state.migrating_text.is_empty() {
+            self.print(format!("Set as migrating in: {}\n", state.migrating_text));
         }
+        if !state.importing_text.is_empty() {
+            self.print(format!("Set as importing in: {}\n", state.importing_text));
+        }
+
         let owner = match clear_owner {
             Some(owner) => owner,
             None => self.choose_owner(&mut state).await?,
@@ -68,8 +69,11 @@ impl<H: Host> Manager<'_, H> {
         owners: Vec<MemberIx>,
         clear_owner: Option<MemberIx>,
     ) -> Result<OpenState, Stop> {
-        let (mut migrating, mut importing) = (Vec::new(), Vec::new());
-        let (mut migrating_names, mut importing_names) = (Vec::new(), Vec::new());
+        let mut migrating = Vec::new();
+        let mut migrating_names = Vec::new();
+        let mut importing = Vec::new();
+        let mut importing_names = Vec::new();
+
         for node in self.masters() {
             let name = self[node].address.to_string();
             if find(&self[node].migrating, slot).is_some() {
@@ -88,8 +92,9 @@ impl<H: Host> Manager<'_, H> {
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
             }
         }
-        let (migrating_text, importing_text) =
-            (migrating_names.join(","), importing_names.join(","));
+
+        let migrating_text = migrating_names.join(",");
+        let importing_text = importing_names.join(",");
         Ok(OpenState { slot, owners, migrating, importing, migrating_text, importing_text })
     }
 
@@ -133,12 +138,15 @@ impl<H: Host> Manager<'_, H> {
         if state.owners.len() <= 1 {
             return Ok(());
         }
+
         let slot = state.slot;
-        for node in state.owners.clone().into_iter().filter(|&node| node != owner) {
+        for &node in state.owners.iter().filter(|&&node| node != owner) {
             self.delete_slot(node, slot).await?;
             self[node].slots.remove(slot);
             self.expect_set_slot(node, slot, "node", owner).await?;
             self.expect_set_slot(node, slot, "importing", owner).await?;
+
+            // List the node once, as the last of the importing nodes.
             state.importing.retain(|&importing| importing != node);
             state.importing.push(node);
             state.migrating.retain(|&migrating| migrating != node);
@@ -163,8 +171,8 @@ impl<H: Host> Manager<'_, H> {
         source: MemberIx,
         target: MemberIx,
     ) -> Result<(), Stop> {
-        let (from, to) = (self[source].address.clone(), self[target].address.clone());
-        self.info(format_args!(">>> Case 1: Moving slot {slot} from {from} to {to}\n"));
+        let route = self.route(source, target);
+        self.info(format_args!(">>> Case 1: Moving slot {slot} {route}\n"));
         let step = SlotMove { source, target, slot, mode: MoveMode::Fix };
         self.move_slot(step).await?;
         self.note_moved(step);
@@ -211,10 +219,11 @@ impl<H: Host> Manager<'_, H> {
                 target = Some(node);
             }
         }
+
         if let Some(target) = target {
-            let (from, to) = (self[source].address.clone(), self[target].address.clone());
+            let route = self.route(source, target);
             self.info(format_args!(
-                ">>> Case 3: Moving slot {slot} from {from} to {to} and closing it on all the other \
+                ">>> Case 3: Moving slot {slot} {route} and closing it on all the other \
                  importing nodes.\n"
             ));
             self.move_slot(SlotMove { source, target, slot, mode: MoveMode::Fix }).await?;
@@ -224,6 +233,7 @@ impl<H: Host> Manager<'_, H> {
             ));
             self.set_stable(source, slot).await?;
         }
+
         for &node in state.importing.iter().filter(|&&node| Some(node) != target) {
             self.set_stable(node, slot).await?;
         }
@@ -239,21 +249,20 @@ impl<H: Host> Manager<'_, H> {
         source: MemberIx,
     ) -> Result<(), Stop> {
         let slot = state.slot;
-        if owner != source {
-            let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "10"]);
-            if matches!(self.send_checked(source, command).await?, Reply::Array(keys) if !keys.is_empty())
-            {
-                return self.cannot_fix(state, owner);
-            }
+        if owner != source && self.has_keys(source, slot, "10").await? {
+            return self.cannot_fix(state, owner);
         }
+
         let address = self[source].address.clone();
         self.info(format_args!(">>> Case 4: Closing slot {slot} on {address}\n"));
         self.set_stable(source, slot).await
     }
 
     fn cannot_fix(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
-        let (migrating, importing) = (&state.migrating_text, &state.importing_text);
-        let (address, tool) = (self[owner].address.clone(), self.terms.tool);
+        let migrating = &state.migrating_text;
+        let importing = &state.importing_text;
+        let address = self[owner].address.clone();
+        let tool = self.terms.tool;
         Err(self.fail(format_args!(
             "[ERR] Sorry, {tool} can't fix this slot yet (work in progress). Slot is set as \
              migrating in {migrating}, as importing in {importing}, owner is {address}\n"

@@ -17,8 +17,14 @@ impl<H: Host> Manager<'_, H> {
         let address = self[owner].address.clone();
         self.info(format_args!(">>> Setting slot {slot} owner: {address}\n"));
         self.take_ownership(owner, slot, false).await?;
-        let mut outcome = Err(Stop::Failed);
-        for node in self.masters().into_iter().filter(|&node| node != owner) {
+
+        let mut others = self.masters();
+        others.retain(|&node| node != owner);
+        if others.is_empty() {
+            return Err(Stop::Failed);
+        }
+
+        for node in others {
             let count = self.count_keys(node, slot).await?;
             // An error here is printed but otherwise ignored.
             let _ = self.delete_slot(node, slot).await;
@@ -27,9 +33,8 @@ impl<H: Host> Manager<'_, H> {
                 let mode = MoveMode::FixKeysOnly;
                 self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
             }
-            outcome = Ok(());
         }
-        outcome
+        Ok(())
     }
 
     /// Returns the master with the most keys in a slot. Ties go to the first master in the list.
@@ -59,6 +64,7 @@ impl<H: Host> Manager<'_, H> {
         close: bool,
     ) -> Result<(), Stop> {
         self.send_checked(owner, args(["MULTI"])).await?;
+
         // Errors while queueing commands are printed but otherwise ignored.
         let _ = self.delete_slot(owner, slot).await;
         let _ = self.send_checked(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
@@ -66,6 +72,8 @@ impl<H: Host> Manager<'_, H> {
             let _ = self.set_stable(owner, slot).await;
         }
         let _ = self.bump_epoch(owner).await;
+
+        // Only the result of ADDSLOTS decides whether the transaction has succeeded.
         let Reply::Array(replies) = self.send_checked(owner, args(["EXEC"])).await? else {
             return Err(Stop::Failed);
         };

@@ -76,12 +76,13 @@ impl HashOrder {
     /// Returns the key indices in iteration order.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
         let bigger = self.rehashing.iter().flat_map(|(table, _)| &table.heads);
-        self.table.heads.iter().chain(bigger).flat_map(|&head| {
-            let next = |&key: &u32| self.next.get(key as usize).copied();
-            std::iter::successors(Some(head), next)
-                .take_while(|&key| key != END)
-                .map(|key| key as usize)
-        })
+        self.table.heads.iter().chain(bigger).flat_map(|&head| self.bucket_keys(head))
+    }
+
+    fn bucket_keys(&self, head: u32) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(head), |&key| self.next.get(key as usize).copied())
+            .take_while(|&key| key != END)
+            .map(|key| key as usize)
     }
 
     fn grow_if_full(&mut self) {
@@ -99,6 +100,8 @@ impl HashOrder {
     /// Moves one bucket to the new table if a rehash is in progress.
     fn rehash_step(&mut self) {
         let Some((bigger, bucket)) = &mut self.rehashing else { return };
+
+        // Find the next bucket that has keys.
         let mut empty_visits = 0;
         while self.table.heads[*bucket] == END {
             *bucket += 1;
@@ -107,6 +110,8 @@ impl HashOrder {
                 return;
             }
         }
+
+        // Move its whole chain.
         let mut key = std::mem::replace(&mut self.table.heads[*bucket], END);
         while key != END {
             let next = self.next[key as usize];
@@ -115,6 +120,7 @@ impl HashOrder {
             key = next;
         }
         *bucket += 1;
+
         if self.table.used == 0 {
             self.table = std::mem::take(bigger);
             self.rehashing = None;
@@ -167,14 +173,19 @@ fn siphash_1_2(bytes: &[u8]) -> u64 {
         0x6c79_6765_6e65_7261,
         0x7465_6462_7974_6573,
     ];
+
     let (words, rest) = bytes.as_chunks::<8>();
     for word in words {
         compress(&mut state, u64::from_le_bytes(*word));
     }
+
+    // The last word holds the remaining bytes, and the length in its top byte.
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);
     last[7] = bytes.len() as u8;
     compress(&mut state, u64::from_le_bytes(last));
+
+    // Finalise with two rounds.
     state[2] ^= 0xff;
     round(&mut state);
     round(&mut state);

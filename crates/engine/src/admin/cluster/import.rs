@@ -81,11 +81,13 @@ impl<H: Host> Manager<'_, H> {
         if info_field(text_of(&info), "cluster_enabled") != 0 {
             return Err(self.fail("[ERR] The source node should not be a cluster node.\n"));
         }
+
         let size = match self.send_to_source(source, args(["DBSIZE"])).await? {
             Reply::Int(size) => size,
             _ => 0,
         };
         self.warn(format_args!("*** Importing {size} keys from DB 0\n"));
+
         let mut cursor = 0;
         loop {
             let scan = args(["SCAN", &cursor.to_string(), "COUNT", "1000"]);
@@ -106,6 +108,7 @@ impl<H: Host> Manager<'_, H> {
         let Address { host, port } = self[owner].address.clone();
         let shown = String::from_utf8_lossy(key);
         self.print(format!("Migrating {shown} to {host}:{port}: "));
+
         let timeout = self.options.timeout_ms.to_string();
         let mut command = args(["MIGRATE", &host, &port.to_string()]);
         command.push(key.to_vec());

@@ -30,6 +30,7 @@ impl<H: Host> Manager<'_, H> {
                 let error = reply.as_ref().and_then(Reply::error).unwrap_or_default().to_owned();
                 return self.print_reply_error(node, &error);
             };
+
             let member = &self[node];
             let replicas = self.nodes.iter().filter(|replica| {
                 replica.flags.slave && replica.master.as_ref() == Some(&member.name)
@@ -46,8 +47,8 @@ impl<H: Host> Manager<'_, H> {
             masters += 1;
             keys += count;
         }
-        let word = self.terms.masters;
-        self.success(format_args!("[OK] {keys} keys in {masters} {word}.\n"));
+
+        self.success(format_args!("[OK] {keys} keys in {masters} {}.\n", self.terms.masters));
         let per_slot = keys as f32 / f32::from(SLOTS);
         self.print(format!("{per_slot:.2} keys per slot on average.\n"));
     }

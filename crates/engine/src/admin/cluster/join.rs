@@ -45,6 +45,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     async fn warn_of_broken_links(&mut self) {
+        // For each unreachable address, collect the nodes that cannot reach it.
         let mut unreachable: HashOrdered<Vec<Address>> = HashOrdered::new();
         for node in self.all() {
             for address in self.broken_links(node).await {
@@ -58,6 +59,7 @@ impl<H: Host> Manager<'_, H> {
         if unreachable.len() == 0 {
             return;
         }
+
         self.print("\n");
         self.error(format_args!("Warning: {} node(s) may be unreachable\n", unreachable.len()));
         for (address, from) in unreachable.iter() {
@@ -74,16 +76,18 @@ impl<H: Host> Manager<'_, H> {
         let Ok(reply) = self.send_checked(node, args(["CLUSTER", "NODES"])).await else {
             return Vec::new();
         };
-        let broken = |line: &NodesLine<'_>| {
-            line.link_state.contains("disconnected")
-                || line.flags.contains("disconnected")
-                || line.flags.contains("handshake")
-        };
+
         nodes_lines(text_of(&reply))
-            .filter(|line| !line.is_myself() && broken(line))
+            .filter(|line| !line.is_myself() && has_broken_link(line))
             .map(|line| line.address.to_owned())
             .collect()
     }
+}
+
+fn has_broken_link(line: &NodesLine<'_>) -> bool {
+    line.link_state.contains("disconnected")
+        || line.flags.contains("disconnected")
+        || line.flags.contains("handshake")
 }
 
 /// Formats the warning for an unreachable `ip:port@bus_port`. The client port is always omitted, as

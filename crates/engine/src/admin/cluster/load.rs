@@ -89,18 +89,21 @@ impl<H: Host> Manager<'_, H> {
     async fn load_friend(&mut self, friend: ClusterMember) {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(friend);
-        if self.query_friend(node).await.is_err() {
-            if !self[node].flags.slave {
-                self.unreachable_masters += 1;
-            }
-            if self.keep_unreachable {
-                return;
-            }
-            if let Some(connection) = self[node].connection {
-                self.host.close(connection);
-            }
-            self.nodes.pop();
+        let loaded = self.query_friend(node).await;
+        if loaded.is_ok() {
+            return;
         }
+
+        if !self[node].flags.slave {
+            self.unreachable_masters += 1;
+        }
+        if self.keep_unreachable {
+            return;
+        }
+        if let Some(connection) = self[node].connection {
+            self.host.close(connection);
+        }
+        self.nodes.pop();
     }
 
     async fn query_friend(&mut self, node: MemberIx) -> Result<(), Stop> {

@@ -70,6 +70,7 @@ pub(super) async fn run<H: Host>(
         unreachable_masters: 0,
         errors: 0,
     };
+
     let arguments = command.arguments.as_slice();
     let Some(arity) = help::arity(&command.name, release) else {
         manager.eprint("Unknown --cluster subcommand\n");
@@ -79,6 +80,7 @@ pub(super) async fn run<H: Host>(
         manager.eprint("[ERR] Wrong number of arguments for specified --cluster sub command\n");
         return Err(Stop::exit(1));
     }
+
     match command.name.as_str() {
         "create" => manager.create(arguments).await,
         "check" | "fix" => manager.check(arguments).await,
@@ -164,9 +166,18 @@ impl<H> Manager<'_, H> {
     /// Returns the master that had the fewest replicas when the cluster was loaded. Ties go to the
     /// first master in the list (cli §3.4).
     fn master_with_least_replicas(&self) -> Option<MemberIx> {
-        let absent = |ix: &MemberIx| self.keep_unreachable && self[*ix].connection.is_none();
-        let masters = self.masters().into_iter().filter(|ix| !absent(ix));
-        masters.min_by_key(|&ix| self[ix].replica_count)
+        let masters = self.masters().into_iter().filter(|&node| !self.is_unreachable(node));
+        masters.min_by_key(|&node| self[node].replica_count)
+    }
+
+    /// Returns true if a node was kept in the list although connecting to it failed.
+    fn is_unreachable(&self, node: MemberIx) -> bool {
+        self.keep_unreachable && self[node].connection.is_none()
+    }
+
+    /// Formats the two ends of a migration as `from host:port to host:port`.
+    fn route(&self, source: MemberIx, target: MemberIx) -> String {
+        format!("from {} to {}", self[source].address, self[target].address)
     }
 }
 

@@ -51,6 +51,12 @@ pub(super) struct OpenSlotEntry {
     pub(super) other: NodeName,
 }
 
+impl OpenSlotEntry {
+    fn parse(slot: &str, other: &str) -> Option<OpenSlotEntry> {
+        Some(OpenSlotEntry { slot: slot_number(atoi(slot))?, other: NodeName::new(other) })
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterMember {
     pub(super) name: NodeName,
@@ -116,26 +122,28 @@ impl ClusterMember {
                 self.apply_open_slot(open.trim_end_matches(']'));
             } else {
                 let (first, last) = column.split_once('-').unwrap_or((column, column));
-                let numbers = atoi(first)..=atoi(last);
-                self.slot_count += 1 + numbers.end() - numbers.start();
-                let first = slot_number(0.max(*numbers.start()));
-                let last = slot_number(i32::from(SLOTS - 1).min(*numbers.end()));
-                if let Some((first, last)) = first.zip(last).filter(|(first, last)| first <= last) {
-                    self.slots.insert_run(first, last);
-                }
+                self.add_slot_range(atoi(first), atoi(last));
             }
         }
         self.dirty = false;
     }
 
+    /// Adds a range of slots. Numbers that are out of range are counted, but not stored.
+    fn add_slot_range(&mut self, first: i32, last: i32) {
+        self.slot_count += 1 + last - first;
+
+        let Some(first) = slot_number(first.max(0)) else { return };
+        let Some(last) = slot_number(last.min(i32::from(SLOTS - 1))) else { return };
+        if first <= last {
+            self.slots.insert_run(first, last);
+        }
+    }
+
     fn apply_open_slot(&mut self, text: &str) {
-        let (list, parts) = match (text.split_once("->-"), text.split_once("-<-")) {
-            (Some(parts), _) => (&mut self.migrating, parts),
-            (None, Some(parts)) => (&mut self.importing, parts),
-            (None, None) => return,
-        };
-        if let Some(slot) = slot_number(atoi(parts.0)) {
-            list.push(OpenSlotEntry { slot, other: NodeName::new(parts.1) });
+        if let Some((slot, target)) = text.split_once("->-") {
+            self.migrating.extend(OpenSlotEntry::parse(slot, target));
+        } else if let Some((slot, source)) = text.split_once("-<-") {
+            self.importing.extend(OpenSlotEntry::parse(slot, source));
         }
     }
 
@@ -155,13 +163,17 @@ impl ClusterMember {
     pub(super) fn describe(&self, indent: usize) -> String {
         let spaces = " ".repeat(indent);
         let ClusterMember { name, address, slot_count, .. } = self;
+
+        // A replica that `create` has only planned is shown without slots and flags.
         if self.dirty
             && let Some(master) = &self.master
         {
             return format!("{spaces}S: {name} {address}\n{spaces}   replicates {master}");
         }
+
         let role = if self.flags.slave { 'S' } else { 'M' };
-        let (slots, flags) = (self.slots_text(), self.flags_text());
+        let slots = self.slots_text();
+        let flags = self.flags_text();
         let mut text = format!(
             "{spaces}{role}: {name} {address}\n\
              {spaces}   slots:{slots} ({slot_count} slots) {flags}"
@@ -182,14 +194,10 @@ pub(super) fn slot_number(number: i32) -> Option<Slot> {
 
 /// Formats a slot set as ranges, such as `[0-5460],[6000]` (cli §3.5).
 pub(super) fn ranges_text(slots: &SlotSet) -> String {
-    let ranges: Vec<String> = slots
-        .runs()
-        .map(
-            |(first, last)| {
-                if first == last { format!("[{first}]") } else { format!("[{first}-{last}]") }
-            },
-        )
-        .collect();
+    let mut ranges = Vec::new();
+    for (first, last) in slots.runs() {
+        ranges.push(if first == last { format!("[{first}]") } else { format!("[{first}-{last}]") });
+    }
     ranges.join(",")
 }
 
@@ -216,10 +224,15 @@ impl NodesLine<'_> {
 pub(super) fn nodes_lines(text: &str) -> impl Iterator<Item = NodesLine<'_>> {
     text.split_inclusive('\n').filter_map(|line| {
         let mut columns = line.strip_suffix('\n')?.splitn(9, ' ');
-        let (name, address, flags) = (columns.next()?, columns.next()?, columns.next()?);
-        let mut next = || columns.next().unwrap_or_default();
-        let (master, _ping_sent, _pong_received) = (next(), next(), next());
-        let (config_epoch, link_state, slots) = (next(), next(), next());
+        let name = columns.next()?;
+        let address = columns.next()?;
+        let flags = columns.next()?;
+        let master = columns.next().unwrap_or_default();
+        let _ping_sent = columns.next();
+        let _pong_received = columns.next();
+        let config_epoch = columns.next().unwrap_or_default();
+        let link_state = columns.next().unwrap_or_default();
+        let slots = columns.next().unwrap_or_default();
         Some(NodesLine { name, address, flags, master, config_epoch, link_state, slots })
     })
 }

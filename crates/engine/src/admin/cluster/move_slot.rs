@@ -57,6 +57,9 @@ const IGNORED_SOURCE_ERRORS: [&str; 4] = [
     "NOREPLICAS",
 ];
 
+/// The result of `DEBUG DIGEST-VALUE` for a key that does not exist.
+const MISSING_KEY_DIGEST: &str = "0000000000000000000000000000000000000000";
+
 type KeysReply = Vec<Vec<u8>>;
 
 impl<H: Host> Manager<'_, H> {
@@ -65,20 +68,25 @@ impl<H: Host> Manager<'_, H> {
         let SlotMove { source, target, slot, mode } = step;
         self.last_error = None;
         if !mode.is_quiet() {
-            let (from, to) = (&self[source].address, &self[target].address);
+            let from = &self[source].address;
+            let to = &self[target].address;
             let colon = if self.release.has(MOVES_SLOT_RANGES) { "" } else { ": " };
             let text = format!("Moving slot {slot} from {from} to {to}{colon}");
             self.print(text);
         }
+
         if mode != MoveMode::FixKeysOnly {
-            self.open_slot(target, "importing", source, step).await?;
-            self.open_slot(source, "migrating", target, step).await?;
+            self.set_slot_for_move(target, "importing", source, step).await?;
+            self.set_slot_for_move(source, "migrating", target, step).await?;
         }
+
+        // The progress line is ended even if moving the keys fails.
         let moved = self.move_keys(step).await;
         if !mode.is_quiet() {
             self.print("\n");
         }
         moved?;
+
         if mode != MoveMode::FixKeysOnly {
             self.assign_slot(step).await?;
         }
@@ -92,7 +100,8 @@ impl<H: Host> Manager<'_, H> {
         self[step.target].slots.insert(step.slot);
     }
 
-    async fn open_slot(
+    /// Sends `CLUSTER SETSLOT`. Depending on the mode, an error is printed or kept in `last_error`.
+    async fn set_slot_for_move(
         &mut self,
         node: MemberIx,
         state: &str,
@@ -149,20 +158,23 @@ impl<H: Host> Manager<'_, H> {
         if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
-        let SlotMove { source, target, mode: manner, .. } = step;
-        self.open_slot(target, "node", target, step).await?;
+
+        let SlotMove { source, target, mode, .. } = step;
+        self.set_slot_for_move(target, "node", target, step).await?;
+
         // The source may have become a replica after losing its last slot. `fix` ignores any error
         // from the source.
-        let source_result = self.open_slot(source, "node", target, step).await;
-        if source_result.is_err() && manner.defers_errors(self.release) {
+        let source_result = self.set_slot_for_move(source, "node", target, step).await;
+        if source_result.is_err() && mode.defers_errors(self.release) {
             let error = self.last_error.as_deref().unwrap_or_default();
             if !IGNORED_SOURCE_ERRORS.iter().any(|harmless| error.starts_with(harmless)) {
                 return Err(Stop::Failed);
             }
             self.last_error = None;
         }
+
         for node in self.masters().into_iter().filter(|node| ![source, target].contains(node)) {
-            self.open_slot(node, "node", target, step).await?;
+            self.set_slot_for_move(node, "node", target, step).await?;
         }
         Ok(())
     }
@@ -191,12 +203,20 @@ impl<H: Host> Manager<'_, H> {
         let databases = if has_databases { self.host.cluster_databases() } else { 1 };
         let mut moved = Ok(());
         for database in 0..databases {
-            // An error means that the source has fewer databases than another node.
-            if moved.is_err() || database > 0 && !self.select(step.source, database).await? {
-                break;
+            if database > 0 {
+                // The source may have fewer databases than another node.
+                let exists = self.select(step.source, database).await?;
+                if !exists {
+                    break;
+                }
             }
             moved = self.move_keys_of(step, database).await;
+            if moved.is_err() {
+                break;
+            }
         }
+
+        // Return to the default database, even after a failure.
         if databases > 1 {
             self.select(step.source, 0).await?;
         }
@@ -255,7 +275,7 @@ impl<H: Host> Manager<'_, H> {
             "MIGRATE",
             &target.host,
             &target.port.to_string(),
-            "",
+            "", // The keys follow KEYS instead.
             &database.to_string(),
             &timeout,
         ]);
@@ -276,8 +296,8 @@ impl<H: Host> Manager<'_, H> {
         keys: &KeysReply,
         error: String,
     ) -> Result<(), Stop> {
-        let busy = error.contains("BUSYKEY");
-        if busy {
+        let key_exists = error.contains("BUSYKEY");
+        if key_exists {
             self.warn("\n*** Target key exists\n");
             if !self.options.replace {
                 // The target is compared in the same database as the source.
@@ -291,6 +311,7 @@ impl<H: Host> Manager<'_, H> {
             }
             self.warn("*** Replacing target keys...\n");
         } else if self.is_served(step.source, step.slot).await {
+            // The only other recoverable cause is a slot without an owner.
             return self.give_up(step.source, &error);
         } else if self.fixing {
             let address = self[step.target].address.clone();
@@ -298,7 +319,8 @@ impl<H: Host> Manager<'_, H> {
             // An error here is printed, but `MIGRATE` is retried regardless.
             let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
         }
-        match self.migrate(step, database, keys, busy).await {
+
+        match self.migrate(step, database, keys, key_exists).await {
             None => Err(Stop::Failed),
             Some(Reply::Error(error)) => self.give_up(step.source, &error),
             Some(_) => Ok(()),
@@ -321,7 +343,9 @@ impl<H: Host> Manager<'_, H> {
         if different.is_empty() {
             return Ok(());
         }
-        let (source, target) = (&self[step.source].address, &self[step.target].address);
+
+        let source = &self[step.source].address;
+        let target = &self[step.target].address;
         let message = format!(
             "*** Found {} key(s) in both source node and target node having different values.\n    \
              Source node: {source}\n    Target node: {target}\n    Keys(s):\n",
@@ -345,19 +369,24 @@ impl<H: Host> Manager<'_, H> {
     ) -> Result<Vec<&'k Vec<u8>>, Stop> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().cloned());
-        // redis-cli queries both nodes before checking either reply.
-        let here = self.send(step.source, command.clone()).await.ok_or(Stop::Failed)?;
+
+        // redis-cli queries both nodes before checking either reply, and prints both errors.
+        let source_reply = self.send(step.source, command.clone()).await.ok_or(Stop::Failed)?;
         let target_reply = self.send(step.target, command).await.ok_or(Stop::Failed)?;
-        let here = self.check_reply(step.source, Some(here));
-        let there = self.check_reply(step.target, Some(target_reply));
-        let (Reply::Array(here), Reply::Array(there)) = (here?, there?) else {
-            return Err(Stop::Failed);
-        };
-        let absent = "0".repeat(40);
-        let pairs = here.iter().map(text_of).zip(there.iter().map(text_of));
-        let differ =
-            |(here, there): (&str, &str)| here != absent && there != absent && here != there;
-        Ok(keys.iter().zip(pairs).filter(|(_, pair)| differ(*pair)).map(|(key, _)| key).collect())
+        let source_reply = self.check_reply(step.source, Some(source_reply));
+        let target_reply = self.check_reply(step.target, Some(target_reply));
+        let Reply::Array(source_digests) = source_reply? else { return Err(Stop::Failed) };
+        let Reply::Array(target_digests) = target_reply? else { return Err(Stop::Failed) };
+
+        let mut different = Vec::new();
+        let digests = source_digests.iter().map(text_of).zip(target_digests.iter().map(text_of));
+        for (key, (on_source, on_target)) in keys.iter().zip(digests) {
+            let exists_on_both = on_source != MISSING_KEY_DIGEST && on_target != MISSING_KEY_DIGEST;
+            if exists_on_both && on_source != on_target {
+                different.push(key);
+            }
+        }
+        Ok(different)
     }
 
     /// Returns true if `node` reports that one of the loaded nodes owns the slot. An error reply is

@@ -29,20 +29,17 @@ impl<H: Host> Manager<'_, H> {
     }
 
     async fn require_empty(&mut self, node: MemberIx) -> Result<(), Stop> {
-        let reason = match self.send(node, args(["INFO"])).await {
-            Some(Reply::Error(text)) => text,
-            Some(info) if !text_of(&info).contains("db0:") => {
-                match self.send(node, args(["CLUSTER", "INFO"])).await {
-                    Some(Reply::Error(text)) => text,
-                    Some(info) if info_field(text_of(&info), "cluster_known_nodes") == 1 => {
-                        return Ok(());
-                    }
-                    _ => NOT_EMPTY.to_owned(),
-                }
-            }
-            _ => NOT_EMPTY.to_owned(),
-        };
-        self.reject_node(node, &reason)
+        match self.send(node, args(["INFO"])).await {
+            Some(Reply::Error(text)) => return self.reject_node(node, &text),
+            Some(info) if !text_of(&info).contains("db0:") => {}
+            _ => return self.reject_node(node, NOT_EMPTY),
+        }
+
+        match self.send(node, args(["CLUSTER", "INFO"])).await {
+            Some(Reply::Error(text)) => self.reject_node(node, &text),
+            Some(info) if info_field(text_of(&info), "cluster_known_nodes") == 1 => Ok(()),
+            _ => self.reject_node(node, NOT_EMPTY),
+        }
     }
 
     fn reject_node(&mut self, node: MemberIx, reason: &str) -> Result<(), Stop> {

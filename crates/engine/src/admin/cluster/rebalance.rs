@@ -18,11 +18,15 @@ impl<H: Host> Manager<'_, H> {
         self.set_weights()?;
         let involved = self.involved_masters();
         let total_weight: f32 = involved.iter().fold(0.0, |sum, &node| sum + self[node].weight);
+
+        // Only the error count matters, not the result of the check.
         succeeded(self.check_cluster(false).await)?;
         if self.errors > 0 {
             return Err(self.fail("*** Please fix your cluster problems before rebalancing\n"));
         }
-        if !self.set_balances(&involved, total_weight) {
+
+        let exceeds_threshold = self.set_balances(&involved, total_weight);
+        if !exceeds_threshold {
             let threshold = self.options.threshold;
             self.warn(format_args!(
                 "*** No rebalancing needed! All nodes are within the {threshold:.2}% threshold.\n"
@@ -30,6 +34,7 @@ impl<H: Host> Manager<'_, H> {
             return Ok(());
         }
         self.level_balances(&involved);
+
         let mut sorted = involved;
         sorted.sort_by_key(|&node| self[node].balance);
         self.info(format_args!(
@@ -120,52 +125,58 @@ impl<H: Host> Manager<'_, H> {
     /// Moves slots from the nodes with the largest surplus to the nodes with the largest deficit.
     async fn move_surplus(&mut self, sorted: &[MemberIx]) -> Result<(), Stop> {
         let atomic = !self.options.simulate && self.supports_atomic_migration().await;
-        let (mut to, mut from) = (0, sorted.len().saturating_sub(1));
-        while to < from {
-            let (target, source) = (sorted[to], sorted[from]);
-            let count =
-                self[target].balance.wrapping_abs().min(self[source].balance.wrapping_abs());
+
+        // The nodes are sorted by balance: targets at the front, sources at the back.
+        let mut front = 0;
+        let mut back = sorted.len().saturating_sub(1);
+        while front < back {
+            let target = sorted[front];
+            let source = sorted[back];
+            let deficit = self[target].balance.wrapping_abs();
+            let surplus = self[source].balance.wrapping_abs();
+            let count = deficit.min(surplus);
             if count > 0 {
-                self.move_batch((source, target), count, atomic).await?;
+                self.move_batch(source, target, count, atomic).await?;
             }
+
             self[target].balance = self[target].balance.wrapping_add(count);
             self[source].balance = self[source].balance.wrapping_sub(count);
-            to += usize::from(self[target].balance == 0);
-            from -= usize::from(self[source].balance == 0);
+            if self[target].balance == 0 {
+                front += 1;
+            }
+            if self[source].balance == 0 {
+                back -= 1;
+            }
         }
         Ok(())
     }
 
+    /// Moves `count` slots between two nodes, printing a `#` for each.
     async fn move_batch(
         &mut self,
-        (source, target): (MemberIx, MemberIx),
+        source: MemberIx,
+        target: MemberIx,
         count: i32,
         atomic: bool,
     ) -> Result<(), Stop> {
-        let (from, to) = (&self[source].address, &self[target].address);
-        let line = format!("Moving {count} slots from {from} to {to}\n");
-        self.print(line);
+        self.print(format!("Moving {count} slots {}\n", self.route(source, target)));
         let plan = self.plan(&[source], count);
         if self.release.has(MOVES_SLOT_RANGES) {
-            if self.options.simulate {
-                self.print("#".repeat(count as usize) + "\n");
-            } else if self.apply_table(&plan, target, MoveMode::Rebalance).await? {
-                self.print("\n");
-            }
-            return Ok(());
+            return self.move_ranges(&plan, target, count).await;
         }
         if plan.len() != count as usize {
             return Err(self.fail("*** Assertion failed: Reshard table != number of slots"));
         }
+
         if atomic {
             let slots = plan.iter().map(|planned| planned.slot);
-            self.migrate_atomically((source, target), slots, true).await?;
+            self.migrate_atomically(source, target, slots, true).await?;
         }
         for PlannedMove { source, slot } in plan {
+            let step = SlotMove { source, target, slot, mode: MoveMode::Rebalance };
             if atomic {
-                self.note_moved(SlotMove { source, target, slot, mode: MoveMode::Rebalance });
+                self.note_moved(step);
             } else if !self.options.simulate {
-                let step = SlotMove { source, target, slot, mode: MoveMode::Rebalance };
                 let outcome = self.move_slot(step).await;
                 if let Err(Stop::Failed) = outcome {
                     self.print_move_error("*** clusterManagerMoveSlot");
@@ -176,6 +187,25 @@ impl<H: Host> Manager<'_, H> {
             self.print("#");
         }
         self.print("\n");
+        Ok(())
+    }
+
+    /// Moves a batch like valkey-cli 9.1, which continues after a failed move.
+    async fn move_ranges(
+        &mut self,
+        plan: &[PlannedMove],
+        target: MemberIx,
+        count: i32,
+    ) -> Result<(), Stop> {
+        if self.options.simulate {
+            self.print("#".repeat(count as usize) + "\n");
+            return Ok(());
+        }
+
+        let is_complete = self.apply_table(plan, target, MoveMode::Rebalance).await?;
+        if is_complete {
+            self.print("\n");
+        }
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! The `reshard` subcommand, which builds a plan, asks for confirmation and moves the slots (cli
 //! §9).
 
+use super::check::succeeded;
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::table::Batch;
@@ -26,28 +27,29 @@ impl<H: Host> Manager<'_, H> {
     pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         // redis-cli ignores the result of the check and only looks at the error count.
-        match self.check_cluster(true).await {
-            Ok(()) | Err(Stop::Failed) => {}
-            Err(stop) => return Err(stop),
-        }
+        succeeded(self.check_cluster(true).await)?;
         if self.errors > 0 {
             return Err(
                 self.fail_on_stderr("*** Please fix your cluster problems before resharding\n")
             );
         }
+
         let count = self.ask_count().await?;
         let target = self.ask_target().await?;
         let sources = self.ask_sources(target).await?;
         if sources.is_empty() {
             return Err(self.fail_on_stderr("*** No source nodes given, operation aborted.\n"));
         }
-        let plan = self.show_plan(&sources, target, count);
+
+        let plan = self.plan(&sources, count);
+        self.show_plan(&plan, &sources, target, count);
         if !self.options.yes {
             self.print("Do you want to proceed with the proposed reshard plan (yes/no)? ");
             if !self.read_yes().await {
                 return Err(Stop::Failed);
             }
         }
+
         if self.supports_atomic_migration().await {
             return self.execute_atomically(&sources, target, &plan).await;
         }
@@ -55,7 +57,15 @@ impl<H: Host> Manager<'_, H> {
             // valkey-cli exits with status 0 even if a move fails.
             return self.apply_table(&plan, target, MoveMode::Reshard).await.map(drop);
         }
-        for PlannedMove { source, slot } in plan {
+        self.execute_slot_by_slot(target, &plan).await
+    }
+
+    async fn execute_slot_by_slot(
+        &mut self,
+        target: MemberIx,
+        plan: &[PlannedMove],
+    ) -> Result<(), Stop> {
+        for &PlannedMove { source, slot } in plan {
             let step = SlotMove { source, target, slot, mode: MoveMode::Reshard };
             let outcome = self.move_slot(step).await;
             if let Err(Stop::Failed) = outcome
@@ -81,10 +91,9 @@ impl<H: Host> Manager<'_, H> {
             if slots.is_empty() {
                 continue;
             }
-            let (count, from, to) = (slots.len(), &self[source].address, &self[target].address);
-            let line = format!("Moving {count} slots from {from} to {to}\n");
-            self.print(line);
-            self.migrate_atomically((source, target), slots, false).await?;
+
+            self.print(format!("Moving {} slots {}\n", slots.len(), self.route(source, target)));
+            self.migrate_atomically(source, target, slots, false).await?;
         }
         Ok(())
     }
@@ -103,8 +112,12 @@ impl<H: Host> Manager<'_, H> {
     }
 
     async fn ask_target(&mut self) -> Result<MemberIx, Stop> {
-        let mut name = self.options.to.clone().unwrap_or_default();
-        while name.is_empty() && self.options.to.is_none() {
+        if let Some(name) = &self.options.to {
+            return self.master_named(name);
+        }
+
+        let mut name = String::new();
+        while name.is_empty() {
             name = self.prompt("What is the receiving node ID? ", 255).await?;
         }
         self.master_named(&name)
@@ -123,6 +136,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
+    /// Returns the nodes of `--cluster-from`, or else prompts for them.
     async fn ask_sources(&mut self, target: MemberIx) -> Result<Vec<MemberIx>, Stop> {
         let mut sources = Vec::new();
         if let Some(list) = &self.options.from {
@@ -137,6 +151,7 @@ impl<H: Host> Manager<'_, H> {
             }
             return Ok(sources);
         }
+
         self.print(ASK_SOURCES);
         loop {
             let question = format!("Source node #{}: ", sources.len() + 1);
@@ -172,29 +187,28 @@ impl<H: Host> Manager<'_, H> {
 
     fn show_plan(
         &mut self,
+        plan: &[PlannedMove],
         sources: &[MemberIx],
         target: MemberIx,
         count: i32,
-    ) -> Vec<PlannedMove> {
+    ) {
         let mut text = format!("\nReady to move {count} slots.\n  Source nodes:\n");
         for &source in sources {
             text += &format!("{}\n", self[source].describe(4));
         }
         text += &format!("  Destination node:\n{}\n", self[target].describe(4));
+
         text += "  Resharding plan:\n";
-        let plan = self.plan(sources, count);
         if self.release.has(MOVES_SLOT_RANGES) {
-            for batch in Batch::all(&plan) {
+            for batch in Batch::all(plan) {
                 let name = &self[batch.source].name;
                 text += &format!("    Moving slot range {} from {name}\n", batch.ranges());
             }
-            self.print(text);
-            return plan;
-        }
-        for PlannedMove { source, slot } in &plan {
-            text += &format!("    Moving slot {slot} from {}\n", self[*source].name);
+        } else {
+            for PlannedMove { source, slot } in plan {
+                text += &format!("    Moving slot {slot} from {}\n", self[*source].name);
+            }
         }
         self.print(text);
-        plan
     }
 }

@@ -18,8 +18,10 @@ impl<H: Host> Manager<'_, H> {
             ));
         }
         self.load(address).await?;
+
         self.info(">>> Reconfiguring node timeout in every cluster node...\n");
-        let (mut done, mut failed) = (0, 0);
+        let mut done = 0;
+        let mut failed = 0;
         for node in self.all() {
             let outcome = self.set_and_save(node, timeout).await;
             let address = self[node].address.clone();
@@ -29,9 +31,9 @@ impl<H: Host> Manager<'_, H> {
                     done += 1;
                 }
                 Err(error) => {
-                    let what =
+                    let word =
                         if self.release.has(FIXES_TIMEOUT_TYPO) { "timeout" } else { "timeot" };
-                    self.error(format_args!("ERR setting node-{what} for {address}: {error}\n"));
+                    self.error(format_args!("ERR setting node-{word} for {address}: {error}\n"));
                     failed += 1;
                 }
             }

@@ -2,6 +2,7 @@
 //! prints a `#` per slot. With `--cluster-use-atomic-slot-migration`, each source's slots are moved
 //! atomically.
 
+use super::check::succeeded;
 use super::load::text_of;
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
@@ -22,12 +23,12 @@ impl Batch {
     /// Splits a plan into one batch per source.
     pub(super) fn all(plan: &[PlannedMove]) -> Vec<Batch> {
         // A source that is listed twice appears twice in the plan, with the same slots.
-        let parts = plan.chunk_by(|one, next| one.source == next.source && one.slot < next.slot);
-        let batch = |part: &[PlannedMove]| Batch {
-            source: part[0].source,
-            slots: part.iter().map(|planned| planned.slot).collect(),
-        };
-        parts.map(batch).collect()
+        plan.chunk_by(|a, b| a.source == b.source && a.slot < b.slot)
+            .map(|moves| Batch {
+                source: moves[0].source,
+                slots: moves.iter().map(|planned| planned.slot).collect(),
+            })
+            .collect()
     }
 
     /// Formats the slots as ranges, such as `0-4 100-199`.
@@ -48,20 +49,22 @@ impl<H: Host> Manager<'_, H> {
         for batch in Batch::all(plan) {
             let source = batch.source;
             let atomic = self.options.use_atomic_slot_migration;
-            if atomic && let Err(error) = self.export(&batch, target, mode).await {
-                self.error(format_args!("Atomic slot migration failed: {error}\n"));
-                return Ok(false);
+            if atomic {
+                let exported = self.export(&batch, target, mode).await;
+                if let Err(error) = exported {
+                    self.error(format_args!("Atomic slot migration failed: {error}\n"));
+                    return Ok(false);
+                }
             }
+
+            // After an atomic migration, only the bookkeeping and the progress marks are left.
             for slot in batch.slots.iter() {
                 let step = SlotMove { source, target, slot, mode };
                 if !atomic {
-                    match self.move_slot(step).await {
-                        Ok(()) => {}
-                        Err(Stop::Failed) => {
-                            self.print_move_error("clusterManagerMoveSlot failed");
-                            return Ok(false);
-                        }
-                        Err(stop) => return Err(stop),
+                    let is_moved = succeeded(self.move_slot(step).await)?;
+                    if !is_moved {
+                        self.print_move_error("clusterManagerMoveSlot failed");
+                        return Ok(false);
                     }
                 }
                 if mode == MoveMode::Rebalance {
@@ -80,13 +83,13 @@ impl<H: Host> Manager<'_, H> {
         target: MemberIx,
         mode: MoveMode,
     ) -> Result<(), String> {
-        let (source, ranges) = (batch.source, batch.ranges());
+        let source = batch.source;
+        let ranges = batch.ranges();
         if !mode.is_quiet() {
-            let (from, to) = (&self[source].address, &self[target].address);
-            let line =
-                format!("Moving slot range {ranges} from {from} to {to} via atomic slot migration");
-            self.print(line);
+            let route = self.route(source, target);
+            self.print(format!("Moving slot range {ranges} {route} via atomic slot migration"));
         }
+
         let mut command = args(["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"]);
         let limits = batch.slots.runs().flat_map(|(first, last)| [first, last]);
         command.extend(args(limits.map(|slot| slot.to_string())));
@@ -96,6 +99,7 @@ impl<H: Host> Manager<'_, H> {
             Some(Reply::Error(error)) => return Err(error),
             Some(_) => {}
         }
+
         while self.is_exporting(source, &ranges).await? {
             if !mode.is_quiet() {
                 self.print(".");
@@ -114,6 +118,7 @@ impl<H: Host> Manager<'_, H> {
                 return Err("Expected array as reply to CLUSTER GETSLOTMIGRATIONS".to_owned());
             }
         };
+
         let Some(migration) = migrations.iter().find(|entry| field(entry, "slot_ranges") == ranges)
         else {
             return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());

@@ -55,11 +55,15 @@ pub(super) fn push(reply: &Reply, strings: Strings, text: &mut Vec<u8>) {
 
 /// Appends an object key, adding quotes if the reply is not a string.
 fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
-    let mut own = Vec::new();
-    push(name, strings, &mut own);
-    let is_string = own.first() == Some(&b'"');
-    let quote: &[u8] = if is_string { b"" } else { b"\"" };
-    text.extend([quote, &own, quote].concat());
+    let mut encoded = Vec::new();
+    push(name, strings, &mut encoded);
+    if encoded.starts_with(b"\"") {
+        text.extend(encoded);
+    } else {
+        text.push(b'"');
+        text.extend(encoded);
+        text.push(b'"');
+    }
 }
 
 fn push_string(bytes: &[u8], strings: Strings, text: &mut Vec<u8>) {

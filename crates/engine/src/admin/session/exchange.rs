@@ -22,18 +22,23 @@ impl<H: Host> Session<'_, H> {
     ) -> Result<SendResult, Stop> {
         loop {
             self.redirected = false;
-            if self.send(words, repeat).await? == SendResult::Failed {
+            let mut result = self.send(words, repeat).await?;
+            if result == SendResult::Failed {
                 self.connect(ConnectMode::Forced).await;
-                if self.send(words, repeat).await? == SendResult::Failed {
-                    if let Some(connection) = self.connection {
-                        self.eprint(format!("Error: {}\n", self.host.loss(connection)));
-                    }
-                    return Ok(SendResult::Failed);
+                result = self.send(words, repeat).await?;
+            }
+
+            if result == SendResult::Failed {
+                if let Some(connection) = self.connection {
+                    self.eprint(format!("Error: {}\n", self.host.loss(connection)));
                 }
+                return Ok(SendResult::Failed);
             }
             if !self.redirected {
                 return Ok(SendResult::Done);
             }
+
+            // The redirection has changed `address`, so this connects to the new node.
             self.connect(ConnectMode::Forced).await;
         }
     }
@@ -49,10 +54,11 @@ impl<H: Host> Session<'_, H> {
             self.database = 0;
             self.transaction = None;
         }
+
         match self.open().await {
             Ok(connection) => {
                 self.connection = Some(connection);
-                self.init_connection(connection).await.is_ok_and(|accepted| accepted)
+                self.init_connection(connection).await.unwrap_or(false)
             }
             Err(message) => {
                 if condition == ConnectMode::Forced {
@@ -124,14 +130,21 @@ impl<H: Host> Session<'_, H> {
             return Err(Stop::Unsupported(name));
         }
         self.shutting_down |= name == "shutdown";
-        let mut left = repeat;
-        while left != 0 {
-            left -= i64::from(left > 0);
+
+        // A negative count repeats the command forever.
+        let mut remaining = repeat;
+        while remaining != 0 {
+            if remaining > 0 {
+                remaining -= 1;
+            }
+
             let Some(connection) = self.connection else { return Ok(SendResult::Failed) };
-            if self.send_once(connection, words).await? == SendResult::Failed {
+            let result = self.send_once(connection, words).await?;
+            if result == SendResult::Failed {
                 return Ok(SendResult::Failed);
             }
             self.note_state(&name, words).await;
+
             if self.redirected || self.connection.is_none() {
                 break;
             }
@@ -148,13 +161,15 @@ impl<H: Host> Session<'_, H> {
         connection: Connection,
         words: &[Vec<u8>],
     ) -> Result<SendResult, Stop> {
-        if std::mem::take(&mut self.send_asking) {
+        if self.send_asking {
+            self.send_asking = false;
             // The reply to ASKING is ignored.
             let _ = self.host.call(connection, args(["ASKING"])).await;
         }
         let Ok(reply) = self.host.call_typed(connection, words.to_vec()).await else {
             return self.handle_lost_connection(connection);
         };
+
         self.last_reply_was_error = reply.error().is_some();
         if let Some(error) = reply.error() {
             let is_ask = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
@@ -168,6 +183,7 @@ impl<H: Host> Session<'_, H> {
                 return Err(Stop::exit(1));
             }
         }
+
         self.print(format::reply(&reply, self.options, self.release, is_verbatim(words)));
         Ok(SendResult::Done)
     }
@@ -203,27 +219,29 @@ impl<H: Host> Session<'_, H> {
     /// Tracks the selected database and the transaction state, which appear in the prompt.
     async fn note_state(&mut self, name: &str, words: &[Vec<u8>]) {
         let refused = self.last_reply_was_error;
-        match (name, words.len(), self.transaction) {
-            ("select", 2, _) if !refused => {
-                self.database = atoi(&String::from_utf8_lossy(&words[1]));
+        let operands = words.get(1..).unwrap_or_default();
+        match (name, operands) {
+            ("select", [database]) if !refused => {
+                self.database = atoi(&String::from_utf8_lossy(database));
             }
-            ("auth", 2 | 3, _) => {
+            ("auth", [_password] | [_, _password]) => {
+                // SELECT may have been refused before the client had authenticated.
                 if let Some(connection) = self.connection {
                     let _ = self.select(connection).await;
                 }
             }
-            ("multi", 1, _) if !refused => self.transaction = Some(self.database),
-            ("exec", 1, Some(before)) => {
-                self.transaction = None;
-                if refused {
-                    self.database = before;
-                }
-            }
-            ("discard", 1, Some(before)) if !refused => {
-                self.transaction = None;
-                self.database = before;
-            }
+            ("multi", []) if !refused => self.transaction = Some(self.database),
+            ("exec", []) if refused => self.abort_transaction(),
+            ("exec", []) => self.transaction = None,
+            ("discard", []) if !refused => self.abort_transaction(),
             _ => {}
+        }
+    }
+
+    /// Leaves the current transaction, if any, and undoes a `SELECT` that was queued in it.
+    fn abort_transaction(&mut self) {
+        if let Some(database) = self.transaction.take() {
+            self.database = database;
         }
     }
 }

@@ -39,15 +39,16 @@ pub(super) async fn run<H: Host>(
     options: &ToolOptions,
 ) -> Result<(), Stop> {
     let mut session = Session::new(host, options);
+    let is_connected = session.connect(ConnectMode::Forced).await;
+
+    // The REPL also starts without a connection.
     if options.command.is_empty() {
-        session.connect(ConnectMode::Forced).await;
-        session.run_repl(shell).await
-    } else {
-        if !session.connect(ConnectMode::Forced).await {
-            return Err(Stop::exit(1));
-        }
-        session.run_one_shot().await
+        return session.run_repl(shell).await;
     }
+    if !is_connected {
+        return Err(Stop::exit(1));
+    }
+    session.run_one_shot().await
 }
 
 struct Session<'a, H> {
@@ -146,11 +147,11 @@ impl<'a, H: Host> Session<'a, H> {
 
     async fn run_repl(&mut self, shell: &Shell) -> Result<(), Stop> {
         // redis-cli fetches the command table for its hints and does not print the reply.
-        if self.connect(ConnectMode::IfMissing).await
-            && let Some(connection) = self.connection
-        {
+        let is_connected = self.connect(ConnectMode::IfMissing).await;
+        if is_connected && let Some(connection) = self.connection {
             let _ = self.host.call(connection, args(["COMMAND"])).await;
         }
+
         self.interactive = true;
         let mut input = LineInput::default();
         loop {
@@ -189,6 +190,7 @@ impl<'a, H: Host> Session<'a, H> {
         };
         let Some(first) = words.first() else { return Ok(()) };
         let first = String::from_utf8_lossy(first).to_ascii_lowercase();
+
         // A leading number is a repeat count.
         let (repeat, command) = match strtol(&first) {
             (count, "") if words.len() > 1 => (count, &words[1..]),
@@ -198,13 +200,16 @@ impl<'a, H: Host> Session<'a, H> {
             self.print("Invalid redis-cli repeat command option value.\n");
             return Ok(());
         }
+
+        // redis-cli handles a few commands itself.
         match first.as_str() {
             "quit" | "exit" => return Err(Stop::exit(0)),
             "restart" => self.print("Use 'restart' only in Lua debugging mode."),
             "clear" if words.len() == 1 => self.print("\x1b[H\x1b[2J"),
             "connect" if words.len() == 3 => {
-                let text = |index: usize| String::from_utf8_lossy(&words[index]).into_owned();
-                self.address = Address::new(text(1), atoi(&text(2)));
+                let host = String::from_utf8_lossy(&words[1]);
+                let port = atoi(&String::from_utf8_lossy(&words[2]));
+                self.address = Address::new(host, port);
                 self.connect(ConnectMode::Forced).await;
             }
             _ if first.starts_with(':') => self.set_preference(&words),
@@ -214,13 +219,15 @@ impl<'a, H: Host> Session<'a, H> {
     }
 
     fn set_preference(&mut self, words: &Args) {
-        let text = |index: usize| String::from_utf8_lossy(&words[index]);
-        if !words[0].eq_ignore_ascii_case(b":set") || words.len() < 2 {
-            let message = format!("unknown redis-cli internal command '{}'\n", text(0));
-            self.print(message);
-        } else if !matches!(text(1).to_ascii_lowercase().as_str(), "hints" | "nohints") {
-            let message = format!("unknown redis-cli preference '{}'\n", text(1));
-            self.print(message);
+        let command = String::from_utf8_lossy(&words[0]);
+        if !command.eq_ignore_ascii_case(":set") || words.len() < 2 {
+            self.print(format!("unknown redis-cli internal command '{command}'\n"));
+            return;
+        }
+
+        let preference = String::from_utf8_lossy(&words[1]);
+        if !matches!(preference.to_ascii_lowercase().as_str(), "hints" | "nohints") {
+            self.print(format!("unknown redis-cli preference '{preference}'\n"));
         }
     }
 

@@ -9,30 +9,33 @@ const WORKING_DIRECTORY: &str = "/root";
 
 /// Checks that a file can be created at `path`, returning the OS error message if not.
 pub(super) fn create(path: &str) -> Result<(), String> {
-    let (directory, name) = path.rsplit_once('/').map_or((".", path), |(directory, name)| {
-        // The parent of `/name` is the root.
-        (if directory.is_empty() { "/" } else { directory }, name)
-    });
+    let (directory, name) = match path.rsplit_once('/') {
+        None => (".", path),
+        Some(("", name)) => ("/", name),
+        Some(parts) => parts,
+    };
+
     if path.is_empty() || !exists(directory) {
         return Err("No such file or directory".to_owned());
     }
-    match name {
-        "" | "." | ".." => Err("Is a directory".to_owned()),
-        _ if exists(path) => Err("Is a directory".to_owned()),
-        _ => Ok(()),
+    if matches!(name, "" | "." | "..") || exists(path) {
+        return Err("Is a directory".to_owned());
     }
+    Ok(())
 }
 
 /// Returns true if every component of `path` is an existing directory.
 fn exists(path: &str) -> bool {
-    let mut at = if path.starts_with('/') { String::new() } else { WORKING_DIRECTORY.to_owned() };
+    // The empty string stands for the root.
+    let mut current =
+        if path.starts_with('/') { String::new() } else { WORKING_DIRECTORY.to_owned() };
     for name in path.split('/') {
         match name {
             "" | "." => {}
-            ".." => at.truncate(at.rfind('/').unwrap_or(0)),
-            _ => at.extend(["/", name]),
+            ".." => current.truncate(current.rfind('/').unwrap_or(0)),
+            _ => current.extend(["/", name]),
         }
-        if !at.is_empty() && DIRECTORIES.binary_search(&at.as_str()).is_err() {
+        if !current.is_empty() && DIRECTORIES.binary_search(&current.as_str()).is_err() {
             return false;
         }
     }

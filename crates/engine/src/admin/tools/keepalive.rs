@@ -18,8 +18,12 @@ const RETRANSMIT_TIMEOUT: Span = Span::millis(924_600);
 
 /// Returns the first retransmission time at or after `now` for data first sent at `sent`.
 fn next_retransmission(sent: Time, now: Time) -> Time {
-    let (wheel, segments) = (TimerWheel::default(), Segments::One);
-    RetransmitSchedule { wheel, back_off: true, segments }.next(sent, now)
+    let schedule = RetransmitSchedule {
+        wheel: TimerWheel::default(),
+        back_off: true,
+        segments: Segments::One,
+    };
+    schedule.next(sent, now)
 }
 
 /// The keepalive timer of one connection.
@@ -64,20 +68,26 @@ impl Keepalive {
     /// Records the result of a probe or retransmission. `awaits_reply` determines which error is
     /// reported if the connection times out.
     pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
-        let timed_out =
-            if awaits_reply { ConnectionLoss::NoReply } else { ConnectionLoss::TimedOut };
-        match (probe, self.state) {
-            (Probe::Reset, _) => self.lost = Some(ConnectionLoss::Reset),
-            (Probe::Answered, _) => *self = Keepalive::after_receive(now),
-            (Probe::Unanswered, KeepaliveState::Probes(PROBES)) => self.lost = Some(timed_out),
-            (Probe::Unanswered, KeepaliveState::Probes(count)) => {
+        match probe {
+            Probe::Reset => self.lost = Some(ConnectionLoss::Reset),
+            Probe::Answered => *self = Keepalive::after_receive(now),
+            Probe::Unanswered if awaits_reply => self.retry_or_fail(now, ConnectionLoss::NoReply),
+            Probe::Unanswered => self.retry_or_fail(now, ConnectionLoss::TimedOut),
+        }
+    }
+
+    /// Schedules the next probe or retransmission, or records `loss` if this was the last one.
+    fn retry_or_fail(&mut self, now: Time, loss: ConnectionLoss) {
+        match self.state {
+            KeepaliveState::Probes(PROBES) => self.lost = Some(loss),
+            KeepaliveState::Probes(count) => {
                 self.state = KeepaliveState::Probes(count + 1);
                 self.next = now + PROBE_INTERVAL;
             }
-            (Probe::Unanswered, KeepaliveState::Request(since)) => {
+            KeepaliveState::Request(since) => {
                 let gives_up_at = since + RETRANSMIT_TIMEOUT;
                 if now >= gives_up_at {
-                    self.lost = Some(timed_out);
+                    self.lost = Some(loss);
                 }
                 let next = next_retransmission(since, now + Span::micros(1));
                 self.next = next.min(gives_up_at);

@@ -86,7 +86,9 @@ impl ToolMailbox {
 
     /// Sets the current time and the response before the tool is resumed.
     pub(super) fn prepare_resume(&mut self, now: Time, wall: Wall, answer: Option<ToolResponse>) {
-        (self.now, self.wall, self.answer) = (now, wall, answer);
+        self.now = now;
+        self.wall = wall;
+        self.answer = answer;
     }
 
     /// Removes and returns the tool's closed connections and its pending request.
@@ -107,8 +109,8 @@ impl ToolMailbox {
         let pieces =
             self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));
         for text in pieces {
-            if let Some(at) = text.rfind(line) {
-                return !text[at..].contains(next);
+            if let Some(start) = text.rfind(line) {
+                return !text[start..].contains(next);
             }
             if text.contains(next) {
                 return false;

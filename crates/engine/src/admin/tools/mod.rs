@@ -154,8 +154,9 @@ impl Tools {
         self.started += 1;
         let release =
             self.release.unwrap_or_else(|| net.release_at(first_contact(&invocation.words)));
-        let environment = (self.seed, release, net.cluster_databases());
-        self.tools.insert(no, Tool::new(no, environment, site, invocation));
+        let tool = Tool::new(no, self.seed, release, net.cluster_databases(), site, invocation);
+
+        self.tools.insert(no, tool);
         self.running.push(no);
         self.update(no, |tool| tool.launch(net));
         no
@@ -247,12 +248,10 @@ impl Tools {
 
     /// Resumes every tool that is ready, in start order.
     pub fn advance(&mut self, net: &mut dyn ToolTransport) {
-        let Tools { tools, running: at_work, .. } = self;
-        at_work.retain(|no| {
-            tools.get_mut(no).is_some_and(|tool| {
-                tool.advance(net);
-                !tool.has_terminated()
-            })
+        self.running.retain(|no| {
+            let Some(tool) = self.tools.get_mut(no) else { return false };
+            tool.advance(net);
+            !tool.has_terminated()
         });
     }
 }

@@ -54,13 +54,15 @@ impl Stdin {
 
     /// Reads up to `limit` bytes, or returns `None` if the read would block.
     pub(super) fn read(&mut self, limit: usize, echo: Echo) -> Option<InputPiece> {
-        let mut shown = Vec::new();
-        let source = match &mut self.kind {
+        let mut echoed = Vec::new();
+        let buffer = match &mut self.kind {
+            InputKind::Pipe(bytes) => bytes,
             InputKind::Terminal { lines, rest } => {
+                // A whole line is echoed by the first read that reaches it.
                 if rest.is_empty()
                     && let Some(line) = lines.pop_front()
                 {
-                    shown = match echo {
+                    echoed = match echo {
                         Echo::Plain => line.clone(),
                         Echo::Masked => stars(&line),
                     };
@@ -68,13 +70,13 @@ impl Stdin {
                 }
                 rest
             }
-            InputKind::Pipe(bytes) => bytes,
         };
-        if source.is_empty() && !self.ended {
+        if buffer.is_empty() && !self.ended {
             return None;
         }
-        let rest = source.split_off(limit.min(source.len()));
-        Some(InputPiece { bytes: std::mem::replace(source, rest), echoed: shown })
+
+        let count = limit.min(buffer.len());
+        Some(InputPiece { bytes: buffer.drain(..count).collect(), echoed })
     }
 }
 

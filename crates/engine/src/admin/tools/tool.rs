@@ -18,6 +18,7 @@ use crate::admin::host::{Address, Connection, Echo, Lost};
 use crate::admin::{CliRunError, ExitCode, run};
 use crate::network::Site;
 use crate::world::{ClientEvent, ClientNo, ClientNotification, ToolNo};
+use sim_store::resp::Args;
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
@@ -81,13 +82,18 @@ impl fmt::Debug for Tool {
 impl Tool {
     pub(super) fn new(
         no: ToolNo,
-        (seed, release, databases): (Seed, Release, u32),
+        seed: Seed,
+        release: Release,
+        databases: u32,
         site: Site,
         invocation: Invocation,
     ) -> Tool {
         let Invocation { words, shell, typed, dies_after } = invocation;
         let mut stdin = Stdin::new(shell.stdin_is_terminal);
-        typed.iter().for_each(|line| stdin.push_line(line));
+        for line in &typed {
+            stdin.push_line(line);
+        }
+
         let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, databases, stdin)));
         let mut host = MailboxHost(Rc::clone(&mailbox));
         Tool {
@@ -137,12 +143,14 @@ impl Tool {
         if self.end.is_some() {
             return None;
         }
-        Some(match &self.waiting {
-            _ if self.mailbox().printed_without(JOINING, ">>>") => BlockedOn::Join,
-            Suspension::Connect(_, to, _) => BlockedOn::Connection(to.clone()),
-            Suspension::Reply(..) => BlockedOn::Reply(self.last_sent.clone()?),
-            _ => return None,
-        })
+        if self.mailbox().printed_without(JOINING, ">>>") {
+            return Some(BlockedOn::Join);
+        }
+        match &self.waiting {
+            Suspension::Connect(_, to, _) => Some(BlockedOn::Connection(to.clone())),
+            Suspension::Reply(..) => self.last_sent.clone().map(BlockedOn::Reply),
+            _ => None,
+        }
     }
 
     /// Returns the time at which the tool's sleep ends or its next keepalive timer fires.
@@ -184,30 +192,34 @@ impl Tool {
             Suspension::Reply(connection, _) => Some(connection),
             _ => None,
         };
-        let Tool { mailbox: desk, waiting, next_probe, open, .. } = self;
-        *next_probe = NEVER;
-        open.retain(|&connection, open| {
+
+        for (&connection, open) in &mut self.open {
+            let awaits_reply = awaited == Some(connection);
             if open.keepalive.next() <= now {
                 let probe = net.probe(open.client);
-                open.keepalive.probed(now, probe, awaited == Some(connection));
+                open.keepalive.probed(now, probe, awaits_reply);
             }
-            let Some(loss) = open.keepalive.lost() else {
-                *next_probe = (*next_probe).min(open.keepalive.next());
-                return true;
-            };
-            net.abort(open.client);
-            desk.borrow_mut().losses.insert(connection, loss);
-            if awaited == Some(connection) {
-                *waiting = Suspension::LostReply;
+
+            if let Some(loss) = open.keepalive.lost() {
+                net.abort(open.client);
+                self.mailbox.borrow_mut().losses.insert(connection, loss);
+                if awaits_reply {
+                    self.waiting = Suspension::LostReply;
+                }
             }
-            false
-        });
+        }
+
+        self.open.retain(|_, open| open.keepalive.lost().is_none());
+        let timers = self.open.values().map(|open| open.keepalive.next());
+        self.next_probe = timers.min().unwrap_or(NEVER);
     }
 
     fn run_until_blocked(&mut self, net: &mut dyn ToolTransport, mut ready: Option<ToolResponse>) {
-        while self.end.is_none()
-            && let Some(answer) = ready.take().or_else(|| self.take_response(net))
-        {
+        while self.end.is_none() {
+            if ready.is_none() {
+                ready = self.take_response(net);
+            }
+            let Some(answer) = ready else { break };
             ready = self.resume(net, Some(answer));
         }
         self.reason = net.reason();
@@ -215,61 +227,64 @@ impl Tool {
 
     /// Returns the response to the pending request, if it is available.
     fn take_response(&mut self, net: &mut dyn ToolTransport) -> Option<ToolResponse> {
-        Some(match self.waiting {
-            Suspension::Nothing => return None,
+        match self.waiting {
+            Suspension::Nothing => None,
             Suspension::Connect(client, ref to, since) => {
-                let outcome = match read(&mut self.unread, client, net)? {
-                    ClientEvent::Connected => {
-                        let connection = Connection(client.0);
-                        let watch = Keepalive::after_receive(net.now());
-                        self.next_probe = self.next_probe.min(watch.next());
-                        self.open.insert(
-                            connection,
-                            OpenConnection { client, to: to.clone(), keepalive: watch },
-                        );
-                        Ok(connection)
-                    }
-                    _ if net.now().elapsed_since(since) >= CONNECT_TIMEOUT => {
-                        Err("Connection timed out")
-                    }
-                    _ => Err("Connection refused"),
+                let event = read(&mut self.unread, client, net)?;
+                let outcome = if matches!(event, ClientEvent::Connected) {
+                    Ok(self.add_connection(client, to.clone(), net.now()))
+                } else if net.now().elapsed_since(since) >= CONNECT_TIMEOUT {
+                    Err("Connection timed out".to_owned())
+                } else {
+                    Err("Connection refused".to_owned())
                 };
-                ToolResponse::Connected(outcome.map_err(str::to_owned))
+                Some(ToolResponse::Connected(outcome))
             }
-            Suspension::Reply(connection, client) => {
-                let reply = loop {
-                    match read(&mut self.unread, client, net)? {
-                        ClientEvent::Reply(reply) => break Some(ToolResponse::Replied(Ok(reply))),
-                        ClientEvent::Frame(frame) if frame.ends_command => {
-                            break Some(ToolResponse::RepliedTyped(frame.reply));
-                        }
-                        // Push messages are discarded.
-                        ClientEvent::Frame(_) => {}
-                        _ => break None,
-                    }
-                };
-                match (reply, self.open.get_mut(&connection)) {
-                    (Some(reply), Some(open)) => {
-                        open.keepalive = Keepalive::after_receive(net.now());
-                        reply
-                    }
-                    _ => {
-                        self.open.remove(&connection);
-                        ToolResponse::Replied(Err(Lost))
-                    }
-                }
-            }
-            Suspension::LostReply => ToolResponse::Replied(Err(Lost)),
-            Suspension::Sleep(until) => {
-                if net.now() < until {
-                    return None;
-                }
-                ToolResponse::Woken
-            }
+            Suspension::Reply(connection, client) => self.take_reply(net, connection, client),
+            Suspension::LostReply => Some(ToolResponse::Replied(Err(Lost))),
+            Suspension::Sleep(until) if net.now() < until => None,
+            Suspension::Sleep(_) => Some(ToolResponse::Woken),
             Suspension::Input(limit, echo) => {
-                ToolResponse::Read(self.mailbox().stdin.read(limit, echo)?)
+                self.mailbox().stdin.read(limit, echo).map(ToolResponse::Read)
             }
-        })
+        }
+    }
+
+    fn add_connection(&mut self, client: ClientNo, to: Address, now: Time) -> Connection {
+        let connection = Connection(client.0);
+        let keepalive = Keepalive::after_receive(now);
+        self.next_probe = self.next_probe.min(keepalive.next());
+        self.open.insert(connection, OpenConnection { client, to, keepalive });
+        connection
+    }
+
+    /// Returns the reply or the loss of the connection, or `None` if neither has arrived.
+    fn take_reply(
+        &mut self,
+        net: &mut dyn ToolTransport,
+        connection: Connection,
+        client: ClientNo,
+    ) -> Option<ToolResponse> {
+        let response = loop {
+            match read(&mut self.unread, client, net)? {
+                ClientEvent::Reply(reply) => break ToolResponse::Replied(Ok(reply)),
+                ClientEvent::Frame(frame) if frame.ends_command => {
+                    break ToolResponse::RepliedTyped(frame.reply);
+                }
+                // Push messages are discarded.
+                ClientEvent::Frame(_) => {}
+                _ => {
+                    self.open.remove(&connection);
+                    return Some(ToolResponse::Replied(Err(Lost)));
+                }
+            }
+        };
+
+        let Some(open) = self.open.get_mut(&connection) else {
+            return Some(ToolResponse::Replied(Err(Lost)));
+        };
+        open.keepalive = Keepalive::after_receive(net.now());
+        Some(response)
     }
 
     /// Resumes the process and starts executing its next request. Returns the response if it is
@@ -282,12 +297,14 @@ impl Tool {
         self.waiting = Suspension::Nothing;
         self.mailbox().prepare_resume(net.now(), net.wall(), answer);
         let outcome = self.task.as_mut()?.run();
+
         let (closed, request) = self.mailbox().collect();
         for connection in closed {
             if let Some(open) = self.open.remove(&connection) {
                 net.close(open.client);
             }
         }
+
         match (outcome, request) {
             (Some(Ok(code)), _) => self.finish(net, Status::Ended(code)),
             (Some(Err(stuck)), _) => self.finish(net, Status::Stuck(stuck)),
@@ -297,36 +314,50 @@ impl Tool {
         None
     }
 
+    /// Starts a request. Returns a response only if the request fails immediately.
     fn begin(&mut self, net: &mut dyn ToolTransport, request: Request) -> Option<ToolResponse> {
-        self.waiting = match request {
-            Request::Connect(to) => match resolve(&to) {
-                Ok(address) => {
-                    let client = net.connect(self.no, self.site, address.into());
-                    Suspension::Connect(client, to, net.now())
-                }
-                Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
-            },
-            Request::Call(connection, command) => {
-                let Some(open) = self.open.get_mut(&connection) else {
-                    return Some(ToolResponse::Replied(Err(Lost)));
+        match request {
+            Request::Connect(to) => {
+                let address = match resolve(&to) {
+                    Ok(address) => address,
+                    Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
                 };
-                let client = open.client;
-                self.last_sent =
-                    Some(SentRequest { to: open.to.clone(), command: command.clone() });
-                self.requests += 1;
-                open.keepalive.sent(net.now(), net.probe(client));
-                self.next_probe = self.next_probe.min(open.keepalive.next());
-                net.send(client, command);
-                if self.kill_after.is_some_and(|last| self.requests >= last.get()) {
-                    self.interrupt(net);
-                    return None;
-                }
-                Suspension::Reply(connection, client)
+                let client = net.connect(self.no, self.site, address.into());
+                self.waiting = Suspension::Connect(client, to, net.now());
             }
-            Request::Sleep(span) => Suspension::Sleep(net.now() + span),
-            Request::Read { limit, echo } => Suspension::Input(limit, echo),
-        };
+            Request::Call(connection, command) => {
+                if let Err(lost) = self.send_command(net, connection, command) {
+                    return Some(ToolResponse::Replied(Err(lost)));
+                }
+            }
+            Request::Sleep(span) => self.waiting = Suspension::Sleep(net.now() + span),
+            Request::Read { limit, echo } => self.waiting = Suspension::Input(limit, echo),
+        }
         None
+    }
+
+    /// Sends a command, and then suspends the process, or kills it if it has reached its limit.
+    fn send_command(
+        &mut self,
+        net: &mut dyn ToolTransport,
+        connection: Connection,
+        command: Args,
+    ) -> Result<(), Lost> {
+        let open = self.open.get_mut(&connection).ok_or(Lost)?;
+        let client = open.client;
+        self.last_sent = Some(SentRequest { to: open.to.clone(), command: command.clone() });
+        self.requests += 1;
+
+        open.keepalive.sent(net.now(), net.probe(client));
+        self.next_probe = self.next_probe.min(open.keepalive.next());
+        net.send(client, command);
+
+        if self.kill_after.is_some_and(|limit| self.requests >= limit.get()) {
+            self.interrupt(net);
+        } else {
+            self.waiting = Suspension::Reply(connection, client);
+        }
+        Ok(())
     }
 
     pub(super) fn interrupt(&mut self, net: &mut dyn ToolTransport) {
@@ -356,8 +387,8 @@ fn read(
     client: ClientNo,
     net: &mut dyn ToolTransport,
 ) -> Option<ClientEvent> {
-    let notification =
-        unread.remove(unread.iter().position(|notification| notification.client == client)?);
+    let index = unread.iter().position(|notification| notification.client == client)?;
+    let notification = unread.remove(index);
     net.react_to(notification.during);
     Some(notification.event)
 }

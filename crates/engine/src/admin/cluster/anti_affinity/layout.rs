@@ -72,9 +72,36 @@ impl Group {
     /// Returns the group's first node and a flag for whether it has a badly placed replica. The
     /// cached list of offending groups depends only on these two values.
     fn cache_key(&self) -> (Option<usize>, bool) {
-        let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
-        (first.copied(), self.has_offender())
+        (self.first_node(), self.has_offender())
     }
+
+    fn first_node(&self) -> Option<usize> {
+        self.masters.first().into_iter().chain(self.replicas.first()).min().copied()
+    }
+}
+
+/// Assigns consecutive numbers to node IDs.
+#[derive(Default)]
+struct NameInterner<'a> {
+    names: Vec<NodeName>,
+    numbers: BTreeMap<&'a str, usize>,
+}
+
+impl<'a> NameInterner<'a> {
+    fn intern(&mut self, name: &'a NodeName) -> usize {
+        let next = self.names.len();
+        let number = *self.numbers.entry(name.as_str()).or_insert(next);
+        if number == next {
+            self.names.push(name.clone());
+        }
+        number
+    }
+}
+
+/// A host's cache from before a swap. It is valid again if the swap is undone.
+struct EvictedCache {
+    host: usize,
+    offending: Option<Vec<usize>>,
 }
 
 impl Layout {
@@ -84,31 +111,35 @@ impl Layout {
         hosts: Vec<Vec<usize>>,
         nodes: impl Iterator<Item = (&'a NodeName, Option<&'a NodeName>)>,
     ) -> Layout {
-        let mut names: Vec<NodeName> = Vec::new();
-        let mut numbers = BTreeMap::new();
-        let mut number = |name: &'a NodeName| {
-            *numbers.entry(name.as_str()).or_insert_with(|| {
-                names.push(name.clone());
-                names.len() - 1
-            })
-        };
-        let number_both = |(name, master): (_, Option<_>)| (number(name), master.map(&mut number));
-        let numbered: Vec<(usize, Option<usize>)> = nodes.map(number_both).collect();
-        let mut nodes: Vec<PlacedNode> =
-            numbered.iter().map(|&(name, master)| PlacedNode { host: 0, name, master }).collect();
-        for (host, members) in hosts.iter().enumerate() {
-            members.iter().for_each(|&node| nodes[node].host = host);
+        let mut interner = NameInterner::default();
+        let mut placed = Vec::new();
+        for (name, master) in nodes {
+            let name = interner.intern(name);
+            let master = master.map(|master| interner.intern(master));
+            placed.push(PlacedNode { host: 0, name, master });
         }
-        let host = |nodes| HostLoad { nodes, groups: BTreeMap::new(), offending: None };
+
+        let mut loads = Vec::new();
+        for (host, members) in hosts.into_iter().enumerate() {
+            for &node in &members {
+                placed[node].host = host;
+            }
+            loads.push(HostLoad { nodes: members, groups: BTreeMap::new(), offending: None });
+        }
+
         let mut layout = Layout {
-            hashes: names.iter().map(|name| hash(name.as_str())).collect(),
-            names,
-            replicas: (0..nodes.len()).filter(|&node| nodes[node].master.is_some()).collect(),
-            hosts: hosts.into_iter().map(host).collect(),
-            nodes,
+            hashes: interner.names.iter().map(|name| hash(name.as_str())).collect(),
+            names: interner.names,
+            replicas: (0..placed.len()).filter(|&node| placed[node].master.is_some()).collect(),
+            hosts: loads,
+            nodes: placed,
             cost: 0,
         };
-        (0..layout.nodes.len()).for_each(|node| layout.join(node));
+
+        // Joining builds the groups and adds up the cost.
+        for node in 0..layout.nodes.len() {
+            layout.join(node);
+        }
         layout
     }
 
@@ -142,11 +173,10 @@ impl Layout {
         let Layout { hosts, nodes, hashes, .. } = self;
         for host in hosts {
             let offending = host.offending(nodes, hashes);
-            let (group, count) = (offending.get(number).copied(), offending.len());
-            if let Some(group) = group {
+            if let Some(&group) = offending.get(number) {
                 return host.groups[&group].replicas[0];
             }
-            number -= count;
+            number -= offending.len();
         }
         unreachable!("offender index out of range")
     }
@@ -157,31 +187,40 @@ impl Layout {
         let outdated = self.swap(first, second);
         if self.cost > before {
             self.swap(first, second);
-            for (host, offending) in outdated.into_iter().flatten() {
+            for EvictedCache { host, offending } in outdated.into_iter().flatten() {
                 self.hosts[host].offending = offending;
             }
         }
     }
 
     /// Swaps the masters of two replicas and returns the cache entries that the swap invalidated.
-    fn swap(&mut self, first: usize, second: usize) -> [Option<(usize, Option<Vec<usize>>)>; 2] {
-        let nodes = [first, second];
-        let groups = nodes.map(|node| self.nodes[node].group());
-        let hosts = nodes.map(|node| self.nodes[node].host);
-        let marks = |layout: &Layout, host: usize| {
-            let groups = groups.map(|group| layout.hosts[host].groups.get(&group));
-            groups.map(|group| group.map_or((None, false), Group::cache_key))
-        };
-        let before = hosts.map(|host| marks(self, host));
-        nodes.iter().for_each(|&node| self.leave(node));
-        let masters = nodes.map(|node| self.nodes[node].master);
-        (self.nodes[first].master, self.nodes[second].master) = (masters[1], masters[0]);
-        nodes.iter().for_each(|&node| self.join(node));
-        [0, 1].map(|at| {
-            let host = hosts[at];
-            let is_outdated = marks(self, host) != before[at] && !(at == 1 && hosts[0] == host);
-            is_outdated.then(|| (host, self.hosts[host].offending.take()))
-        })
+    fn swap(&mut self, first: usize, second: usize) -> [Option<EvictedCache>; 2] {
+        let old_first = self.nodes[first];
+        let old_second = self.nodes[second];
+        let groups = [old_first.group(), old_second.group()];
+        let first_keys = self.hosts[old_first.host].cache_keys(groups);
+        let second_keys = self.hosts[old_second.host].cache_keys(groups);
+
+        self.leave(first);
+        self.leave(second);
+        self.nodes[first].master = old_second.master;
+        self.nodes[second].master = old_first.master;
+        self.join(first);
+        self.join(second);
+
+        let mut evicted = [None, None];
+        if self.hosts[old_first.host].cache_keys(groups) != first_keys {
+            evicted[0] = Some(self.evict_cache(old_first.host));
+        }
+        let is_same_host = old_first.host == old_second.host;
+        if !is_same_host && self.hosts[old_second.host].cache_keys(groups) != second_keys {
+            evicted[1] = Some(self.evict_cache(old_second.host));
+        }
+        evicted
+    }
+
+    fn evict_cache(&mut self, host: usize) -> EvictedCache {
+        EvictedCache { host, offending: self.hosts[host].offending.take() }
     }
 
     fn join(&mut self, node: usize) {
@@ -205,6 +244,10 @@ impl Layout {
 }
 
 impl HostLoad {
+    fn cache_keys(&self, groups: [usize; 2]) -> [(Option<usize>, bool); 2] {
+        groups.map(|group| self.groups.get(&group).map_or((None, false), Group::cache_key))
+    }
+
     /// Returns the groups that contain a badly placed replica, in the order of redis-cli's hash
     /// table.
     ///
@@ -212,11 +255,12 @@ impl HostLoad {
     fn offending(&mut self, nodes: &[PlacedNode], hashes: &[u64]) -> &[usize] {
         let HostLoad { nodes: members, groups, offending } = self;
         offending.get_or_insert_with(|| {
-            let (mut order, mut keys) = (HashOrder::default(), Vec::new());
+            let mut order = HashOrder::default();
+            let mut keys = Vec::new();
             for &node in &*members {
                 let group = nodes[node].group();
                 order.look_up();
-                if groups[&group].cache_key().0 == Some(node) {
+                if groups[&group].first_node() == Some(node) {
                     order.add(hashes[group]);
                     keys.push(group);
                 } else {
@@ -284,15 +328,12 @@ mod tests {
                 groups.insert(key, (has_master || node.master.is_none(), count + 1));
             }
             for (key, &(has_master, count)) in groups.iter() {
-                let costs = match has_master {
-                    true => SAME_AS_MASTER * (count - 1),
-                    false => {
-                        if count > 1 {
-                            count
-                        } else {
-                            0
-                        }
-                    }
+                let costs = if has_master {
+                    SAME_AS_MASTER * (count - 1)
+                } else if count > 1 {
+                    count
+                } else {
+                    0
                 };
                 cost += costs;
                 let is_one =
