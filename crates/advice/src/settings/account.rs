@@ -29,7 +29,8 @@ impl SettingsAccount {
 
         let listed = cluster.nodes.len();
         let running = cluster.nodes.iter().filter(|node| node.is_up).count();
-        if let Some((size, key)) = self.size.filter(|(size, _)| !(running..=listed).contains(size))
+        if let Some((size, key)) = self.size
+            && !(running..=listed).contains(&size)
         {
             account.not_understood.insert(format!("{key} ({size} pods, but {listed} are listed)"));
         }

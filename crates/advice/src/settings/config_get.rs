@@ -25,40 +25,55 @@ const ERRORS: [&str; 7] = [
     "Error from server",
 ];
 
+/// Detects the format of CONFIG GET output and converts it. Returns `None` for any other text.
 pub(super) fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
-    let is_command = |line: &str| {
-        !line.starts_with("# ") && line.to_ascii_lowercase().contains("config get ")
-            || line.starts_with("# ") && line.contains("-cli ")
-    };
-    let lines = (1..).zip(text.lines().map(str::trim));
-    let lines: Vec<Line<'_>> = lines
-        .filter(|(_, line)| !is_command(line) && !MESSAGES.iter().any(|it| line.starts_with(it)))
-        .collect();
-    if let Some((number, _)) =
-        lines.iter().find(|(_, line)| ERRORS.iter().any(|it| line.starts_with(it)))
-    {
-        return Err(SettingsError::ErrorReply(*number));
-    }
-
+    let lines = reply_lines(text)?;
     let mut content = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line));
-    let first =
-        content.find(|line| !matches!(*line, "{}" | "[]" | "null")).ok_or(SettingsError::Empty)?;
-    let has = |name: &str| lines.iter().any(|(_, line)| line.split(' ').next() == Some(name));
+    let Some(first) = content.find(|line| !matches!(*line, "{}" | "[]" | "null")) else {
+        return Err(SettingsError::Empty);
+    };
+    let second = content.next();
+
     let pairs = if first.starts_with("{\"") || first.starts_with("[\"") {
-        json(&lines)?
+        parse_json(&lines)?
     } else if unnumbered(first).is_some() {
-        numbered(&lines)?
-    } else if is_known(first) && content.next().is_none_or(|line| !is_directive_line(line)) {
-        raw(&lines)?
-    } else if has("slave-read-only") && has("replica-read-only") {
+        parse_numbered(&lines)?
+    } else if is_known(first) && !second.is_some_and(is_directive_line) {
+        parse_raw(&lines)?
+    } else if has_name(&lines, "slave-read-only") && has_name(&lines, "replica-read-only") {
         // With RESP3, each line is `name value` as in redis.conf, but only CONFIG GET lists aliases.
-        let lines = lines.iter().filter(|(_, line)| !is_blank(line));
-        let pairs = lines.map(|(_, line)| line.split_once(' ').unwrap_or((line, "")));
-        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+        parse_resp3(&lines)
     } else {
         return Ok(None);
     };
     Ok(Some(to_conf(&pairs)))
+}
+
+/// Returns the lines of the reply, without the command and the messages that were copied with it.
+fn reply_lines(text: &str) -> Result<Vec<Line<'_>>, SettingsError> {
+    let mut lines = Vec::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        if is_command(line) || MESSAGES.iter().any(|message| line.starts_with(message)) {
+            continue;
+        }
+        if ERRORS.iter().any(|error| line.starts_with(error)) {
+            return Err(SettingsError::ErrorReply(number));
+        }
+        lines.push((number, line));
+    }
+    Ok(lines)
+}
+
+fn is_command(line: &str) -> bool {
+    // This is either a root shell's prompt or a comment.
+    if line.starts_with("# ") {
+        return line.contains("-cli ");
+    }
+    line.to_ascii_lowercase().contains("config get ")
+}
+
+fn has_name(lines: &[Line<'_>], name: &str) -> bool {
+    lines.iter().any(|(_, line)| line.split(' ').next() == Some(name))
 }
 
 fn is_blank(line: &str) -> bool {
@@ -80,8 +95,9 @@ fn is_name(text: &str) -> bool {
 }
 
 /// Parses names and values on alternate lines. An empty value is a blank line.
-fn raw(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
-    let (mut pairs, mut lines) = (Vec::new(), lines.iter());
+fn parse_raw(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+    let mut pairs = Vec::new();
+    let mut lines = lines.iter();
     while let Some(&(number, name)) = lines.find(|(_, line)| !is_blank(line)) {
         if !is_name(name) {
             return Err(SettingsError::NoName(number));
@@ -104,69 +120,113 @@ fn unnumbered(line: &str) -> Option<&str> {
 }
 
 /// Parses `1) "name"` and `2) "value"`, or `1# "name" => "value"`.
-fn numbered(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+fn parse_numbered(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
     let mut words = Vec::new();
-    for &(number, line) in lines.iter().filter(|(_, line)| !is_blank(line) && !line.ends_with('>'))
-    {
+    for &(number, line) in lines {
+        let is_prompt = line.ends_with('>');
+        if is_blank(line) || is_prompt {
+            continue;
+        }
+
         let text = unnumbered(line).ok_or(SettingsError::NoName(number))?;
-        let parts = split_args(text.as_bytes()).ok_or(SettingsError::Truncated(number))?;
-        let parts = parts.iter().map(|word| String::from_utf8_lossy(word).into_owned());
-        words.extend(parts.filter(|word| word != "=>").map(|word| (number, word)));
+        for word in split_args(text.as_bytes()).ok_or(SettingsError::Truncated(number))? {
+            if word != b"=>" {
+                words.push((number, String::from_utf8_lossy(&word).into_owned()));
+            }
+        }
     }
     pair_up(&words)
 }
 
-fn json(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
-    let text: String = lines.iter().map(|(_, line)| *line).filter(|it| !is_blank(it)).collect();
-    let text_of = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+/// Parses one `name value` per line.
+fn parse_resp3(lines: &[Line<'_>]) -> Pairs {
+    let mut pairs = Vec::new();
+    for (_, line) in lines.iter().filter(|(_, line)| !is_blank(line)) {
+        let (name, value) = line.split_once(' ').unwrap_or((line, ""));
+        pairs.push((name.to_owned(), value.to_owned()));
+    }
+    pairs
+}
+
+/// Parses an object, or an array of alternating names and values.
+fn parse_json(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+    let text: String = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line)).collect();
     let words: Vec<String> = match serde_json::from_str(&text) {
-        Ok(Value::Object(map)) => map.into_iter().flat_map(|(k, v)| [k, text_of(v)]).collect(),
-        Ok(Value::Array(values)) => values.into_iter().map(text_of).collect(),
+        Ok(Value::Object(map)) => {
+            map.into_iter().flat_map(|(name, value)| [name, json_text(&value)]).collect()
+        }
+        Ok(Value::Array(values)) => values.iter().map(json_text).collect(),
         Ok(_) => Vec::new(),
         Err(error) => return Err(SettingsError::Json(error.to_string())),
     };
-    pair_up(&words.into_iter().map(|word| (1, word)).collect::<Vec<_>>())
+
+    // The lines have been joined, so all errors are reported for line 1.
+    let numbered: Vec<_> = words.into_iter().map(|word| (1, word)).collect();
+    pair_up(&numbered)
 }
 
+fn json_text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Pairs alternating names and values, each of which comes with its line number.
 fn pair_up(words: &[(usize, String)]) -> Result<Pairs, SettingsError> {
-    let pair = |pair: &[(usize, String)]| match pair {
-        [(_, name), (_, value)] if is_name(name) => Ok((name.clone(), value.clone())),
-        [(number, _), _] => Err(SettingsError::NoName(*number)),
-        _ => Err(SettingsError::Truncated(pair[0].0)),
-    };
-    words.chunks(2).map(pair).collect()
+    let mut pairs = Vec::new();
+    let mut words = words.iter();
+    while let Some((number, name)) = words.next() {
+        let (_, value) = words.next().ok_or(SettingsError::Truncated(*number))?;
+        if !is_name(name) {
+            return Err(SettingsError::NoName(*number));
+        }
+        pairs.push((name.clone(), value.clone()));
+    }
+    Ok(pairs)
 }
 
 /// Writes the directives that can affect a cluster. The server has already validated all names, so
 /// an unknown one is not a typo.
 fn to_conf(pairs: &Pairs) -> Converted {
-    let (mut conf, mut used) = (String::new(), 0);
+    let mut conf = String::new();
+    let mut modelled = 0;
     let mut account = SettingsAccount::default();
-    for (name, value) in pairs.iter().filter(|(name, _)| !PER_NODE.contains(&name.as_str())) {
-        let support =
-            config::find(name).map(|it| it.support).or(config::later(name).map(|it| it.support));
-        if support.is_none() && !name.starts_with("tls-") {
-            account.not_understood.insert(name.clone());
+    for (name, value) in pairs {
+        if PER_NODE.contains(&name.as_str()) {
+            continue;
         }
-        let is_set = !value.is_empty() && matches!(support, Some(Support::Ignored(_)));
-        if is_set || support == Some(Support::Modelled) {
-            used += usize::from(support == Some(Support::Modelled));
-            let is_plain = !value.is_empty() && !value.contains(['"', '\'', '\\', '\n']);
-            let value = if is_plain { value.clone() } else { format!("{value:?}") };
-            conf.push_str(&format!("{name} {value}\n"));
+        match support(name) {
+            Some(Support::Modelled) => {
+                modelled += 1;
+                conf += &conf_line(name, value);
+            }
+            // These are kept so that reports can state which behaviour is not simulated.
+            Some(Support::Ignored(_)) if !value.is_empty() => conf += &conf_line(name, value),
+            None if !name.starts_with("tls-") => {
+                account.not_understood.insert(name.clone());
+            }
+            _ => {}
         }
     }
-    let names: Vec<&str> = pairs.iter().map(|(name, _)| name.as_str()).collect();
+
     let mut note = format!("read {} from CONFIG GET output", plural(pairs.len(), "setting"));
-    if used < pairs.len() {
-        let ignored = pairs.len() - used;
+    let ignored = pairs.len() - modelled;
+    if ignored > 0 {
         note.push_str(&format!(", and ignored {ignored} as not modelled or specific to one node"));
     }
-    Converted {
-        conf,
-        origin: Origin::of_conf(&names.join("\n")),
-        notes: vec![note],
-        account,
-        ..Converted::default()
+
+    let names: Vec<&str> = pairs.iter().map(|(name, _)| name.as_str()).collect();
+    let origin = Origin::of_conf(&names.join("\n"));
+    Converted { conf, origin, notes: vec![note], account, ..Converted::default() }
+}
+
+/// Returns the level of support for a directive, or `None` if no version has it.
+fn support(name: &str) -> Option<Support> {
+    match config::find(name) {
+        Some(directive) => Some(directive.support),
+        None => config::later(name).map(|directive| directive.support),
     }
+}
+
+fn conf_line(name: &str, value: &str) -> String {
+    let needs_quotes = value.is_empty() || value.contains(['"', '\'', '\\', '\n']);
+    if needs_quotes { format!("{name} {value:?}\n") } else { format!("{name} {value}\n") }
 }

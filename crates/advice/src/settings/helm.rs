@@ -29,8 +29,8 @@ const BITNAMI_KEYS: [&str; 8] = [
 
 /// Returns true if the text starts with a YAML key.
 pub(super) fn is_yaml(text: &str) -> bool {
-    let mut lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
-    let first = lines.next().unwrap_or_default();
+    let mut lines = text.lines().map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#')).unwrap_or_default();
     let word = first.split(' ').next().unwrap_or_default();
     let is_key = word.ends_with(':') && word.starts_with(char::is_alphabetic) && word != "Warning:";
     is_key || first == "---" || first.ends_with(" VALUES:")
@@ -38,44 +38,62 @@ pub(super) fn is_yaml(text: &str) -> bool {
 
 pub(super) fn convert(text: &str) -> Result<Converted, SettingsError> {
     let documents = parse(text)?;
-    let mut documents = documents.iter().filter(|it| it.is_hash());
+    let mut documents = documents.iter().filter(|document| document.is_hash());
     let root = documents.next().ok_or(SettingsError::UnknownChart)?;
 
     // An umbrella chart nests the values under the name of the subchart, which sees no others.
-    let subchart = ["redis-cluster", "valkey-cluster"].into_iter().find(|it| root[*it].is_hash());
+    let subchart =
+        ["redis-cluster", "valkey-cluster"].into_iter().find(|&name| root[name].is_hash());
     let values = Values::new(subchart.map_or(root, |name| &root[name]));
-    let has_any = |keys: &[&str]| keys.iter().any(|key| !values.at(key).is_badvalue());
-    let image = values.at("image.repository").as_str().unwrap_or_default();
 
-    let mut converted = if has_any(&OPSTREE_KEYS) {
+    let mut converted = if OPSTREE_KEYS.iter().any(|key| values.contains(key)) {
         opstree::convert(values)
-    } else if has_any(&["valkey"])
-        || subchart == Some("valkey-cluster")
-        || image.ends_with("/valkey-cluster") && !has_any(&["redis"])
-    {
-        bitnami::convert(values, "valkey")
-    } else if has_any(&BITNAMI_KEYS) || subchart.is_some() || image.ends_with("/redis-cluster") {
-        bitnami::convert(values, "redis")
     } else {
-        return Err(SettingsError::UnknownChart);
+        let server = bitnami_server(&values, subchart).ok_or(SettingsError::UnknownChart)?;
+        bitnami::convert(values, server)
     };
+
     if documents.next().is_some() {
         converted.account.not_understood.insert("the YAML documents after the first".to_owned());
     }
     Ok(converted)
 }
 
+/// Returns `redis` or `valkey` if the values are for one of Bitnami's charts.
+fn bitnami_server(values: &Values<'_>, subchart: Option<&str>) -> Option<&'static str> {
+    let image = values.at("image.repository").as_str().unwrap_or_default();
+
+    let image_implies_valkey = image.ends_with("/valkey-cluster") && !values.contains("redis");
+    if values.contains("valkey") || subchart == Some("valkey-cluster") || image_implies_valkey {
+        return Some("valkey");
+    }
+
+    let has_bitnami_key = BITNAMI_KEYS.iter().any(|key| values.contains(key));
+    if has_bitnami_key || subchart.is_some() || image.ends_with("/redis-cluster") {
+        return Some("redis");
+    }
+    None
+}
+
 fn parse(text: &str) -> Result<Vec<Yaml>, SettingsError> {
-    let invalid = |error: yaml_rust2::ScanError| SettingsError::Yaml(error.to_string());
-    let (mut parser, mut aliases) = (Parser::new_from_str(text), 0);
+    // Count the aliases before the loader expands them.
+    let mut parser = Parser::new_from_str(text);
+    let mut aliases = 0;
     loop {
-        match parser.next_token().map_err(invalid)?.0 {
-            Event::StreamEnd => return YamlLoader::load_from_str(text).map_err(invalid),
-            Event::Alias(_) if aliases == ALIASES_MAX => {
-                return Err(SettingsError::TooManyAliases(ALIASES_MAX));
-            }
+        let (event, _) = parser.next_token().map_err(invalid_yaml)?;
+        match event {
+            Event::StreamEnd => break,
             Event::Alias(_) => aliases += 1,
             _ => {}
         }
+        if aliases > ALIASES_MAX {
+            return Err(SettingsError::TooManyAliases(ALIASES_MAX));
+        }
     }
+
+    YamlLoader::load_from_str(text).map_err(invalid_yaml)
+}
+
+fn invalid_yaml(error: yaml_rust2::ScanError) -> SettingsError {
+    SettingsError::Yaml(error.to_string())
 }

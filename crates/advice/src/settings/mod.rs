@@ -71,11 +71,6 @@ const PER_NODE: [&str; 5] = [
 /// Returns the modelled directives in `config` that differ from the defaults of its version.
 #[must_use]
 pub fn non_default(config: &Config) -> Directives {
-    let defaults = Config::of(config.version);
-    let is_modelled = |name: &str| match config::find(name) {
-        Some(directive) => directive.is_modelled() && directive.name == name,
-        None => config::later(name).is_some_and(|it| it.support == config::Support::Modelled),
-    };
     // In later versions, the pattern `*` does not match the two delays.
     let mut all = config.matching(b"*");
     for name in ["rdb-key-save-delay", "key-load-delay"] {
@@ -83,8 +78,22 @@ pub fn non_default(config: &Config) -> Directives {
             all.extend(config.matching(name.as_bytes()));
         }
     }
-    let changed = all.into_iter().filter(|(name, value)| {
-        is_modelled(name) && !PER_NODE.contains(name) && defaults.get(name).as_ref() != Some(value)
-    });
-    Directives(changed.map(|(name, value)| Directive::new(name, value)).collect())
+
+    let defaults = Config::of(config.version);
+    let mut changed = Vec::new();
+    for (name, value) in all {
+        let is_relevant = is_modelled(name) && !PER_NODE.contains(&name);
+        if is_relevant && defaults.get(name).as_ref() != Some(&value) {
+            changed.push(Directive::new(name, value));
+        }
+    }
+    Directives(changed)
+}
+
+fn is_modelled(name: &str) -> bool {
+    match config::find(name) {
+        // An alias would list the directive a second time.
+        Some(directive) => directive.is_modelled() && directive.name == name,
+        None => config::later(name).is_some_and(|later| later.support == config::Support::Modelled),
+    }
 }

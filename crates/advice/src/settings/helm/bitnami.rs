@@ -138,6 +138,13 @@ fn pods(values: &mut Values<'_>, server: &str, environment: &Environment) -> Pod
         pods.grace = values.seconds(&key("terminationGracePeriodSeconds"), 1).unwrap_or(pods.grace);
     }
 
+    read_probes(values, server, is_external, &mut pods);
+    pods
+}
+
+fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &mut PodOptions) {
+    let key = |name: &str| format!("{server}.{name}");
+
     // A custom probe replaces the chart's, and may check anything.
     let is_enabled = values.flag(&key("readinessProbe.enabled")).unwrap_or(true);
     if is_enabled && is_empty(values.at(&key("customReadinessProbe"))) {
@@ -148,11 +155,12 @@ fn pods(values: &mut Values<'_>, server: &str, environment: &Environment) -> Pod
     pods.probe_delay =
         values.seconds(&key("readinessProbe.initialDelaySeconds"), 0).unwrap_or(Span::secs(5));
     values.require(&key("readinessProbe.successThreshold"), "1");
+
+    // A startup probe is reported once, rather than once for each of its keys.
     if values.flag(&key("startupProbe.enabled")) == Some(true) {
         values.not_understood(&key("startupProbe"));
     }
     values.irrelevant("", &key("startupProbe"));
-    pods
 }
 
 fn budget(values: &mut Values<'_>) -> Option<Budget> {
@@ -164,14 +172,21 @@ fn budget(values: &mut Values<'_>) -> Option<Budget> {
         return None;
     }
 
-    // The template treats the number 0 as unset, but not the string "0".
-    let mut count = |path: &str| -> Option<PodCount> {
-        let is_unset = values.at(path).as_i64() == Some(0);
-        values.pod_count(path).filter(|_| !is_unset)
-    };
     // Kubernetes rejects a budget with both limits, so `minAvailable` is then not understood.
-    if let Some(count) = count("pdb.maxUnavailable") {
+    if let Some(count) = budget_limit(values, "pdb.maxUnavailable") {
         return Some(Budget::MaxUnavailable(count));
     }
-    Some(count("pdb.minAvailable").map_or(Budget::ONE_AT_A_TIME, Budget::MinAvailable))
+    if let Some(count) = budget_limit(values, "pdb.minAvailable") {
+        return Some(Budget::MinAvailable(count));
+    }
+    Some(Budget::ONE_AT_A_TIME)
+}
+
+fn budget_limit(values: &mut Values<'_>, path: &str) -> Option<PodCount> {
+    let count = values.pod_count(path)?;
+    // The template treats the number 0 as unset, but not the string "0".
+    if values.at(path).as_i64() == Some(0) {
+        return None;
+    }
+    Some(count)
 }

@@ -73,10 +73,7 @@ fn conf(values: &mut Values<'_>, is_persistent: bool) -> Vec<String> {
         values.assume("dynamicConfig also applies while a server restarts");
     }
     for entry in dynamic {
-        let setting =
-            entry.as_str().filter(|it| !it.contains('\n')).and_then(|it| it.split_once(' '));
-        let Some((name, value)) = setting.filter(|(name, _)| !name.eq_ignore_ascii_case("include"))
-        else {
+        let Some((name, value)) = entry.as_str().and_then(dynamic_setting) else {
             values.not_understood("an entry in redisCluster.dynamicConfig");
             continue;
         };
@@ -87,6 +84,15 @@ fn conf(values: &mut Values<'_>, is_persistent: bool) -> Vec<String> {
         lines.push(format!("{name} {value}"));
     }
     lines
+}
+
+/// Splits an entry of `dynamicConfig` into a name and a value, if it is a single setting.
+fn dynamic_setting(entry: &str) -> Option<(&str, &str)> {
+    let (name, value) = entry.split_once(' ')?;
+    if entry.contains('\n') || name.eq_ignore_ascii_case("include") {
+        return None;
+    }
+    Some((name, value))
 }
 
 fn pods(values: &mut Values<'_>) -> PodOptions {

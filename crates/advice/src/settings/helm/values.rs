@@ -33,6 +33,11 @@ impl<'y> Values<'y> {
         path.split('.').fold(self.root, |value, key| &value[key])
     }
 
+    pub(super) fn contains(&self, path: &str) -> bool {
+        !self.at(path).is_badvalue()
+    }
+
+    /// Reads a value, and marks its key as used if that succeeds.
     fn take<T>(&mut self, path: &str, read: impl FnOnce(&'y Yaml) -> Option<T>) -> Option<T> {
         let value = read(self.at(path))?;
         self.used.insert(path.to_owned());
@@ -63,12 +68,15 @@ impl<'y> Values<'y> {
     }
 
     pub(super) fn seconds(&mut self, path: &str, min: u64) -> Option<Span> {
-        self.parse(path, |text| text.parse().ok().filter(|it| (min..=86_400).contains(it)))
-            .map(Span::secs)
+        const ONE_DAY: u64 = 86_400;
+        let valid = min..=ONE_DAY;
+        let secs =
+            self.parse(path, |text| text.parse().ok().filter(|secs| valid.contains(secs)))?;
+        Some(Span::secs(secs))
     }
 
     pub(super) fn list(&mut self, path: &str) -> &'y [Yaml] {
-        self.take(path, |value| value.as_vec().filter(|it| !it.is_empty()))
+        self.take(path, |value| value.as_vec().filter(|items| !items.is_empty()))
             .map_or(&[], Vec::as_slice)
     }
 
@@ -101,8 +109,11 @@ impl<'y> Values<'y> {
             self.result.default_origin = release(default_tag);
             return;
         }
-        self.result.origin =
-            self.parse(tag, release).or((product == "valkey").then_some(Origin::Valkey));
+
+        self.result.origin = self.parse(tag, release);
+        if self.result.origin.is_none() && product == "valkey" {
+            self.result.origin = Some(Origin::Valkey);
+        }
     }
 
     /// Returns the lines of redis.conf in a value.
