@@ -70,7 +70,8 @@ pub(super) struct HistoryTree {
 impl HistoryTree {
     pub(super) fn started(&mut self, node: NodeNo) {
         let dataset = self.nodes.entry(node).or_default();
-        (dataset.is_starting, dataset.on_disk) = (true, None);
+        dataset.is_starting = true;
+        dataset.on_disk = None;
     }
 
     pub(super) fn lost_power(&mut self, node: NodeNo) {
@@ -88,20 +89,22 @@ impl HistoryTree {
     pub(super) fn update(&mut self, at: Time, node: NodeNo, state: &DatasetState) {
         let dataset = self.nodes.entry(node).or_default();
         if dataset.is_starting && !state.is_serving {
+            // Remember the position on disk, which `origin` needs once the node serves.
             dataset.on_disk = state.on_disk.or(dataset.on_disk);
             return;
         }
+
         let before = *dataset;
-        let history = match (before.served, self.by_id.get(&state.id)) {
-            (Some((history, last)), _) if last.id == state.id => history,
-            (_, Some(&history)) => history,
-            _ => {
-                let cause = if before.is_starting { ForkCause::Restart } else { ForkCause::Other };
-                let origin = self.origin(&before, state);
-                let fork = |(parent, inherits)| HistoryFork { parent, inherits, at, node, cause };
-                self.add(state.id, origin.map(fork))
-            }
+        let history = if let Some(&known) = self.by_id.get(&state.id) {
+            known
+        } else {
+            let cause = if before.is_starting { ForkCause::Restart } else { ForkCause::Other };
+            let origin = self.origin(&before, state);
+            let fork =
+                origin.map(|(parent, inherits)| HistoryFork { parent, inherits, at, node, cause });
+            self.add(state.id, fork)
         };
+
         let served = Some((history, *state));
         self.nodes.insert(node, NodeDataset { served, ..NodeDataset::default() });
     }
@@ -113,19 +116,26 @@ impl HistoryTree {
         state: &DatasetState,
     ) -> Option<(HistoryNo, Inheritance)> {
         const ALL: Inheritance = Inheritance::UpTo(u64::MAX);
+
+        // The node or its disk may record the exact position of the fork.
         if let Some(former) = state.former {
             return Some((self.find_or_add(former.id), Inheritance::UpTo(former.offset)));
         }
         if let Some((Some(id), Some(offset))) = before.on_disk {
             return Some((self.find_or_add(id), Inheritance::UpTo(offset)));
         }
+
+        // Otherwise the parent is the history that the node last served.
         let (parent, last) = before.served?;
-        let is_complete = last.is_master && last.is_persisted && !before.lost_power;
-        let inherits = match before.on_disk {
+        if !before.is_starting && last.is_master {
             // A master changes its ID when it creates or frees its backlog.
-            _ if !before.is_starting && last.is_master => ALL,
+            return Some((parent, ALL));
+        }
+
+        let is_disk_complete = last.is_master && last.is_persisted && !before.lost_power;
+        let inherits = match before.on_disk {
             None if before.is_starting => Inheritance::Nothing,
-            Some((Some(id), _)) if id == last.id && is_complete => ALL,
+            Some((Some(id), _)) if id == last.id && is_disk_complete => ALL,
             _ => Inheritance::Unknown,
         };
         Some((parent, inherits))
@@ -147,7 +157,10 @@ impl HistoryTree {
     }
 
     pub(super) fn is_master(&self, node: NodeNo) -> bool {
-        self.nodes.get(&node).and_then(|it| it.served).is_some_and(|(_, state)| state.is_master)
+        self.nodes
+            .get(&node)
+            .and_then(|dataset| dataset.served)
+            .is_some_and(|(_, state)| state.is_master)
     }
 
     /// Returns the forks that lead to a history, newest first.
@@ -156,9 +169,12 @@ impl HistoryTree {
     }
 
     /// Returns true if two histories have a common ancestor, and thus belong to the same shard.
-    pub(super) fn are_related(&self, one: HistoryNo, other: HistoryNo) -> bool {
-        let root = |history| self.ancestry(history).last().map_or(history, |fork| fork.parent);
-        one == other || root(one) == root(other)
+    pub(super) fn are_related(&self, a: HistoryNo, b: HistoryNo) -> bool {
+        a == b || self.root(a) == self.root(b)
+    }
+
+    fn root(&self, history: HistoryNo) -> HistoryNo {
+        self.ancestry(history).last().map_or(history, |fork| fork.parent)
     }
 
     /// Returns true if the ancestry of `head` may have left writes behind after `at`.
@@ -168,25 +184,101 @@ impl HistoryTree {
 
     /// Decides whether the history `head` contains the write at `offset` of a related history.
     pub(super) fn fate(&self, written: HistoryNo, offset: u64, mut head: HistoryNo) -> WriteFate {
-        let (mut fate, mut last, mut ancestor) = (WriteFate::Kept, None, written);
-        // Walk both histories up to their common ancestor.
+        let mut fate = WriteFate::Kept;
+        let mut oldest_fork = None;
+
+        // Walk both histories up to their common ancestor. A parent has a lower index than its
+        // children, so the history with the higher index takes the next step.
+        let mut ancestor = written;
         while head != ancestor {
-            let Some(fork) = self.forks[head.max(ancestor).0] else { return WriteFate::Unknown };
-            if ancestor > head {
+            let younger = head.max(ancestor);
+            let Some(fork) = self.forks[younger.0] else { return WriteFate::Unknown };
+            if younger == ancestor {
                 ancestor = fork.parent;
                 continue;
             }
-            (head, last) = (fork.parent, Some(fork));
-            match fork.inherits {
-                Inheritance::Nothing => fate = WriteFate::Lost(last),
-                Inheritance::Unknown if matches!(fate, WriteFate::Kept) => {
-                    fate = WriteFate::Unknown
-                }
-                _ => {}
+
+            head = fork.parent;
+            oldest_fork = Some(fork);
+            if fork.inherits == Inheritance::Nothing {
+                fate = WriteFate::Lost(Some(fork));
+            } else if fork.inherits == Inheritance::Unknown && matches!(fate, WriteFate::Kept) {
+                fate = WriteFate::Unknown;
             }
         }
-        let is_cut_off = last
+
+        let is_on_other_branch = ancestor != written;
+        let is_after_fork = oldest_fork
             .is_some_and(|fork| matches!(fork.inherits, Inheritance::UpTo(end) if end < offset));
-        if ancestor != written || is_cut_off { WriteFate::Lost(last) } else { fate }
+        if is_on_other_branch || is_after_fork {
+            return WriteFate::Lost(oldest_fork);
+        }
+        fate
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::keys::position::Position;
+
+    const MASTER: NodeNo = NodeNo(0);
+
+    fn id(number: u32) -> ReplicationId {
+        format!("{number:040x}").parse().unwrap()
+    }
+
+    fn serving(number: u32) -> DatasetState {
+        DatasetState {
+            id: id(number),
+            former: None,
+            is_master: true,
+            is_serving: true,
+            is_persisted: true,
+            on_disk: None,
+        }
+    }
+
+    fn update(tree: &mut HistoryTree, node: NodeNo, state: DatasetState) -> HistoryNo {
+        tree.update(Time::ZERO, node, &state);
+        tree.current(node).unwrap()
+    }
+
+    #[test]
+    fn a_fork_keeps_only_the_replicated_writes() {
+        let mut tree = HistoryTree::default();
+        let root = update(&mut tree, MASTER, serving(1));
+        let former = Some(Position { id: id(1), offset: 100 });
+        let head = update(&mut tree, NodeNo(1), DatasetState { former, ..serving(2) });
+        let sibling = update(&mut tree, NodeNo(2), DatasetState { former, ..serving(3) });
+        let other_shard = update(&mut tree, NodeNo(3), serving(4));
+
+        assert!(matches!(tree.fate(root, 100, head), WriteFate::Kept));
+        for written in [root, sibling] {
+            let fate = tree.fate(written, 101, head);
+            assert!(matches!(fate, WriteFate::Lost(Some(fork)) if fork.node == NodeNo(1)));
+        }
+        assert!(tree.are_related(head, sibling));
+        assert!(!tree.are_related(head, other_shard));
+    }
+
+    #[test]
+    fn a_restart_keeps_writes_only_with_a_complete_disk() {
+        let fate_after_restart = |on_disk, loses_power| {
+            let mut tree = HistoryTree::default();
+            let root = update(&mut tree, MASTER, serving(1));
+            if loses_power {
+                tree.lost_power(MASTER);
+            }
+            tree.started(MASTER);
+            update(&mut tree, MASTER, DatasetState { on_disk, is_serving: false, ..serving(2) });
+            let head = update(&mut tree, MASTER, serving(2));
+            tree.fate(root, 1, head)
+        };
+
+        let aof = Some((Some(id(1)), None));
+        assert!(matches!(fate_after_restart(None, false), WriteFate::Lost(Some(_))));
+        assert!(matches!(fate_after_restart(aof, false), WriteFate::Kept));
+        assert!(matches!(fate_after_restart(aof, true), WriteFate::Unknown));
     }
 }

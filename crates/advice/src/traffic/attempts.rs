@@ -87,38 +87,59 @@ impl TrafficAudit {
 
     /// Returns the attempts of real clients in chronological order.
     pub(super) fn attempts(&self, window: &WorkWindow<'_>) -> Vec<Attempt> {
+        let mut attempts = self.command_attempts(window);
+        self.add_subscription_attempts(window, &mut attempts);
+        attempts.sort_by_key(|attempt| attempt.at);
+        attempts
+    }
+
+    /// Returns the attempts at commands, newest first. A failure is left out if the same command
+    /// succeeded soon afterwards, or if the run ended before it could.
+    fn command_attempts(&self, window: &WorkWindow<'_>) -> Vec<Attempt> {
         let mut attempts = Vec::new();
         let mut next_success: BTreeMap<u64, Time> = BTreeMap::new();
         for command in self.real_commands().rev().filter(|command| command.is_work()) {
             let Some((key, slot)) = command.key else { continue };
             let outcome = self.outcome(command, window);
-            if matches!(outcome, AttemptOutcome::Served | AttemptOutcome::Listened(_)) {
-                next_success.insert(command.digest, command.sent);
-            } else {
-                let resolved = next_success.get(&command.digest).unwrap_or(&window.ended);
-                if outcome != AttemptOutcome::Stuck && resolved.since(command.sent) < IN_PROGRESS {
-                    continue;
+            match outcome {
+                AttemptOutcome::Served | AttemptOutcome::Listened(_) => {
+                    next_success.insert(command.digest, command.sent);
                 }
+                AttemptOutcome::Refused(_) | AttemptOutcome::Abandoned => {
+                    let resolved = next_success.get(&command.digest).unwrap_or(&window.ended);
+                    if resolved.since(command.sent) < IN_PROGRESS {
+                        continue;
+                    }
+                }
+                AttemptOutcome::Stuck => {}
             }
+
+            let at = match command.answered {
+                Some(answered) if outcome == AttemptOutcome::Served => answered,
+                _ => command.sent,
+            };
             attempts.push(Attempt {
                 activity: Activity::Command(command.operation),
                 key,
                 shard: window.shards.owner(slot),
                 connection: command.connection as usize,
-                at: command
-                    .answered
-                    .filter(|_| outcome == AttemptOutcome::Served)
-                    .unwrap_or(command.sent),
+                at,
                 outcome,
             });
         }
+        attempts
+    }
 
+    /// Adds one attempt for each subscription, and one for each message that it received.
+    fn add_subscription_attempts(&self, window: &WorkWindow<'_>, attempts: &mut Vec<Attempt>) {
         for subscription in &self.subscriptions.all {
             let connection = &self.connections[subscription.connection];
             let mut until = subscription.ended.or(connection.closed).unwrap_or(window.ended);
             if window.has_silenced(connection) {
+                // The connection may still be open, but it stopped working at the fault.
                 until = until.min(window.began).max(subscription.began);
             }
+
             let attempt = Attempt {
                 activity: Activity::Subscription,
                 key: subscription.channel,
@@ -128,37 +149,47 @@ impl TrafficAudit {
                 outcome: AttemptOutcome::Listened(until),
             };
             attempts.push(attempt);
+
             for &at in &subscription.messages {
                 let outcome = AttemptOutcome::Served;
                 attempts.push(Attempt { activity: Activity::Message, at, outcome, ..attempt });
             }
         }
-        attempts.sort_by_key(|attempt| attempt.at);
-        attempts
     }
 
     fn outcome(&self, command: &SentCommand, window: &WorkWindow<'_>) -> AttemptOutcome {
+        let Some((received_at, class)) = command.received else {
+            return self.outcome_without_reply(command, window);
+        };
+        if class != ReplyClass::Success {
+            return AttemptOutcome::Refused(class);
+        }
+        if let Some(error) = command.inner_error {
+            return AttemptOutcome::Refused(error);
+        }
+        if command.is_blocking {
+            return AttemptOutcome::Listened(command.answered.unwrap_or(received_at));
+        }
+        AttemptOutcome::Served
+    }
+
+    fn outcome_without_reply(
+        &self,
+        command: &SentCommand,
+        window: &WorkWindow<'_>,
+    ) -> AttemptOutcome {
         let connection = self.connection_of(command);
         let closed = connection.closed.unwrap_or(window.ended);
-        match command.received {
-            Some((at, ReplyClass::Success)) => match command.inner_error {
-                Some(error) => AttemptOutcome::Refused(error),
-                None if command.is_blocking => {
-                    AttemptOutcome::Listened(command.answered.unwrap_or(at))
-                }
-                None => AttemptOutcome::Served,
-            },
-            Some((_, class)) => AttemptOutcome::Refused(class),
-            None if window.has_silenced(connection) => {
-                // A program closes its connections when it exits.
-                let is_open = window.ended.since(closed) < IN_PROGRESS;
-                if is_open { AttemptOutcome::Stuck } else { AttemptOutcome::Abandoned }
-            }
-            None if command.is_blocking => {
-                AttemptOutcome::Listened(command.answered.unwrap_or(closed))
-            }
-            None => AttemptOutcome::Abandoned,
+
+        if window.has_silenced(connection) {
+            // A program closes its connections when it exits, so a final close is ignored.
+            let is_open = window.ended.since(closed) < IN_PROGRESS;
+            return if is_open { AttemptOutcome::Stuck } else { AttemptOutcome::Abandoned };
         }
+        if command.is_blocking {
+            return AttemptOutcome::Listened(command.answered.unwrap_or(closed));
+        }
+        AttemptOutcome::Abandoned
     }
 }
 

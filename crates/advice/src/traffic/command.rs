@@ -33,7 +33,7 @@ impl ReplyClass {
             Some("MOVED") => ReplyClass::Moved,
             Some("ASK") => ReplyClass::Ask,
             Some(code) => match UNAVAILABLE.iter().position(|known| *known == code) {
-                Some(at) => ReplyClass::Unavailable(at as u8),
+                Some(index) => ReplyClass::Unavailable(index as u8),
                 None => ReplyClass::Error(codes.number(code.as_bytes())),
             },
         }
@@ -44,7 +44,7 @@ impl ReplyClass {
         match self {
             ReplyClass::Moved => Some("MOVED"),
             ReplyClass::Ask => Some("ASK"),
-            ReplyClass::Unavailable(at) => UNAVAILABLE.get(usize::from(at)).copied(),
+            ReplyClass::Unavailable(index) => UNAVAILABLE.get(usize::from(index)).copied(),
             ReplyClass::Success | ReplyClass::Error(_) => None,
         }
     }

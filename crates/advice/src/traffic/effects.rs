@@ -74,7 +74,11 @@ impl EffectLog {
 fn for_each_string(reply: &Reply, visit: &mut dyn FnMut(u64)) {
     match reply {
         Reply::Bulk(bytes) => visit(digest(bytes)),
-        Reply::Array(parts) => parts.iter().for_each(|part| for_each_string(part, visit)),
+        Reply::Array(parts) => {
+            for part in parts {
+                for_each_string(part, visit);
+            }
+        }
         _ => {}
     }
 }
@@ -90,6 +94,8 @@ impl TrafficAudit {
     pub(super) fn plan_rehearsal(&mut self, index: usize) -> bool {
         let command = &self.commands[index];
         let is_repeated = self.effects.open.contains_key(&command.digest);
+
+        // Find the oldest identical command whose result the client does not know.
         let open = self.effects.open.entry(command.digest).or_default();
         while open.front().is_some_and(|&earlier| !self.commands[earlier].is_in_doubt()) {
             open.pop_front();
@@ -97,21 +103,27 @@ impl TrafficAudit {
         let oldest = open.front().map(|&earlier| &self.commands[earlier]);
         open.push_back(index);
 
+        // Rehearsals are expensive, so the likeliest retries get the highest limit.
         let limit = if oldest.is_some_and(|oldest| self.may_have_given_up(oldest, command.sent)) {
             UNANSWERED_MAX
         } else if is_repeated && self.is_disturbed {
             ANSWERED_MAX
-        } else if let Some(left @ 1..) = self.effects.following.get_mut(&command.operation) {
+        } else if let Some(left) = self.effects.following.get_mut(&command.operation)
+            && *left > 0
+        {
+            // This closely follows an abandoned reply, so it may be a retry with new arguments.
             *left -= 1;
             ANSWERED_MAX
         } else {
             return false;
         };
+
         let requested = self.effects.requested.entry((command.operation, limit)).or_default();
         *requested += 1;
         if *requested > limit || self.effects.compared >= COMPARED_MAX {
             return false;
         }
+
         if is_repeated {
             self.effects.repeated.insert(index);
         }

@@ -58,3 +58,22 @@ pub(super) fn key_pattern(key: &str) -> String {
     }
     pattern
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    #[test]
+    fn patterns_mask_parts_with_digits() {
+        assert_eq!(key_pattern("user:{a17}:cart/3"), "user:{*}:cart/*");
+        assert_eq!(key_pattern("jobs::done"), "jobs::done");
+    }
+
+    #[test]
+    fn a_script_and_its_digest_are_one_operation() {
+        let text = args(["EVAL", "return 1", "0"]);
+        let digest = args(["EVALSHA", &of_script(b"return 1").to_uppercase(), "0"]);
+        assert_eq!(operation("eval", &text), operation("evalsha", &digest));
+    }
+}

@@ -36,6 +36,21 @@ struct OpenTransaction {
     operations: BTreeSet<String>,
 }
 
+impl OpenTransaction {
+    fn into_signature(self) -> CommandSignature {
+        let operation = format!("MULTI {}", Vec::from_iter(self.operations).join("+"));
+        CommandSignature { key: self.key, digest: self.digest, ids: self.ids, operation }
+    }
+}
+
+/// The parts of a [`SentCommand`] by which it is compared with other commands.
+struct CommandSignature {
+    key: Option<(u32, Slot)>,
+    digest: u64,
+    ids: IdWords,
+    operation: String,
+}
+
 /// A WAIT or WAITAOF whose reply has not arrived.
 #[derive(Debug)]
 struct PendingWait {
@@ -68,6 +83,65 @@ pub(super) struct AuditedConnection {
     /// The length of `keyed` at the last WAIT.
     waited: usize,
     waits: VecDeque<PendingWait>,
+}
+
+impl AuditedConnection {
+    /// Applies CLIENT SETNAME and CLIENT REPLY.
+    fn apply_client_command(&mut self, args: &[Vec<u8>]) {
+        if arg_is(args, 1, "setname") && arg_is(args, 2, OPERATOR_NAME) {
+            self.is_real = false;
+        }
+        if arg_is(args, 1, "reply") && !arg_is(args, 2, "on") {
+            self.is_muted = true;
+        }
+    }
+
+    /// Registers the WAIT or WAITAOF that is about to be appended to `commands`. The commands since
+    /// the previous one are unconfirmed until its reply arrives.
+    fn begin_wait(&mut self, args: &[Vec<u8>], commands: &mut [SentCommand]) {
+        // The counts are between the command's name and the timeout.
+        let counts = args.iter().take(args.len() - 1).skip(1);
+        let wanted = counts.filter_map(|count| number::parse(count)).collect();
+
+        let covers = self.waited..self.keyed.len();
+        self.waited = covers.end;
+        for &covered in &self.keyed[covers.clone()] {
+            commands[covered].is_unconfirmed = true;
+        }
+        self.waits.push_back(PendingWait { command: commands.len(), wanted, covers });
+    }
+
+    /// Follows MULTI blocks, and returns the signature under which a command is recorded. EXEC gets
+    /// that of its whole transaction.
+    fn track_transaction(
+        &mut self,
+        name: &str,
+        key: Option<(u32, Slot)>,
+        args: &[Vec<u8>],
+    ) -> CommandSignature {
+        let (operation, operands) = kinds::operation(name, args);
+        let command_digest = digest((&operation, operands));
+
+        match name {
+            "exec" => return self.transaction.take().unwrap_or_default().into_signature(),
+            "multi" if self.transaction.is_none() => {
+                self.transaction = Some(OpenTransaction::default())
+            }
+            "discard" | "reset" => self.transaction = None,
+            _ => {
+                if let Some(transaction) = &mut self.transaction {
+                    transaction.key = transaction.key.or(key);
+                    transaction.digest = digest((transaction.digest, command_digest));
+                    transaction.ids.extend(operands);
+                    transaction.operations.insert(operation.clone());
+                }
+            }
+        }
+
+        let mut ids = IdWords::default();
+        ids.extend(operands);
+        CommandSignature { key, digest: command_digest, ids, operation }
+    }
 }
 
 /// An observer of all clients except workloads, which have their own audit.
@@ -142,70 +216,36 @@ impl TrafficAudit {
         self.connections.get_mut(*self.numbers.get(&client)?)
     }
 
+    /// Records a command that a client has sent on connection `number`.
     fn sent(&mut self, at: Time, number: usize, args: &[Vec<u8>]) {
-        let (name, key) = name_and_key(args).unwrap_or(("", None));
-        let key = match name {
-            // MIGRATE moves data rather than changing it.
-            "migrate" => None,
-            "publish" => args.get(1).map(Vec::as_slice),
-            _ => key,
-        };
-        let mut key = key.map(|key| (self.keys.number(key), Slot::of_key(key)));
-        let (index, connection) = (self.commands.len(), &mut self.connections[number]);
-        let is = |at: usize, word: &str| {
-            args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
-        };
+        let (name, key) = name_and_audited_key(args);
+        let key = key.map(|key| (self.keys.number(key), Slot::of_key(key)));
+
+        let connection = &mut self.connections[number];
         if name == "client" {
-            connection.is_real &= !(is(1, "setname") && is(2, OPERATOR_NAME));
-            connection.is_muted |= is(1, "reply") && !is(2, "on");
+            connection.apply_client_command(args);
         }
         if connection.is_muted {
             self.muted += u64::from(key.is_some());
             return;
         }
-
-        let (mut operation, operands) = kinds::operation(name, args);
-        let mut identity = digest((&operation, operands));
-        let mut ids = IdWords::default();
-        ids.extend(operands);
-        match (name, &mut connection.transaction) {
-            ("multi", None) => connection.transaction = Some(OpenTransaction::default()),
-            ("exec", open) => {
-                let transaction = open.take().unwrap_or_default();
-                key = transaction.key;
-                identity = transaction.digest;
-                ids = transaction.ids;
-                operation = format!("MULTI {}", Vec::from_iter(transaction.operations).join("+"));
-            }
-            ("discard" | "reset", open) => *open = None,
-            (_, Some(open)) => {
-                open.key = open.key.or(key);
-                open.digest = digest((open.digest, identity));
-                open.ids.extend(operands);
-                open.operations.insert(operation.clone());
-            }
-            ("wait" | "waitaof", None) => {
-                let counts = args.iter().take(args.len() - 1).skip(1);
-                let wanted = counts.filter_map(|count| number::parse(count)).collect();
-                let covers = connection.waited..connection.keyed.len();
-                connection.waited = covers.end;
-                for &covered in &connection.keyed[covers.clone()] {
-                    self.commands[covered].is_unconfirmed = true;
-                }
-                connection.waits.push_back(PendingWait { command: index, wanted, covers });
-            }
-            _ => {}
+        if matches!(name, "wait" | "waitaof") && connection.transaction.is_none() {
+            connection.begin_wait(args, &mut self.commands);
         }
+        let signature = connection.track_transaction(name, key, args);
 
+        let index = self.commands.len();
         connection.unanswered.push_back(index);
-        connection.keyed.extend(key.map(|_| index));
+        if signature.key.is_some() {
+            connection.keyed.push(index);
+        }
         self.commands.push(SentCommand {
             name,
             connection: number as u32,
-            key,
-            digest: identity,
-            ids,
-            operation: self.operations.number(operation.as_bytes()),
+            key: signature.key,
+            digest: signature.digest,
+            ids: signature.ids,
+            operation: self.operations.number(signature.operation.as_bytes()),
             is_blocking: may_block(args),
             is_queued: connection.transaction.is_some(),
             sent: at,
@@ -216,12 +256,14 @@ impl TrafficAudit {
             changes: 0,
             is_unconfirmed: false,
         });
+
         let command = &self.commands[index];
         if connection.is_real && command.is_work() && !command.is_blocking && may_write(args) {
             self.wants_rehearsal = self.plan_rehearsal(index);
         }
     }
 
+    /// Records an event that has reached the client of connection `number`.
     fn received(&mut self, at: Time, number: usize, event: &ClientEvent) {
         let connection = &mut self.connections[number];
         if connection.closed.is_some() || self.is_over {
@@ -237,6 +279,8 @@ impl TrafficAudit {
             ClientEvent::Reply(reply) => Cow::Borrowed(reply),
             ClientEvent::Frame(frame) => Cow::Owned(frame.reply.clone().into_resp2()),
         };
+
+        // A pushed message answers no command, so it has no index.
         let index = connection.in_flight.pop_front().flatten();
         if connection.is_real {
             self.effects.client_received(&reply);
@@ -245,14 +289,24 @@ impl TrafficAudit {
             }
         }
 
-        let Some(index) = index else { return };
+        if let Some(index) = index {
+            self.record_reply(at, index, &reply);
+            self.finish_wait(number, index, &reply);
+        }
+    }
+
+    /// Records the reply to the command at `index`.
+    fn record_reply(&mut self, at: Time, index: usize, reply: &Reply) {
         let command = &mut self.commands[index];
         command.received = Some((at, ReplyClass::of(reply.error(), &mut self.error_codes)));
-        if let ("exec", Reply::Array(results)) = (command.name, &*reply)
+        if command.name == "exec"
+            && let Reply::Array(results) = reply
             && let Some(error) = results.iter().find_map(Reply::error)
         {
             command.inner_error = Some(ReplyClass::of(Some(error), &mut self.error_codes));
         }
+
+        let connection = &self.connections[command.connection as usize];
         if connection.is_real && command.key.is_some() {
             if command.is_served() {
                 self.first_served.get_or_insert(at);
@@ -260,58 +314,97 @@ impl TrafficAudit {
                 self.is_disturbed = true;
             }
         }
+    }
 
+    /// If the command at `index` is a WAIT, applies its result to the commands that it covers.
+    fn finish_wait(&mut self, number: usize, index: usize, reply: &Reply) {
+        let connection = &mut self.connections[number];
         if connection.waits.front().is_none_or(|wait| wait.command != index) {
             return;
         }
         let Some(wait) = connection.waits.pop_front() else { return };
-        self.has_last_wait_failed = !reaches(&reply, &wait.wanted);
+        self.has_last_wait_failed = !reaches(reply, &wait.wanted);
         for &covered in &connection.keyed[wait.covers] {
             self.commands[covered].is_unconfirmed = self.has_last_wait_failed;
         }
     }
 
-    fn follow(&mut self, at: Time, record: TrafficRecord<'_>) -> Option<()> {
+    fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
         match record {
+            // Workloads have their own audit.
             TrafficRecord::Opened { owner: Some(ClientOwner::Workload(_)), .. } => {}
             TrafficRecord::Opened { client, owner, node } => {
                 let is_real = matches!(owner, Some(ClientOwner::External(_)));
                 self.numbers.insert(client, self.connections.len());
-                let new = AuditedConnection::default();
-                self.connections.push(AuditedConnection { is_real, node, opened: at, ..new });
+                self.connections.push(AuditedConnection {
+                    is_real,
+                    node,
+                    opened: at,
+                    ..AuditedConnection::default()
+                });
             }
-            TrafficRecord::Closed(client) => {
-                let connection = &mut self.connections[*self.numbers.get(&client)?];
-                connection.closed.get_or_insert(at);
-                for &index in connection.in_flight.iter().flatten() {
-                    self.effects.reply_abandoned(self.commands[index].operation);
-                }
-            }
+            TrafficRecord::Closed(client) => self.closed(at, client),
             TrafficRecord::Answered { client, ends_command, .. } => {
-                let connection = self.connection(client)?;
-                let index = ends_command.then(|| connection.unanswered.pop_front()).flatten();
-                connection.in_flight.push_back(index);
-                let index = index?;
-                self.commands[index].answered = Some(at);
-                if self.commands[index].write.is_some() {
-                    self.answered_write = Some(index);
-                    self.settle_retry(index);
-                }
+                self.answered(at, client, ends_command)
             }
             TrafficRecord::Wrote { node, client, offset } => {
-                let index = *self.connection(client)?.unanswered.front()?;
-                let history = self.histories.current(node)?;
+                let Some(index) = self.executing_command(client) else { return };
+                let Some(history) = self.histories.current(node) else { return };
                 self.commands[index].write = Some(AppliedWrite { at, node, history, offset });
                 self.commands[index].changes += 1;
             }
             TrafficRecord::Rehearsed(client, rehearsal) => {
-                let index = *self.connection(client)?.unanswered.front()?;
-                self.effects.rehearsed(index, *rehearsal);
+                if let Some(index) = self.executing_command(client) {
+                    self.effects.rehearsed(index, *rehearsal);
+                }
             }
             TrafficRecord::Dataset(node, state) => self.histories.update(at, node, state),
         }
-        Some(())
     }
+
+    /// Returns the index of the command that a node is executing for `client`.
+    fn executing_command(&self, client: ClientNo) -> Option<usize> {
+        let &number = self.numbers.get(&client)?;
+        self.connections[number].unanswered.front().copied()
+    }
+
+    fn closed(&mut self, at: Time, client: ClientNo) {
+        let Some(&number) = self.numbers.get(&client) else { return };
+        let connection = &mut self.connections[number];
+        connection.closed.get_or_insert(at);
+        for &index in connection.in_flight.iter().flatten() {
+            self.effects.reply_abandoned(self.commands[index].operation);
+        }
+    }
+
+    /// Records that a node has sent a message to `client`.
+    fn answered(&mut self, at: Time, client: ClientNo, ends_command: bool) {
+        let Some(connection) = self.connection(client) else { return };
+        let index = if ends_command { connection.unanswered.pop_front() } else { None };
+        connection.in_flight.push_back(index);
+
+        let Some(index) = index else { return };
+        self.commands[index].answered = Some(at);
+        if self.commands[index].write.is_some() {
+            self.answered_write = Some(index);
+            self.settle_retry(index);
+        }
+    }
+}
+
+/// Returns the name of a command, and the key or channel under which it is audited.
+fn name_and_audited_key(args: &[Vec<u8>]) -> (&'static str, Option<&[u8]>) {
+    let (name, key) = name_and_key(args).unwrap_or(("", None));
+    match name {
+        // MIGRATE moves data rather than changing it.
+        "migrate" => (name, None),
+        "publish" => (name, args.get(1).map(Vec::as_slice)),
+        _ => (name, key),
+    }
+}
+
+fn arg_is(args: &[Vec<u8>], index: usize, word: &str) -> bool {
+    args.get(index).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
 }
 
 /// Returns true if the reply to WAIT or WAITAOF has at least the wanted counts.
@@ -341,7 +434,7 @@ impl Observer for TrafficAudit {
                     self.effects.write_returned(index, reply);
                 }
             }
-            RecordPayload::Traffic(traffic) => drop(self.follow(record.at, traffic)),
+            RecordPayload::Traffic(traffic) => self.record_traffic(record.at, traffic),
             // A node does not answer an empty command.
             RecordPayload::ClientSends { client, args } if !args.is_empty() => {
                 if let Some(&number) = self.numbers.get(&client) {
@@ -360,5 +453,54 @@ impl Observer for TrafficAudit {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    /// Returns the audit of a real client that sends `commands` and gets `1` for each of them.
+    fn audit_of(commands: &[&str]) -> TrafficAudit {
+        let mut audit = TrafficAudit::default();
+        audit.numbers.insert(ClientNo(0), 0);
+        audit.connections.push(AuditedConnection { is_real: true, ..Default::default() });
+        for command in commands {
+            audit.sent(Time::ZERO, 0, &args(command.split(' ')));
+            audit.answered(Time::ZERO, ClientNo(0), true);
+            audit.received(Time::ZERO, 0, &ClientEvent::Reply(Reply::Int(1)));
+        }
+        audit
+    }
+
+    #[test]
+    fn a_transaction_is_one_unit_of_work() {
+        let audit = audit_of(&["MULTI", "SET a 1", "INCR b", "EXEC"]);
+        let work: Vec<_> = audit.commands.iter().filter(|command| command.is_work()).collect();
+        assert_eq!(work.len(), 1);
+        assert_eq!(work[0].key, Some((0, Slot::of_key(b"a"))));
+        assert_eq!(audit.operations.names()[work[0].operation as usize], "MULTI INCR+SET");
+    }
+
+    #[test]
+    fn a_failed_wait_leaves_the_writes_since_the_previous_wait_in_doubt() {
+        let audit = audit_of(&["INCR a", "WAIT 1 50", "INCR b", "WAIT 2 50"]);
+        assert!(!audit.commands[0].is_in_doubt());
+        assert!(audit.commands[2].is_in_doubt());
+        assert!(audit.has_last_wait_failed);
+    }
+
+    #[test]
+    fn muted_commands_are_only_counted() {
+        let audit = audit_of(&["CLIENT REPLY OFF", "INCR a", "PING"]);
+        assert!(audit.commands.is_empty());
+        assert_eq!(audit.muted, 1);
+    }
+
+    #[test]
+    fn the_operator_is_not_a_real_client() {
+        assert_eq!(audit_of(&["CLIENT SETNAME app"]).connection_count(), 1);
+        assert_eq!(audit_of(&["CLIENT SETNAME sim-faults"]).connection_count(), 0);
     }
 }

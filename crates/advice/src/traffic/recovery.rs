@@ -85,47 +85,38 @@ enum Judgement {
     Failing(Symptom),
 }
 
+/// The judgements of all kinds of work in a run.
+#[derive(Default)]
+struct WorkJudgements {
+    failing: Vec<StalledWork>,
+    doubtful: Vec<StalledWork>,
+    /// When the slowest of the other kinds resumed.
+    last_resumed: u64,
+}
+
+impl WorkJudgements {
+    fn add(&mut self, kind: &WorkKind, comparison: &Comparison<'_>) {
+        match comparison.judge() {
+            Judgement::Fine => {
+                self.last_resumed = self.last_resumed.max(comparison.resumed().unwrap_or(0));
+            }
+            Judgement::Doubtful(symptom) => {
+                self.doubtful.push(StalledWork { kind: kind.clone(), symptom });
+            }
+            Judgement::Failing(symptom) => {
+                self.failing.push(StalledWork { kind: kind.clone(), symptom });
+            }
+        }
+    }
+}
+
 impl WorkProfile {
     /// Compares this run with the run without a fault. `has_finished` is true if the program exited
     /// successfully by itself in both.
     #[must_use]
     pub fn recovery(&self, baseline: &WorkProfile, has_finished: bool) -> WorkRecovery {
-        let unseen = WorkRecord::default();
-        let usual: BTreeMap<_, _> =
-            baseline.kinds.iter().map(|(kind, record)| (kind, record)).collect();
-        let mut found: BTreeMap<_, _> =
-            self.kinds.iter().map(|(kind, record)| (kind, record)).collect();
-        // Keys may differ between runs, but operations do not.
-        for &kind in usual.keys().filter(|kind| kind.scope == WorkScope::All) {
-            found.entry(kind).or_insert(&unseen);
-        }
-        let patterns = baseline.pattern_counts();
-        let moved = self.operations_with_new_keys(&usual);
-        let routine = baseline.routine_failures();
-
-        let mut failing = Vec::new();
-        let mut doubtful = Vec::new();
-        let mut slowest = self.victim_resumed.unwrap_or(self.recovered);
-        for (kind, found) in found {
-            let is_routine = |failure| routine.contains(&(&kind.operation, failure));
-            let comparison = Comparison {
-                scope: &kind.scope,
-                found,
-                usual: usual.get(kind).unwrap_or(&&unseen),
-                new_failure: found.last_failure.as_ref().filter(|&failure| !is_routine(failure)),
-                run: self,
-                baseline,
-                has_finished,
-                has_few_patterns: patterns.get(&kind.operation) <= Some(&PATTERNS_MAX),
-                has_new_keys: moved.contains(&kind.operation),
-            };
-            let stalled = |symptom| StalledWork { kind: kind.clone(), symptom };
-            match comparison.judge() {
-                Judgement::Fine => slowest = slowest.max(comparison.resumed().unwrap_or(0)),
-                Judgement::Doubtful(symptom) => doubtful.push(stalled(symptom)),
-                Judgement::Failing(symptom) => failing.push(stalled(symptom)),
-            }
-        }
+        let WorkJudgements { mut failing, mut doubtful, last_resumed } =
+            self.judge_kinds(baseline, has_finished);
 
         // The scopes overlap, so one of them is enough to name an operation.
         for stalled in [&mut failing, &mut doubtful] {
@@ -137,10 +128,49 @@ impl WorkProfile {
         if !doubtful.is_empty() {
             return WorkRecovery::Doubtful(doubtful);
         }
-        if self.victim_resumed.is_none() {
-            return WorkRecovery::Silent;
+
+        let Some(victim_resumed) = self.victim_resumed else { return WorkRecovery::Silent };
+        WorkRecovery::After(Span(victim_resumed.max(last_resumed) - self.recovered))
+    }
+
+    /// Compares each kind of work in this run with the same kind in the baseline.
+    fn judge_kinds(&self, baseline: &WorkProfile, has_finished: bool) -> WorkJudgements {
+        let usual = baseline.records_by_kind();
+        let pattern_counts = baseline.pattern_counts();
+        let routine_failures = baseline.routine_failures();
+        let with_new_keys = self.operations_with_new_keys(&usual);
+
+        // Keys may differ between runs, but operations do not, so a missing one is judged too.
+        let unseen = WorkRecord::default();
+        let mut records = self.records_by_kind();
+        for &kind in usual.keys().filter(|kind| kind.scope == WorkScope::All) {
+            records.entry(kind).or_insert(&unseen);
         }
-        WorkRecovery::After(Span(slowest - self.recovered))
+
+        let mut judgements = WorkJudgements::default();
+        for (kind, found) in records {
+            let operation = &kind.operation;
+            let last_failure = found.last_failure.as_ref();
+            let patterns = pattern_counts.get(operation).copied().unwrap_or(0);
+            let comparison = Comparison {
+                scope: &kind.scope,
+                found,
+                usual: usual.get(kind).copied().unwrap_or(&unseen),
+                new_failure: last_failure
+                    .filter(|&failure| !routine_failures.contains(&(operation, failure))),
+                run: self,
+                baseline,
+                has_finished,
+                has_few_patterns: patterns <= PATTERNS_MAX,
+                has_new_keys: with_new_keys.contains(operation),
+            };
+            judgements.add(kind, &comparison);
+        }
+        judgements
+    }
+
+    fn records_by_kind(&self) -> BTreeMap<&WorkKind, &WorkRecord> {
+        self.kinds.iter().map(|(kind, record)| (kind, record)).collect()
     }
 
     /// Returns the number of key patterns of each operation.
@@ -178,6 +208,7 @@ impl WorkProfile {
             .collect()
     }
 
+    /// Returns how long the clients ran after the cluster had recovered.
     fn watched(&self) -> u64 {
         self.ended - self.recovered
     }
@@ -208,6 +239,7 @@ impl Comparison<'_> {
             }
             return Judgement::Failing(symptom);
         }
+
         if self.has_finished && !self.has_work_left() {
             return Judgement::Fine;
         }
@@ -218,13 +250,18 @@ impl Comparison<'_> {
             return Judgement::Fine;
         }
 
-        let silence = self.run.ended.saturating_sub(self.found.successes.last);
-        let usual_silence = self.baseline.ended.saturating_sub(self.usual.successes.last);
-        let allowed = 3 * self.usual.successes.longest_gap + usual_silence + IN_PROGRESS.0;
-        if silence > allowed.max(self.run.watched() / 2) {
+        if self.has_stopped_again() {
             return self.judge_silence(Symptom::StoppedAgain);
         }
         self.judge_workers()
+    }
+
+    /// Returns true if the run ends with a much longer pause than the baseline explains.
+    fn has_stopped_again(&self) -> bool {
+        let silence = self.run.ended.saturating_sub(self.found.successes.last);
+        let usual_silence = self.baseline.ended.saturating_sub(self.usual.successes.last);
+        let allowed = 3 * self.usual.successes.longest_gap + usual_silence + IN_PROGRESS.0;
+        silence > allowed.max(self.run.watched() / 2)
     }
 
     /// Judges work that never succeeded in the recovered cluster.
@@ -249,24 +286,33 @@ impl Comparison<'_> {
             WorkScope::Pattern(_) => self.has_few_patterns,
             WorkScope::Shard(_) | WorkScope::Key(_) => false,
         };
-        // Some work fades by itself, such as filling a cache.
-        let is_fading = 4 * self.usual.late_successes < usual.count;
-        let is_due = self.is_ongoing() && !is_fading;
-        let is_cut_short = usual.count >= 2 * SERIES_MIN
-            && outlasts_setup
-            && 2 * self.found.successes.count < usual.count;
+        let is_due = self.is_ongoing() && !self.is_fading();
+        let is_cut_short = outlasts_setup && self.is_less_than_half_done();
         if is_broad && (is_cut_short || is_due || self.found.is_stuck) {
             return Judgement::Doubtful(symptom);
         }
         Judgement::Fine
     }
 
+    /// Returns true if the work fades by itself in the baseline, as filling a cache does.
+    fn is_fading(&self) -> bool {
+        4 * self.usual.late_successes < self.usual.successes.count
+    }
+
+    /// Returns true if this run completed less than half of a long series in the baseline.
+    fn is_less_than_half_done(&self) -> bool {
+        let usual = self.usual.successes.count;
+        usual >= 2 * SERIES_MIN && 2 * self.found.successes.count < usual
+    }
+
     /// Judges steady work that has ceased.
     fn judge_silence(&self, symptom: Symptom) -> Judgement {
-        if self.run.watched() < 2 * self.usual.successes.longest_gap {
+        let may_be_usual_pause = self.run.watched() < 2 * self.usual.successes.longest_gap;
+        if may_be_usual_pause {
             return Judgement::Doubtful(symptom);
         }
-        if self.found.failures.count > 1 && self.found.settled.is_none() {
+        let ends_in_failures = self.found.failures.count > 1 && self.found.settled.is_none();
+        if ends_in_failures {
             return Judgement::Failing(symptom);
         }
 
@@ -298,18 +344,19 @@ impl Comparison<'_> {
         }
 
         // A client may also leave a connection open after it has moved on.
+        if *self.scope == WorkScope::All && self.found.is_stuck && self.has_slowed_down() {
+            return Judgement::Doubtful(Symptom::PartlyStuck);
+        }
+        Judgement::Fine
+    }
+
+    /// Returns true if the work has settled at a clearly lower rate than in the baseline.
+    fn has_slowed_down(&self) -> bool {
         let rate = self.found.late_successes as f64 / self.run.watched() as f64;
         let usual_rate = self.usual.late_successes as f64 / self.baseline.watched() as f64;
         let is_settled =
             self.found.settled.is_some_and(|at| at <= self.run.recovered + self.run.watched() / 2);
-        if *self.scope == WorkScope::All
-            && self.found.is_stuck
-            && is_settled
-            && rate < 0.8 * usual_rate
-        {
-            return Judgement::Doubtful(Symptom::PartlyStuck);
-        }
-        Judgement::Fine
+        is_settled && rate < 0.8 * usual_rate
     }
 
     /// Returns a failure that the baseline does not have, and that recurred until the end.
@@ -358,8 +405,59 @@ impl Comparison<'_> {
         if self.found.failures.count > 0 && self.usual.failures.count == 0 {
             return self.found.settled;
         }
+
+        let resumed = self.found.resumed?;
         let pause = self.usual.successes.longest_gap;
-        let is_delayed = |at: &u64| pause < IN_PROGRESS.0 || *at > self.run.recovered + 2 * pause;
-        self.found.resumed.filter(is_delayed)
+        let is_delayed = pause < IN_PROGRESS.0 || resumed > self.run.recovered + 2 * pause;
+        is_delayed.then_some(resumed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::traffic::work::Series;
+
+    const SECOND: u64 = 1_000_000;
+
+    /// Returns a run of 30 s that recovers after 5 s, with ten SETs a second until `last`.
+    fn profile(last: u64, resumed: Option<u64>) -> WorkProfile {
+        let kind = WorkKind { operation: "SET".to_owned(), scope: WorkScope::All };
+        let longest_gap = SECOND / 10;
+        let successes = Series { count: last / longest_gap, first: 0, last, longest_gap };
+        WorkProfile {
+            kinds: vec![(kind, WorkRecord { successes, resumed, ..WorkRecord::default() })],
+            recovered: 5 * SECOND,
+            ended: 30 * SECOND,
+            victim_resumed: resumed,
+            lacks_replicas: false,
+        }
+    }
+
+    fn recovery(run: &WorkProfile) -> WorkRecovery {
+        run.recovery(&profile(30 * SECOND, Some(5 * SECOND)), false)
+    }
+
+    #[test]
+    fn recovery_is_timed_from_that_of_the_cluster() {
+        let run = profile(30 * SECOND, Some(7 * SECOND));
+        assert_eq!(recovery(&run), WorkRecovery::After(Span::secs(2)));
+    }
+
+    #[test]
+    fn steady_work_that_ceases_is_failing() {
+        for (run, expected) in [
+            (profile(SECOND, None), "SET did not resume"),
+            (profile(8 * SECOND, Some(7 * SECOND)), "SET stopped"),
+        ] {
+            let WorkRecovery::Failing(stalled) = recovery(&run) else { panic!("{expected}") };
+            assert_eq!(stalled[0].to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn silence_after_a_failed_wait_is_only_doubtful() {
+        let run = WorkProfile { lacks_replicas: true, ..profile(SECOND, None) };
+        assert!(matches!(recovery(&run), WorkRecovery::Doubtful(_)));
     }
 }

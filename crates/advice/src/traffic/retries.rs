@@ -3,6 +3,7 @@
 //! There are two questions. The traffic shows whether a repeated command is a retry or a new
 //! command, and a [`Rehearsal`](sim_node::effect::rehearsal::Rehearsal) shows whether it did harm.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::traffic::command::{ReplyClass, SentCommand};
@@ -111,27 +112,85 @@ fn has_pair_near(
     near_first.any(|(_, again)| again.0.abs_diff(second.0) < tolerance.0)
 }
 
+/// The indices of the commands that [`WriteFindings`] counts under the same names.
+#[derive(Default)]
+struct HarmfulRetries {
+    twice: BTreeSet<usize>,
+    maybe_twice: BTreeSet<usize>,
+    undelivered: BTreeSet<usize>,
+}
+
+/// The repeated writes of one connection to one key.
+#[derive(Default)]
+struct KeyWrites {
+    uncancelled: Vec<usize>,
+    /// The sum of the writes' differences, which identifies the state of the key.
+    state: u64,
+    /// The last command that started from each state.
+    left_by: BTreeMap<u64, usize>,
+}
+
+impl KeyWrites {
+    fn apply(&mut self, command: usize, difference: u64) {
+        self.uncancelled.push(command);
+        self.left_by.insert(self.state, command);
+        self.state = self.state.wrapping_add(difference);
+    }
+
+    /// Returns the first of a cycle of writes that has brought the key back to an earlier state.
+    fn cycle_start(&self) -> Option<usize> {
+        self.left_by.get(&self.state).copied()
+    }
+
+    /// Removes and returns the writes from `start` on.
+    fn cancel_from(&mut self, start: usize) -> impl Iterator<Item = usize> {
+        let from = self.uncancelled.partition_point(|&earlier| earlier < start);
+        self.uncancelled.drain(from..)
+    }
+}
+
+fn key_name<'k>(command: &SentCommand, keys: &'k [Cow<'_, str>]) -> &'k str {
+    command.key.map_or("", |(key, _)| &keys[key as usize])
+}
+
 impl TrafficAudit {
     /// Adds the harmful retries among `writes` to the findings.
     pub(super) fn judge_retries(&self, writes: &[SurvivingWrite], findings: &mut WriteFindings) {
         let keys = self.keys.names();
-        let key_of = |command: &SentCommand| command.key.map_or("", |(key, _)| &keys[key as usize]);
-        let mut kinds: BTreeMap<_, Vec<SurvivingWrite>> = BTreeMap::new();
+        let mut by_kind: BTreeMap<_, Vec<SurvivingWrite>> = BTreeMap::new();
         for &write in writes {
             let command = &self.commands[write.command];
-            kinds.entry((command.operation, key_pattern(key_of(command)))).or_default().push(write);
+            let kind = (command.operation, key_pattern(key_name(command, &keys)));
+            by_kind.entry(kind).or_default().push(write);
         }
 
+        let harmful = self.harmful_retries(by_kind.into_values());
+        findings.twice = harmful.twice.len() as u64;
+        findings.first_twice = self.describe_first(&harmful.twice, &keys);
+        findings.maybe_twice = harmful.maybe_twice.len() as u64;
+        findings.first_maybe_twice = self.describe_first(&harmful.maybe_twice, &keys);
+        findings.undelivered = harmful.undelivered.len() as u64;
+        findings.first_undelivered = self.describe_first(&harmful.undelivered, &keys);
+    }
+
+    fn describe_first(&self, commands: &BTreeSet<usize>, keys: &[Cow<'_, str>]) -> Option<String> {
+        let command = &self.commands[*commands.first()?];
+        Some(format!("{} {}", command.name.to_uppercase(), key_name(command, keys)))
+    }
+
+    /// Finds the harmful retries among the writes of each kind.
+    fn harmful_retries(&self, kinds: impl Iterator<Item = Vec<SurvivingWrite>>) -> HarmfulRetries {
         let failures = self.failures();
         let cancelled = self.cancelled_writes();
         let undelivered = self.effects.undelivered();
-        let mut twice = BTreeSet::new();
-        let mut maybe_twice = BTreeSet::new();
-        let mut unreceived = BTreeSet::new();
-        for writes in kinds.values() {
-            maybe_twice.extend(self.rewritten_retries(writes));
-            let (repetitions, is_unique) = self.repetitions(writes, &failures);
-            let habits = Habits { is_unique, is_off_pace: self.changes_pace_while_waiting(writes) };
+
+        let mut harmful = HarmfulRetries::default();
+        for writes in kinds {
+            harmful.maybe_twice.extend(self.rewritten_retries(&writes));
+
+            let (repetitions, is_unique) = self.repetitions(&writes, &failures);
+            let habits =
+                Habits { is_unique, is_off_pace: self.changes_pace_while_waiting(&writes) };
             for repetition in repetitions {
                 let Repetition { first, second, suspicion } = repetition;
 
@@ -139,32 +198,23 @@ impl TrafficAudit {
                 // nobody ever gets the previous one.
                 if self.takes_next_element(repetition) {
                     if suspicion == Suspicion::NoReply && undelivered.contains(&first.command) {
-                        unreceived.insert(first.command);
+                        harmful.undelivered.insert(first.command);
                     }
                     continue;
                 }
                 if cancelled.contains(&second.command) {
                     continue;
                 }
+
                 let duplicates = match self.duplication(repetition, habits, &failures) {
-                    Duplication::Certain => &mut twice,
-                    Duplication::Possible => &mut maybe_twice,
+                    Duplication::Certain => &mut harmful.twice,
+                    Duplication::Possible => &mut harmful.maybe_twice,
                     Duplication::None => continue,
                 };
                 duplicates.insert(second.command);
             }
         }
-
-        let describe_first = |commands: &BTreeSet<usize>| {
-            let command = &self.commands[*commands.first()?];
-            Some(format!("{} {}", command.name.to_uppercase(), key_of(command)))
-        };
-        findings.twice = twice.len() as u64;
-        findings.first_twice = describe_first(&twice);
-        findings.maybe_twice = maybe_twice.len() as u64;
-        findings.first_maybe_twice = describe_first(&maybe_twice);
-        findings.undelivered = unreceived.len() as u64;
-        findings.first_undelivered = describe_first(&unreceived);
+        harmful
     }
 
     fn takes_next_element(&self, Repetition { first, second, .. }: Repetition) -> bool {
@@ -176,6 +226,7 @@ impl TrafficAudit {
         is_taking && self.effects.returning_data.contains(&first.command)
     }
 
+    /// Decides whether a repetition was a retry that applied its write a second time.
     fn duplication(
         &self,
         repetition: Repetition,
@@ -190,6 +241,7 @@ impl TrafficAudit {
             return Duplication::None;
         }
 
+        // The weaker the reason to retry, the more evidence is needed that this is not new work.
         let is_cumulative = change == Some(DataChange::Cumulative);
         let may_be_retry = match suspicion {
             Suspicion::NoReply => true,
@@ -204,9 +256,12 @@ impl TrafficAudit {
             return Duplication::None;
         }
 
-        let is_retry = habits.is_unique
-            && (suspicion != Suspicion::NearbyFailure
-                || failures.is_same_batch(original.sent, repeated.sent));
+        let is_retry = match suspicion {
+            Suspicion::NoReply | Suspicion::LateReply => habits.is_unique,
+            Suspicion::NearbyFailure => {
+                habits.is_unique && failures.is_same_batch(original.sent, repeated.sent)
+            }
+        };
         // A script that takes another path may have recognised the retry, and just count it.
         let is_same_path = repeated.name == "exec" || repeated.changes == original.changes;
         if is_retry && is_cumulative && is_same_path && first.is_kept && second.is_kept {
@@ -236,8 +291,10 @@ impl TrafficAudit {
                     earlier.unacknowledged.pop_front();
                 }
                 repetitions.push(Repetition { first, second, suspicion });
+            } else if earlier.last.is_some() {
+                repeats_anyway = true;
             }
-            repeats_anyway |= suspect.is_none() && earlier.last.is_some();
+            // Only the value for the final write counts.
             is_still_repeating = matches!(suspect, Some((_, Suspicion::NearbyFailure)));
 
             earlier.last = Some(second);
@@ -246,7 +303,9 @@ impl TrafficAudit {
                 earlier.unacknowledged.push_back(second);
             }
         }
-        (repetitions, !repeats_anyway && !is_still_repeating && by_digest.len() >= DISTINCT_MIN)
+
+        let is_unique = !repeats_anyway && !is_still_repeating && by_digest.len() >= DISTINCT_MIN;
+        (repetitions, is_unique)
     }
 
     /// Returns the earlier execution that `command` may be a retry of.
@@ -261,14 +320,17 @@ impl TrafficAudit {
         {
             return Some((first, Suspicion::NoReply));
         }
-        let first = earlier.last?;
-        let last = &self.commands[first.command];
-        if last.acknowledged()? > command.sent {
-            return last.is_answered_late().then_some((first, Suspicion::LateReply));
+
+        let write = earlier.last?;
+        let last = &self.commands[write.command];
+        let was_awaiting_reply = last.acknowledged()? > command.sent;
+        if was_awaiting_reply {
+            return last.is_answered_late().then_some((write, Suspicion::LateReply));
         }
+
         // Refused connections are invisible, so one visible failure explains a series of retries.
         let is_explained = earlier.is_last_suspect || failures.is_near(last.sent, command.sent);
-        is_explained.then_some((first, Suspicion::NearbyFailure))
+        is_explained.then_some((write, Suspicion::NearbyFailure))
     }
 
     /// Returns true if the client sent these writes at unusual intervals while a reply was overdue.
@@ -287,14 +349,17 @@ impl TrafficAudit {
                 waiting.push(interval);
             }
         }
-        let (Some(shortest), Some(longest)) = (usual.iter().min(), usual.iter().max()) else {
-            return true;
-        };
+
+        // Without a usual pace, a change cannot be ruled out.
+        let Some(shortest) = usual.iter().min() else { return true };
+        let longest = usual.iter().max().unwrap_or(shortest);
+
         let hasty = waiting.iter().filter(|&&interval| interval < shortest / 2).count();
-        hasty >= HASTY_MIN
-            || waiting.iter().any(|&interval| interval > longest + SHORTEST_TIMEOUT.0)
+        let has_paused = waiting.iter().any(|&interval| interval > longest + SHORTEST_TIMEOUT.0);
+        hasty >= HASTY_MIN || has_paused
     }
 
+    /// Collects the dropped connections, and the commands that failed or were answered late.
     fn failures(&self) -> Failures {
         let mut failures = Failures::default();
         let connections = self.connections.iter().filter(|connection| connection.is_real);
@@ -302,9 +367,11 @@ impl TrafficAudit {
 
         let mut failed: BTreeMap<u64, &SentCommand> = BTreeMap::new();
         let mut served = BTreeSet::new();
-        for command in
-            self.real_commands().filter(|command| command.is_work() && !command.is_blocking)
-        {
+        for command in self.real_commands() {
+            if !command.is_work() || command.is_blocking {
+                continue;
+            }
+
             if let Some(first) = failed.remove(&command.digest) {
                 failures.resent.insert((first.sent, command.sent));
                 // A client follows a redirection with that command alone.
@@ -314,6 +381,7 @@ impl TrafficAudit {
                     failures.retried.insert((first.sent, command.sent));
                 }
             }
+
             if command.is_served() {
                 served.insert(command.digest);
             }
@@ -328,38 +396,46 @@ impl TrafficAudit {
     /// Returns the repeated writes that together left their key as it was, such as a pipeline of DEL
     /// and RPUSH that rebuilds a list.
     fn cancelled_writes(&self) -> BTreeSet<usize> {
-        /// The writes of one connection to one key.
-        #[derive(Default)]
-        struct Series {
-            uncancelled: Vec<usize>,
-            state: u64,
-            /// The last command that started from each state.
-            left_by: BTreeMap<u64, usize>,
-        }
-
-        let mut all: BTreeMap<_, Series> = BTreeMap::new();
+        let mut by_key: BTreeMap<_, KeyWrites> = BTreeMap::new();
         let mut cancelled = BTreeSet::new();
         for (&index, rehearsal) in &self.effects.rehearsals {
-            let command = &self.commands[index];
             // New work that removes a duplicate does not excuse it.
             if !self.effects.repeated.contains(&index) {
                 continue;
             }
-            let series = all.entry((command.connection, command.key)).or_default();
-            series.uncancelled.push(index);
-            series.left_by.insert(series.state, index);
-            series.state = series.state.wrapping_add(rehearsal.difference);
+
+            let command = &self.commands[index];
+            let writes = by_key.entry((command.connection, command.key)).or_default();
+            writes.apply(index, rehearsal.difference);
 
             // A consumer that pops a duplicate restores the list, but the harm is done.
             if !rehearsal.adds_data && self.effects.returning_data.contains(&index) {
-                series.left_by.clear();
+                writes.left_by.clear();
             }
-            let Some(&start) = series.left_by.get(&series.state) else { continue };
-            if command.sent.since(self.commands[start].sent) < SHORTEST_TIMEOUT {
-                let from = series.uncancelled.partition_point(|&earlier| earlier < start);
-                cancelled.extend(series.uncancelled.drain(from..));
+
+            let Some(start) = writes.cycle_start() else { continue };
+            let is_one_pipeline = command.sent.since(self.commands[start].sent) < SHORTEST_TIMEOUT;
+            if is_one_pipeline {
+                cancelled.extend(writes.cancel_from(start));
             }
         }
         cancelled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_that_restore_a_key_cancel_each_other() {
+        let mut writes = KeyWrites::default();
+        writes.apply(0, 3);
+        writes.apply(1, 7);
+        assert_eq!(writes.cycle_start(), None);
+
+        writes.apply(2, 7_u64.wrapping_neg());
+        assert_eq!(writes.cycle_start(), Some(1));
+        assert_eq!(Vec::from_iter(writes.cancel_from(1)), [1, 2]);
     }
 }

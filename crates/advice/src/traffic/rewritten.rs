@@ -36,16 +36,15 @@ impl IdWords {
 impl TrafficAudit {
     /// Returns the writes of one kind that add data under the ID of a different, unanswered write.
     pub(super) fn rewritten_retries(&self, writes: &[SurvivingWrite]) -> BTreeSet<usize> {
-        let adds_up = |index: &usize| {
-            self.effects.rehearsals.get(index).is_some_and(|effect| {
-                effect.adds_data
-                    && matches!(effect.change, DataChange::Cumulative | DataChange::Guarded)
-            })
-        };
         (0..WORDS_MAX)
             .flat_map(|position| self.reusing_id(writes, position))
-            .filter(adds_up)
+            .filter(|&command| self.accumulates_data(command))
             .collect()
+    }
+
+    fn accumulates_data(&self, command: usize) -> bool {
+        let Some(effect) = self.effects.rehearsals.get(&command) else { return false };
+        effect.adds_data && matches!(effect.change, DataChange::Cumulative | DataChange::Guarded)
     }
 
     /// Returns the writes that reuse the word at `position` of an unanswered write. There are none

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crate::traffic::command::ReplyClass;
+use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::{TrafficAudit, WriteFindings};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
@@ -35,6 +35,15 @@ enum ClientRowKind {
     Unanswered,
     Lost,
 }
+
+/// The time and the node of an event of a real client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Occurrence {
+    at: Time,
+    node: Option<NodeNo>,
+}
+
+type EventsByKind = BTreeMap<ClientRowKind, Vec<Occurrence>>;
 
 /// Runs a plan and records its history. Clients are audited if the plan has recorded traffic, or if
 /// `needs_losses` is true, which covers the writes of the script's commands.
@@ -69,122 +78,164 @@ fn counted(number: usize, noun: &str) -> String {
 impl TrafficAudit {
     fn summarise(&self, findings: WriteFindings, world: &World, names: &Names) -> ClientTraffic {
         let events = self.events(&findings, world.now());
-        let total = |kind| events.get(&kind).map_or(0, Vec::len);
-        let summary = (self.connection_count() > 0).then(|| {
-            let mut text = format!(
-                "Real clients: {}, {}, {} unanswered; {} acknowledged, {} lost",
-                counted(self.connection_count(), "connection"),
-                counted(self.real_commands().count(), "command"),
-                count(total(ClientRowKind::Unanswered)),
-                counted(findings.acknowledged as usize, "write"),
-                count(total(ClientRowKind::Lost)),
-            );
-            let rare = [
-                (findings.undecided, "of unknown fate"),
-                (findings.twice, "applied twice"),
-                (findings.maybe_twice, "possibly applied twice"),
-            ];
-            for (number, what) in rare.into_iter().filter(|(number, _)| *number > 0) {
-                text += &format!(", {} {what}", count(number));
-            }
-            text + "."
-        });
-        let mut rows = Vec::new();
-        for (kind, mut events) in events {
-            events.sort_unstable();
-            let series = |gap: Span| events.chunk_by(move |a, b| b.0.since(a.0) < gap);
-            let mut gap = ROW_GAP;
-            while series(gap).count() > ROWS_MAX {
-                gap = gap + gap;
-            }
-            rows.extend(series(gap).filter_map(|events| row(kind, events, names)));
+        ClientTraffic {
+            summary: self.summary_line(&findings, &events),
+            rows: rows(events, names),
+            losses: first_loss_per_key(&findings),
+            undecided: findings.undecided_keys,
         }
-        rows.sort_by_key(|row| row.at);
-        let mut seen = BTreeSet::new();
-        let losses = findings.lost.iter().filter(|lost| seen.insert(&lost.key));
-        let losses = losses.map(|lost| ClientLoss {
-            key: lost.key.clone(),
-            command: lost.command.to_uppercase(),
-            acknowledged: lost.acknowledged,
-            cause: lost.cause,
-        });
-        let losses = losses.collect();
-        ClientTraffic { rows, summary, losses, undecided: findings.undecided_keys }
+    }
+
+    /// Returns the totals of the real clients, or `None` if there were no such clients.
+    fn summary_line(&self, findings: &WriteFindings, events: &EventsByKind) -> Option<String> {
+        if self.connection_count() == 0 {
+            return None;
+        }
+
+        let unanswered = events.get(&ClientRowKind::Unanswered).map_or(0, Vec::len);
+        let lost = events.get(&ClientRowKind::Lost).map_or(0, Vec::len);
+        let mut text = format!(
+            "Real clients: {}, {}, {} unanswered; {} acknowledged, {} lost",
+            counted(self.connection_count(), "connection"),
+            counted(self.real_commands().count(), "command"),
+            count(unanswered),
+            counted(findings.acknowledged as usize, "write"),
+            count(lost),
+        );
+
+        let rare = [
+            (findings.undecided, "of unknown fate"),
+            (findings.twice, "applied twice"),
+            (findings.maybe_twice, "possibly applied twice"),
+        ];
+        for (number, label) in rare {
+            if number > 0 {
+                text += &format!(", {} {label}", count(number));
+            }
+        }
+        Some(text + ".")
     }
 
     /// Returns the time and the node of each noteworthy event of a real client.
-    fn events(
-        &self,
-        findings: &WriteFindings,
-        now: Time,
-    ) -> BTreeMap<ClientRowKind, Vec<(Time, Option<NodeNo>)>> {
-        let mut events: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let mut add = |kind, at, node| events.entry(kind).or_default().push((at, node));
+    fn events(&self, findings: &WriteFindings, now: Time) -> EventsByKind {
+        let mut events = EventsByKind::new();
+        let mut add =
+            |kind, at, node| events.entry(kind).or_default().push(Occurrence { at, node });
+
         for connection in self.connections.iter().filter(|connection| connection.is_real) {
             add(ClientRowKind::Connects, connection.opened, connection.node);
             if let Some(at) = connection.dropped {
                 add(ClientRowKind::Disconnected, at, connection.node);
             }
         }
+
         for command in self.real_commands() {
-            let connection = self.connection_of(command);
-            let (kind, at) = match command.received {
-                Some((_, ReplyClass::Success)) => continue,
-                Some((at, class @ (ReplyClass::Moved | ReplyClass::Ask))) => {
-                    (ClientRowKind::Redirected(class.code().unwrap_or_default()), at)
-                }
-                Some((at, class)) => match class.code() {
-                    Some(code) => (ClientRowKind::Unavailable(code), at),
-                    None => (ClientRowKind::Error(command.name), at),
-                },
-                None if connection.closed.is_some() || command.sent + OVERDUE <= now => {
-                    (ClientRowKind::Unanswered, command.sent)
-                }
-                None => continue,
-            };
-            add(kind, at, connection.node);
+            if let Some((kind, at)) = self.command_failure(command, now) {
+                add(kind, at, self.connection_of(command).node);
+            }
         }
+
         for lost in findings.lost.iter().filter(|lost| lost.is_real) {
-            add(ClientRowKind::Lost, lost.acknowledged.0, Some(lost.acknowledged.1));
+            let (at, node) = lost.acknowledged;
+            add(ClientRowKind::Lost, at, Some(node));
         }
         events
     }
+
+    /// Returns how and when a command failed, or `None` if it succeeded or is still in progress.
+    fn command_failure(&self, command: &SentCommand, now: Time) -> Option<(ClientRowKind, Time)> {
+        let Some((at, class)) = command.received else {
+            let is_closed = self.connection_of(command).closed.is_some();
+            let is_unanswered = is_closed || command.sent + OVERDUE <= now;
+            return is_unanswered.then_some((ClientRowKind::Unanswered, command.sent));
+        };
+
+        let kind = match class {
+            ReplyClass::Success => return None,
+            ReplyClass::Moved | ReplyClass::Ask => ClientRowKind::Redirected(class.code()?),
+            ReplyClass::Unavailable(_) => ClientRowKind::Unavailable(class.code()?),
+            ReplyClass::Error(_) => ClientRowKind::Error(command.name),
+        };
+        Some((kind, at))
+    }
 }
 
-fn row(kind: ClientRowKind, events: &[(Time, Option<NodeNo>)], names: &Names) -> Option<ClientRow> {
-    let nodes: BTreeSet<NodeNo> = events.iter().filter_map(|(_, node)| *node).collect();
-    let nodes = match nodes.is_empty() {
-        true => "an address without a node".to_owned(),
-        false => names.list(&Vec::from_iter(nodes)),
+fn first_loss_per_key(findings: &WriteFindings) -> Vec<ClientLoss> {
+    let mut seen = BTreeSet::new();
+    let mut losses = Vec::new();
+    for lost in &findings.lost {
+        let is_first = seen.insert(&lost.key);
+        if is_first {
+            losses.push(ClientLoss {
+                key: lost.key.clone(),
+                command: lost.command.to_uppercase(),
+                acknowledged: lost.acknowledged,
+                cause: lost.cause,
+            });
+        }
+    }
+    losses
+}
+
+/// Returns one row for each burst of events of one kind, in chronological order.
+fn rows(events: EventsByKind, names: &Names) -> Vec<ClientRow> {
+    let mut rows = Vec::new();
+    for (kind, mut events) in events {
+        events.sort_unstable();
+        let mut gap = ROW_GAP;
+        while bursts(&events, gap).count() > ROWS_MAX {
+            gap = gap + gap;
+        }
+        rows.extend(bursts(&events, gap).filter_map(|burst| row(kind, burst, names)));
+    }
+    rows.sort_by_key(|row| row.at);
+    rows
+}
+
+/// Splits sorted events wherever they are at least `gap` apart.
+fn bursts(events: &[Occurrence], gap: Span) -> impl Iterator<Item = &[Occurrence]> {
+    events.chunk_by(move |earlier, later| later.at.since(earlier.at) < gap)
+}
+
+/// Describes a burst of events. Returns `None` if it is empty.
+fn row(kind: ClientRowKind, events: &[Occurrence], names: &Names) -> Option<ClientRow> {
+    let nodes: BTreeSet<NodeNo> = events.iter().filter_map(|event| event.node).collect();
+    let nodes = if nodes.is_empty() {
+        "an address without a node".to_owned()
+    } else {
+        names.list(&Vec::from_iter(nodes))
     };
-    let some = |noun: &str| counted(events.len(), noun);
+
     let (kind, text) = match kind {
         ClientRowKind::Connects => {
-            ("clients-connect", format!("clients open {} to {nodes}", some("connection")))
+            let connections = counted(events.len(), "connection");
+            ("clients-connect", format!("clients open {connections} to {nodes}"))
         }
         ClientRowKind::Disconnected => {
-            ("clients-disconnected", format!("clients lose {} to {nodes}", some("connection")))
+            let connections = counted(events.len(), "connection");
+            ("clients-disconnected", format!("clients lose {connections} to {nodes}"))
         }
         ClientRowKind::Redirected(code) => {
-            let what = some(&format!("{code} redirection"));
-            ("clients-redirected", format!("clients get {what} from {nodes}"))
+            let redirections = counted(events.len(), &format!("{code} redirection"));
+            ("clients-redirected", format!("clients get {redirections} from {nodes}"))
         }
         ClientRowKind::Error(name) => {
             let name = if name.is_empty() { "unknown commands" } else { &name.to_uppercase() };
-            ("clients-get-errors", format!("clients get {} for {name} from {nodes}", some("error")))
+            let errors = counted(events.len(), "error");
+            ("clients-get-errors", format!("clients get {errors} for {name} from {nodes}"))
         }
         ClientRowKind::Unavailable(code) => {
-            let what = some(&format!("{code} error"));
-            ("clients-get-errors", format!("clients get {what} from {nodes}"))
+            let errors = counted(events.len(), &format!("{code} error"));
+            ("clients-get-errors", format!("clients get {errors} from {nodes}"))
         }
         ClientRowKind::Unanswered => {
-            let what = some("command");
-            ("clients-unanswered", format!("clients get no reply to {what} sent to {nodes}"))
+            let commands = counted(events.len(), "command");
+            ("clients-unanswered", format!("clients get no reply to {commands} sent to {nodes}"))
         }
         ClientRowKind::Lost => {
-            let what = some("write");
-            ("clients-lose-writes", format!("clients will lose {what} acknowledged by {nodes}"))
+            let writes = counted(events.len(), "write");
+            ("clients-lose-writes", format!("clients will lose {writes} acknowledged by {nodes}"))
         }
     };
-    Some(ClientRow { at: events.first()?.0, until: events.last()?.0, kind, text })
+    Some(ClientRow { at: events.first()?.at, until: events.last()?.at, kind, text })
 }

@@ -1,6 +1,7 @@
 //! Follows the subscriptions of real clients, from the messages that they receive.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use crate::traffic::kinds::NameTable;
 use sim_store::resp::Reply;
@@ -36,17 +37,17 @@ impl Subscriptions {
         let Reply::Array(parts) = reply else { return };
         let [Reply::Bulk(kind), Reply::Bulk(channel), ..] = &parts[..] else { return };
         let channel = keys.number(channel);
+
         match &kind[..] {
             b"subscribe" | b"psubscribe" | b"ssubscribe" => {
-                let index = *self.current.entry((connection, channel)).or_insert(self.all.len());
-                if index == self.all.len() {
-                    let messages = Vec::new();
+                if let Entry::Vacant(entry) = self.current.entry((connection, channel)) {
+                    entry.insert(self.all.len());
                     self.all.push(Subscription {
                         connection,
                         channel,
                         began: at,
                         ended: None,
-                        messages,
+                        messages: Vec::new(),
                     });
                 }
             }

@@ -27,6 +27,14 @@ fn name_of(bus: &Bus) -> NodeIx {
     bus.table.node(bus.myself)
 }
 
+fn owner_in_view(bus: &Bus, slot: Slot) -> Option<NodeIx> {
+    bus.slots.owner(slot).map(|peer| bus.table.node(peer))
+}
+
+fn is_responsive(world: &World, node: NodeNo) -> bool {
+    matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked)
+}
+
 impl ShardLayout {
     /// Takes the snapshot. If several masters claim a slot, the strongest claim wins.
     #[must_use]
@@ -53,34 +61,45 @@ impl ShardLayout {
     /// Returns the running replicas of a master.
     #[must_use]
     pub fn replicas(world: &World, master: NodeNo) -> Vec<NodeNo> {
-        let name = members(world).find(|(node, _)| *node == master).map(|(_, bus)| name_of(bus));
-        let follows =
-            |bus: &Bus| bus.my_master().is_some_and(|it| Some(bus.table.node(it)) == name);
-        members(world).filter(|(_, bus)| follows(bus)).map(|(node, _)| node).collect()
+        let Some((_, master_bus)) = members(world).find(|(node, _)| *node == master) else {
+            return Vec::new();
+        };
+        let name = name_of(master_bus);
+        members(world)
+            .filter(|(_, bus)| bus.my_master().is_some_and(|peer| bus.table.node(peer) == name))
+            .map(|(node, _)| node)
+            .collect()
     }
 
     /// Returns true if every slot has a responsive master, and all responsive nodes report
     /// `cluster_state:ok` and name that master as the owner.
     #[must_use]
     pub fn is_healthy(&self, world: &World) -> bool {
-        let is_responsive =
-            |node| matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked);
-        // A spare node that has not joined knows only itself.
-        let nodes = members(world).filter(|&(node, bus)| is_responsive(node) && bus.size > 0);
-        let nodes: Vec<_> = nodes.collect();
         let runs = self.owners.runs();
         let covered: usize = runs.iter().map(|run| run.first.up_to(run.last).len()).sum();
-        let is_agreed = |first: Slot, last: Slot, owner: NodeNo| {
-            let Some((_, own)) = nodes.iter().find(|(node, _)| *node == owner) else {
+        if covered != usize::from(SLOTS) {
+            return false;
+        }
+
+        // A spare node that has not joined knows only itself.
+        let nodes: Vec<_> = members(world)
+            .filter(|&(node, bus)| is_responsive(world, node) && bus.size > 0)
+            .collect();
+        if nodes.iter().any(|(_, bus)| !bus.state_ok) {
+            return false;
+        }
+
+        for run in runs.iter() {
+            let Some((_, owner_bus)) = nodes.iter().find(|(node, _)| *node == run.owner) else {
                 return false;
             };
-            nodes.iter().all(|(_, bus)| {
-                let named = |slot| bus.slots.owner(slot).map(|it| bus.table.node(it));
-                [first, last].map(named) == [Some(name_of(own)); 2]
-            })
-        };
-        covered == usize::from(SLOTS)
-            && nodes.iter().all(|(_, bus)| bus.state_ok)
-            && runs.iter().all(|run| is_agreed(run.first, run.last, run.owner))
+            let owner = Some(name_of(owner_bus));
+            for (_, bus) in &nodes {
+                if owner_in_view(bus, run.first) != owner || owner_in_view(bus, run.last) != owner {
+                    return false;
+                }
+            }
+        }
+        true
     }
 }

@@ -1,5 +1,6 @@
 //! Summarises how each kind of work fared in one run.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -30,6 +31,12 @@ pub struct WorkWindow<'a> {
     pub ended: Time,
 }
 
+impl WorkWindow<'_> {
+    fn micros_since_fault(&self, at: Time) -> u64 {
+        at.since(self.began).0
+    }
+}
+
 /// The keys that a kind of work covers. An attempt counts in each scope, so that neither varying
 /// keys nor other work with the same command can hide a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,6 +45,17 @@ pub(super) enum WorkScope<Name> {
     All,
     Shard(u32),
     Key(Name),
+}
+
+impl WorkScope<&str> {
+    fn into_owned(self) -> WorkScope<String> {
+        match self {
+            WorkScope::Pattern(pattern) => WorkScope::Pattern(pattern.to_owned()),
+            WorkScope::All => WorkScope::All,
+            WorkScope::Shard(shard) => WorkScope::Shard(shard),
+            WorkScope::Key(key) => WorkScope::Key(key.to_owned()),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,6 +131,44 @@ pub(super) struct WorkRecord {
     pub(super) concurrent_listeners: usize,
 }
 
+impl WorkRecord {
+    fn add_failure(&mut self, attempt: &Attempt, window: &WorkWindow<'_>) {
+        self.is_stuck |= attempt.outcome == AttemptOutcome::Stuck;
+        if attempt.at >= window.recovered {
+            let at = window.micros_since_fault(attempt.at);
+            self.failures.add(at, at);
+            self.settled = None;
+        }
+    }
+
+    fn add_success(&mut self, from: Time, until: Time, window: &WorkWindow<'_>) {
+        self.successes.add(window.micros_since_fault(from), window.micros_since_fault(until));
+        if until >= window.recovered {
+            let at = window.micros_since_fault(from.max(window.recovered));
+            self.resumed.get_or_insert(at);
+            self.settled.get_or_insert(at);
+        }
+    }
+}
+
+/// Counts the connections that are blocked or subscribed.
+#[derive(Default)]
+struct Listeners {
+    connections: BTreeSet<usize>,
+    /// The time until which each of the current listeners listens.
+    current: BTreeMap<usize, Time>,
+    max_concurrent: usize,
+}
+
+impl Listeners {
+    fn add(&mut self, connection: usize, from: Time, until: Time) {
+        self.connections.insert(connection);
+        self.current.retain(|_, end| *end > from);
+        self.current.insert(connection, until);
+        self.max_concurrent = self.max_concurrent.max(self.current.len());
+    }
+}
+
 /// The work of a program in one run. See [`WorkProfile::recovery`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct WorkProfile {
@@ -125,6 +181,37 @@ pub struct WorkProfile {
     pub(super) lacks_replicas: bool,
 }
 
+/// Lists each attempt under all of its scopes. `keys` and `patterns` are indexed by key number.
+fn group_by_kind<'a>(
+    attempts: &'a [Attempt],
+    keys: &'a [Cow<'_, str>],
+    patterns: &'a [String],
+) -> BTreeMap<(Activity, WorkScope<&'a str>), Vec<&'a Attempt>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut followed_patterns = BTreeSet::new();
+    for attempt in attempts {
+        let key_number = attempt.key as usize;
+        let key = &*keys[key_number];
+        let pattern = patterns[key_number].as_str();
+        if followed_patterns.len() < NAMES_MAX {
+            followed_patterns.insert(pattern);
+        }
+
+        let mut add_to = |scope| groups.entry((attempt.activity, scope)).or_default().push(attempt);
+        add_to(WorkScope::All);
+        if let Some(shard) = attempt.shard {
+            add_to(WorkScope::Shard(shard.0));
+        }
+        if followed_patterns.contains(pattern) {
+            add_to(WorkScope::Pattern(pattern));
+        }
+        if key != pattern && key_number < NAMES_MAX {
+            add_to(WorkScope::Key(key));
+        }
+    }
+    groups
+}
+
 impl TrafficAudit {
     /// Summarises the work of the real clients.
     #[must_use]
@@ -132,112 +219,86 @@ impl TrafficAudit {
         let attempts = self.attempts(window);
         let keys = self.keys.names();
         let patterns: Vec<String> = keys.iter().map(|key| key_pattern(key)).collect();
-
-        let mut groups: BTreeMap<(Activity, WorkScope<&str>), Vec<&Attempt>> = BTreeMap::new();
-        let mut followed = BTreeSet::new();
-        for attempt in &attempts {
-            let key = &*keys[attempt.key as usize];
-            let pattern = patterns[attempt.key as usize].as_str();
-            if followed.len() < NAMES_MAX {
-                followed.insert(pattern);
-            }
-            let mut add =
-                |scope| groups.entry((attempt.activity, scope)).or_default().push(attempt);
-            add(WorkScope::All);
-            if let Some(shard) = attempt.shard {
-                add(WorkScope::Shard(shard.0));
-            }
-            if followed.contains(pattern) {
-                add(WorkScope::Pattern(pattern));
-            }
-            if key != pattern && (attempt.key as usize) < NAMES_MAX {
-                add(WorkScope::Key(key));
-            }
-        }
-
         let operations = self.operations.names();
+
         let mut kinds = Vec::new();
-        for ((activity, scope), attempts) in groups {
+        for ((activity, scope), group) in group_by_kind(&attempts, &keys, &patterns) {
             let operation = match activity {
                 Activity::Command(operation) => &*operations[operation as usize],
                 Activity::Subscription => "the subscription",
                 Activity::Message => "receiving messages",
             };
-            let scope = match scope {
-                WorkScope::Pattern(pattern) => WorkScope::Pattern(pattern.to_owned()),
-                WorkScope::All => WorkScope::All,
-                WorkScope::Shard(shard) => WorkScope::Shard(shard),
-                WorkScope::Key(key) => WorkScope::Key(key.to_owned()),
-            };
-            let kind = WorkKind { operation: operation.to_owned(), scope };
-            kinds.push((kind, self.work_record(&attempts, window)));
+            let kind = WorkKind { operation: operation.to_owned(), scope: scope.into_owned() };
+            kinds.push((kind, self.work_record(&group, window)));
         }
 
-        let on_victim = attempts
-            .iter()
-            .filter(|attempt| self.connections[attempt.connection].node == Some(window.victim));
-        let channels: BTreeSet<u32> = on_victim
-            .filter(|attempt| attempt.shard.is_none())
-            .map(|attempt| attempt.key)
-            .collect();
-        let is_affected = |attempt: &&Attempt| match attempt.shard {
-            Some(shard) => shard == window.victim,
-            None => channels.contains(&attempt.key),
-        };
-        let affected: Vec<&Attempt> = attempts.iter().filter(is_affected).collect();
+        let affected = self.attempts_depending_on(window.victim, &attempts);
         WorkProfile {
             kinds,
-            recovered: window.recovered.since(window.began).0,
-            ended: window.ended.since(window.began).0,
+            recovered: window.micros_since_fault(window.recovered),
+            ended: window.micros_since_fault(window.ended),
             victim_resumed: self.work_record(&affected, window).resumed,
             lacks_replicas: self.has_last_wait_failed,
         }
     }
 
+    /// Returns the attempts on the victim's shard, and on the channels that it served.
+    fn attempts_depending_on<'a>(
+        &self,
+        victim: NodeNo,
+        attempts: &'a [Attempt],
+    ) -> Vec<&'a Attempt> {
+        // A subscription has no shard, so the node of its connection decides.
+        let channels: BTreeSet<u32> = attempts
+            .iter()
+            .filter(|attempt| attempt.shard.is_none())
+            .filter(|attempt| self.connections[attempt.connection].node == Some(victim))
+            .map(|attempt| attempt.key)
+            .collect();
+
+        attempts
+            .iter()
+            .filter(|attempt| match attempt.shard {
+                Some(shard) => shard == victim,
+                None => channels.contains(&attempt.key),
+            })
+            .collect()
+    }
+
+    /// Summarises the attempts at one kind of work, which are in chronological order.
     fn work_record(&self, attempts: &[&Attempt], window: &WorkWindow<'_>) -> WorkRecord {
-        let micros = |at: Time| at.since(window.began).0;
-        let late = Time(window.recovered.0.midpoint(window.ended.0));
+        let late_from = Time(window.recovered.0.midpoint(window.ended.0));
         let mut record = WorkRecord::default();
         let mut last_failure = None;
-        let mut listeners = BTreeSet::new();
-        let mut listening: BTreeMap<usize, Time> = BTreeMap::new();
+        let mut late_listeners = Listeners::default();
+
         for attempt in attempts {
             let until = match attempt.outcome {
                 AttemptOutcome::Served => attempt.at,
                 AttemptOutcome::Listened(until) => until,
                 failure => {
                     last_failure = Some(failure);
-                    record.is_stuck |= failure == AttemptOutcome::Stuck;
-                    if attempt.at >= window.recovered {
-                        record.failures.add(micros(attempt.at), micros(attempt.at));
-                        record.settled = None;
-                    }
+                    record.add_failure(attempt, window);
                     continue;
                 }
             };
 
-            record.successes.add(micros(attempt.at), micros(until));
+            record.add_success(attempt.at, until, window);
+            // A success only clears a failure from before the cluster's recovery.
             if record.failures.count == 0 {
                 last_failure = None;
             }
-            if until >= window.recovered {
-                let at = micros(attempt.at.max(window.recovered));
-                record.resumed.get_or_insert(at);
-                record.settled.get_or_insert(at);
-            }
-            if until < late {
-                continue;
-            }
 
-            record.late_successes += 1;
-            if attempt.outcome != AttemptOutcome::Served {
-                listeners.insert(attempt.connection);
-                listening.retain(|_, end| *end > attempt.at);
-                listening.insert(attempt.connection, until);
-                record.concurrent_listeners = record.concurrent_listeners.max(listening.len());
+            if until >= late_from {
+                record.late_successes += 1;
+                if matches!(attempt.outcome, AttemptOutcome::Listened(_)) {
+                    late_listeners.add(attempt.connection, attempt.at, until);
+                }
             }
         }
-        record.late_listeners = listeners.len();
+
+        record.late_listeners = late_listeners.connections.len();
+        record.concurrent_listeners = late_listeners.max_concurrent;
         record.last_failure = last_failure.map(|outcome| self.work_failure(outcome));
         record
     }

@@ -56,42 +56,54 @@ impl TrafficAudit {
     /// Judges all writes against the current state of the cluster.
     #[must_use]
     pub fn writes(&self, world: &World) -> WriteFindings {
-        let (layout, names) = (ShardLayout::of(world), self.keys.names());
-        let name = |key: u32| names[key as usize].to_string();
+        let layout = ShardLayout::of(world);
+        let key_names = self.keys.names();
         let mut findings = WriteFindings { undecided: self.muted, ..WriteFindings::default() };
         let mut surviving = Vec::new();
+
         for (index, command) in self.commands.iter().enumerate() {
-            let (Some(write), Some((key, slot))) = (command.write, command.key) else { continue };
-            let (fate, is_real) =
-                (self.fate(&layout, write, slot), self.connection_of(command).is_real);
+            let Some(write) = command.write else { continue };
+            let Some((key, slot)) = command.key else { continue };
+            let fate = self.fate(&layout, write, slot);
+            let is_real = self.connection_of(command).is_real;
+
+            // A retry can duplicate a write whether or not it was acknowledged.
             if is_real && !matches!(fate, WriteFate::Lost(_)) {
                 let is_kept = matches!(fate, WriteFate::Kept);
                 surviving.push(SurvivingWrite { command: index, is_kept });
             }
-            let Some(at) = command.acknowledged() else { continue };
+
+            // Only an acknowledged write counts as lost.
+            let Some(acknowledged_at) = command.acknowledged() else { continue };
             findings.acknowledged += u64::from(is_real);
             match fate {
                 WriteFate::Kept => {}
                 WriteFate::Unknown => {
                     findings.undecided += u64::from(is_real);
-                    findings.undecided_keys.insert(name(key));
+                    findings.undecided_keys.insert(key_names[key as usize].to_string());
                 }
                 WriteFate::Lost(fork) => {
                     let cause = self.cause(write, fork, layout.owner(slot).unwrap_or(write.node));
-                    let replaced = fork.filter(|_| matches!(cause, Cause::Merge { .. }));
-                    findings.lost.push(LostWrite {
+                    let mut lost = LostWrite {
                         command: command.name,
-                        key: name(key),
+                        key: key_names[key as usize].to_string(),
                         is_real,
-                        acknowledged: (at, write.node),
-                        waited: at.since(command.sent),
+                        acknowledged: (acknowledged_at, write.node),
+                        waited: acknowledged_at.since(command.sent),
                         cause,
-                        lost_at: fork.filter(|_| replaced.is_none()).map(|fork| fork.at),
-                        sent_after_replacement: replaced.map(|fork| command.sent.since(fork.at)),
-                    });
+                        lost_at: None,
+                        sent_after_replacement: None,
+                    };
+                    if matches!(cause, Cause::Merge { .. }) {
+                        lost.sent_after_replacement = fork.map(|fork| command.sent.since(fork.at));
+                    } else {
+                        lost.lost_at = fork.map(|fork| fork.at);
+                    }
+                    findings.lost.push(lost);
                 }
             }
         }
+
         self.judge_retries(&surviving, &mut findings);
         findings
     }
@@ -104,29 +116,33 @@ impl TrafficAudit {
         if tree.are_related(write.history, owner) {
             return tree.fate(write.history, write.offset, owner);
         }
+
         // The slot has migrated. The time at which the key moved is not recorded, so the write is
         // only known to be safe if neither shard can have dropped it.
         let mut heads = layout.masters.iter().rev().filter_map(|&master| tree.current(master));
-        let source = heads.find(|&head| tree.are_related(write.history, head));
-        let is_kept =
-            |head| matches!(tree.fate(write.history, write.offset, head), WriteFate::Kept);
-        match source.is_some_and(is_kept) && !tree.has_forked_since(owner, write.at) {
-            true => WriteFate::Kept,
-            false => WriteFate::Unknown,
+        let Some(source) = heads.find(|&head| tree.are_related(write.history, head)) else {
+            return WriteFate::Unknown;
+        };
+        match tree.fate(write.history, write.offset, source) {
+            WriteFate::Kept if !tree.has_forked_since(owner, write.at) => WriteFate::Kept,
+            _ => WriteFate::Unknown,
         }
     }
 
     fn cause(&self, write: AppliedWrite, fork: Option<HistoryFork>, owner: NodeNo) -> Cause {
-        let (master, over) = (write.node, !self.histories.is_master(write.node));
-        match fork.map(|fork| (fork.cause, fork.node, fork.at)) {
-            Some((ForkCause::Promotion(epoch), heir, at)) if at < write.at => {
-                Cause::Merge { master, heir, epoch, over }
+        let Some(fork) = fork else { return Cause::Unseen(owner) };
+        let master = write.node;
+        match fork.cause {
+            // The master had already been replaced when it executed the write.
+            ForkCause::Promotion(epoch) if fork.at < write.at => {
+                let has_stepped_down = !self.histories.is_master(master);
+                Cause::Merge { master, heir: fork.node, epoch, over: has_stepped_down }
             }
-            Some((ForkCause::Promotion(epoch), heir, _)) => {
-                Cause::Failover { heir, master: Some(master), epoch }
+            ForkCause::Promotion(epoch) => {
+                Cause::Failover { heir: fork.node, master: Some(master), epoch }
             }
-            Some((ForkCause::Restart, node, _)) => Cause::Restart(node),
-            _ => Cause::Unseen(owner),
+            ForkCause::Restart => Cause::Restart(fork.node),
+            ForkCause::Other => Cause::Unseen(owner),
         }
     }
 }
