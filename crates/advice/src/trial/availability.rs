@@ -32,29 +32,35 @@ impl<'a> TrialDowntime<'a> {
 
     /// Returns the availability of a master's slots. The other fields have their defaults.
     pub(super) fn of_shard(&self, master: &FormedMaster) -> ShardOutcome {
-        let is_own = |period: &OutagePeriod| master.slots.touches(period.first, period.last);
-        let downtime = self.clients.filter(is_own);
-
-        let doomed = self.record.doomed.iter().filter(|writes| {
-            writes.from >= self.fault && !writes.slots.intersection(&master.slots).is_empty()
-        });
+        let downtime = within(&self.clients, &master.slots);
+        let served_nowhere = downtime.filter(|period| period.service.served_by.is_none());
         let mut details = OutageDetails {
             cause: downtime.by_cause().first().map(|cause| cause.service.access),
-            if_switching: self.longest(&downtime.filter(|it| it.service.served_by.is_none())),
-            doomed: Span(doomed.map(|writes| writes.length().0).sum()),
+            if_switching: self.longest(&served_nowhere),
+            doomed: self.doomed_time(&master.slots),
             ..OutageDetails::default()
         };
-        for (side, downtime) in self.record.sides.iter().zip(&self.sides) {
-            let longest = if side.nodes.contains(&master.node) {
-                &mut details.on_own_side
+
+        // Each side of a partition has its own outages.
+        for (side, side_downtime) in self.record.sides.iter().zip(&self.sides) {
+            let longest = Some(self.longest(&within(side_downtime, &master.slots)));
+            if side.nodes.contains(&master.node) {
+                details.on_own_side = details.on_own_side.max(longest);
             } else {
-                &mut details.on_other_side
-            };
-            *longest = (*longest).max(Some(self.longest(&downtime.filter(is_own))));
+                details.on_other_side = details.on_other_side.max(longest);
+            }
         }
 
         let outages = self.outages(&downtime);
         ShardOutcome { outages, served: !downtime.lasts(), details, ..ShardOutcome::default() }
+    }
+
+    /// Returns how long doomed writes to `slots` were accepted after the fault.
+    fn doomed_time(&self, slots: &SlotSet) -> Span {
+        let doomed = self.record.doomed.iter().filter(|writes| {
+            writes.from >= self.fault && !writes.slots.intersection(slots).is_empty()
+        });
+        Span(doomed.map(|writes| writes.length().0).sum())
     }
 
     fn outages(&self, downtime: &Downtime) -> Vec<Outage> {
@@ -78,6 +84,11 @@ impl<'a> TrialDowntime<'a> {
     fn longest(&self, downtime: &Downtime) -> Span {
         self.outages(downtime).into_iter().map(Outage::length).max().unwrap_or_default()
     }
+}
+
+/// Returns the outages that affect any of `slots`.
+fn within(downtime: &Downtime, slots: &SlotSet) -> Downtime {
+    downtime.filter(|period| slots.touches(period.first, period.last))
 }
 
 /// Returns the outages that end after the fault. A migration that was broken before the fault is left

@@ -55,32 +55,36 @@ pub(crate) fn key_slots(slots: &SlotSet) -> [Slot; KEYS_PER_SHARD] {
 
 /// Sends the keys of each shard to its master. Returns the connections.
 pub(super) fn write(plan: &Plan, world: &mut World) -> Vec<ClientNo> {
-    let masters = plan.masters.iter().filter(|master| !master.slots.is_empty());
-    let write = |master: &FormedMaster| {
-        let client = connect(world, master.node)?;
+    let mut clients = Vec::new();
+    for master in plan.masters.iter().filter(|master| !master.slots.is_empty()) {
+        let Some(client) = connect(world, master.node) else { continue };
         for slot in key_slots(&master.slots) {
-            let key = key_in(slot);
-            world.client_send(client, args(["SET", &key, "1"]));
+            world.client_send(client, args(["SET", &key_in(slot), "1"]));
         }
-        Some(client)
-    };
-    masters.filter_map(write).collect()
+        clients.push(client);
+    }
+    clients
 }
 
 /// Sends SAVE to every node that has save points, because the keys stand for data that is older
 /// than the last periodic snapshot. Returns the connections.
 pub(super) fn save(plan: &Plan, world: &mut World) -> Vec<ClientNo> {
-    let save = |node: NodeNo| {
-        world.node(node).filter(|it| !it.config.save.is_empty() && !it.keys.is_empty())?;
-        let client = connect(world, node)?;
+    let mut clients = Vec::new();
+    for node in plan.roster.members() {
+        let Some(server) = world.node(node) else { continue };
+        if server.config.save.is_empty() || server.keys.is_empty() {
+            continue;
+        }
+
+        let Some(client) = connect(world, node) else { continue };
         world.client_send(client, args(["SAVE"]));
-        Some(client)
-    };
-    plan.roster.members().filter_map(save).collect()
+        clients.push(client);
+    }
+    clients
 }
 
 fn connect(world: &mut World, node: NodeNo) -> Option<ClientNo> {
-    let password = world.node(node)?.config.get("requirepass").filter(|it| !it.is_empty());
+    let password = world.node(node)?.config.get("requirepass").filter(|value| !value.is_empty());
     let address = world.address(node);
     let client = world.client_connect(address.ip(), address.port());
     if let Some(password) = password {
@@ -107,9 +111,10 @@ impl KeyCensus {
         let mut counts = vec![KeyCount::default(); masters.len()];
         for key in &self.0 {
             let slot = Slot::of_key(key);
-            let Some(shard) = masters.iter().position(|it| it.slots.contains(slot)) else {
+            let Some(shard) = masters.iter().position(|master| master.slots.contains(slot)) else {
                 continue;
             };
+
             let count = &mut counts[shard];
             count.written += 1;
             let name = KeyName::new(0, key);
@@ -129,4 +134,18 @@ fn nodes(world: &World) -> impl Iterator<Item = NodeNo> {
 
 fn running(world: &World) -> impl Iterator<Item = &Node> {
     nodes(world).filter_map(|node| world.node(node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_span_the_slots_of_a_shard() {
+        let slots: SlotSet = (0..5).chain(100..105).filter_map(Slot::new).collect();
+        assert_eq!(key_slots(&slots).map(Slot::number), [0, 3, 101, 104]);
+        for slot in key_slots(&slots) {
+            assert_eq!(Slot::of_key(key_in(slot).as_bytes()), slot);
+        }
+    }
 }

@@ -135,16 +135,20 @@ impl ShardOutcome {
 impl NodeState {
     pub(super) fn of(world: &World, node: NodeNo, first_id: Option<NodeId>) -> NodeState {
         let view = WorldView(world);
-        let (id, myself, process) = (view.id(node), view.myself(node), world.node(node));
-        let is_master = myself.is_some() && process.is_some_and(|it| it.is_master());
+        let id = view.id(node);
+        let myself = view.myself(node);
+        let server = world.node(node);
+        let is_master = myself.is_some() && server.is_some_and(|server| server.is_master());
+
         NodeState {
             address: world.address(node),
             id,
-            owns_slots: is_master && myself.as_ref().is_some_and(|it| it.slot_count > 0),
+            owns_slots: is_master && myself.as_ref().is_some_and(|myself| myself.slot_count > 0),
             is_master,
             is_stranger: myself.is_some() && first_id.is_some() && id != first_id,
-            is_synced: !is_master && process.is_some_and(|it| !it.replication.lacks_master()),
-            lacks_replicas: is_master && process.is_some_and(sim_node::Node::lacks_good_replicas),
+            is_synced: !is_master
+                && server.is_some_and(|server| !server.replication.lacks_master()),
+            lacks_replicas: is_master && server.is_some_and(sim_node::Node::lacks_good_replicas),
         }
     }
 }

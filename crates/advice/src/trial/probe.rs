@@ -10,7 +10,6 @@ use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityWatch;
 use crate::trial::{NodeState, Run, ShardOutcome};
-use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
 use sim_runner::runner::{self, Options, Sampler};
@@ -78,6 +77,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
         next_sample: Time::ZERO,
         next_slow_check: Time::ZERO,
     };
+
     let observer = Box::new(Rc::clone(&probe.activity));
     let finished = runner::run_sampled(plan, &options, &mut &marks, observer, &mut probe);
     let run = Run { failure: finished.summary.failure, ..probe.result(&finished.world) };
@@ -95,36 +95,52 @@ impl Sampler for TrialProbe<'_> {
             return ControlFlow::Continue(());
         }
         self.next_sample = now + INTERVAL;
-        let fault = self.marks.fault.get();
-        if fault.is_some() && !self.has_reached_fault {
+
+        // Until the fault, the cluster is filled with keys.
+        let Some(fault) = self.marks.fault.get() else {
+            self.roles.update(&stage.world, Time::ZERO);
+            self.fill(&mut stage.world);
+            return ControlFlow::Continue(());
+        };
+
+        if !self.has_reached_fault {
             self.has_reached_fault = true;
             self.roles.restart_clock();
             // The script may have added keys since the trial wrote its own.
             self.census.collect(&stage.world);
         }
-        self.roles.update(&stage.world, fault.unwrap_or(Time::ZERO));
-        let Some(fault) = fault else {
-            self.fill(&mut stage.world);
-            return ControlFlow::Continue(());
-        };
+        self.roles.update(&stage.world, fault);
         self.pace_workloads(stage, fault);
-        let Some(finish) = self.marks.finish.get() else { return ControlFlow::Continue(()) };
-        let is_last = self.is_at_horizon(finish, now);
-        if now < self.next_slow_check && !is_last {
-            return ControlFlow::Continue(());
-        }
-        self.next_slow_check = now + SLOW_INTERVAL;
-        let has_settled = is_idle && self.activity.borrow_mut().has_settled(stage, fault, finish);
-        if !is_last && !has_settled {
-            return ControlFlow::Continue(());
-        }
-        let summaries = stage.crew.workloads().map(|workload| workload.summary(&stage.world));
-        self.lost_writes = summaries.map(|summary| summary.losses.len() as u64).sum();
-        ControlFlow::Break(())
+        self.finish_if_settled(stage, fault, is_idle)
     }
 }
 
 impl TrialProbe<'_> {
+    /// Ends the run during the script's final wait, once the cluster has settled or time is up.
+    fn finish_if_settled(
+        &mut self,
+        stage: &mut Stage,
+        fault: Time,
+        is_idle: bool,
+    ) -> ControlFlow<()> {
+        let Some(finish) = self.marks.finish.get() else { return ControlFlow::Continue(()) };
+        let now = stage.now();
+        let is_last_sample = self.is_at_horizon(finish, now);
+        if now < self.next_slow_check && !is_last_sample {
+            return ControlFlow::Continue(());
+        }
+        self.next_slow_check = now + SLOW_INTERVAL;
+
+        let has_settled = is_idle && self.activity.borrow_mut().has_settled(stage, fault, finish);
+        if !is_last_sample && !has_settled {
+            return ControlFlow::Continue(());
+        }
+
+        let summaries = stage.crew.workloads().map(|workload| workload.summary(&stage.world));
+        self.lost_writes = summaries.map(|summary| summary.losses.len() as u64).sum();
+        ControlFlow::Break(())
+    }
+
     /// Returns true if the script's final wait is over.
     fn is_at_horizon(&self, finish: Time, now: Time) -> bool {
         match self.plan.steps.last().map(|step| &step.step) {
@@ -147,7 +163,9 @@ impl TrialProbe<'_> {
                 self.filling = Filling::Saved(now);
             }
             Filling::Saved(at) if now >= at + REPLICATION => {
-                self.connections.drain(..).for_each(|client| world.client_close(client));
+                for client in self.connections.drain(..) {
+                    world.client_close(client);
+                }
                 self.census.collect(world);
                 self.filling = Filling::Done;
             }
@@ -163,65 +181,55 @@ impl TrialProbe<'_> {
         if crew.is_empty() {
             return;
         }
+
         let now = world.now();
-        let is_at_risk = !world.graph().all_intact()
-            || self.roles.shards.iter().any(|shard| shard.is_split)
-            || self.roles.absences.last().is_some_and(|(_, nodes)| {
-                nodes.iter().any(|&node| world.status(node) != ProcessStatus::Down)
-            });
-        let last_risk = match is_at_risk {
-            true => now,
-            false => self.activity.borrow().last_fault.max(fault + self.last_delay),
+        let last_risk = if self.are_writes_at_risk(world) {
+            now
+        } else {
+            let last_scheduled_fault = fault + self.last_delay;
+            self.activity.borrow().last_fault.max(last_scheduled_fault)
         };
         self.writes_until = self.writes_until.max(last_risk + WRITES_LINGER);
+
+        let should_run = now < self.writes_until;
         for planned in self.plan.workloads.iter().filter(|workload| workload.started) {
             let Some(workload) = crew.named(&planned.settings.name) else { continue };
-            match (now < self.writes_until, workload.is_running()) {
-                (true, false) => workload.start_at(now),
-                (false, true) => workload.stop(),
-                _ => {}
+            if should_run && !workload.is_running() {
+                workload.start_at(now);
+            } else if !should_run && workload.is_running() {
+                workload.stop();
             }
         }
     }
 
+    fn are_writes_at_risk(&self, world: &World) -> bool {
+        if !world.graph().all_intact() || self.roles.shards.iter().any(|shard| shard.is_split) {
+            return true;
+        }
+        let Some((_, absent)) = self.roles.absences.last() else { return false };
+        absent.iter().any(|&node| world.status(node) != ProcessStatus::Down)
+    }
+
     fn result(mut self, world: &World) -> Run {
         let fault = self.marks.fault.get().unwrap_or(Time::ZERO);
-        let remedy = self.marks.remedy.get().map(|at| at.since(fault));
         self.roles.update(world, fault);
-        let counts = self.census.count(&self.plan.masters, world);
         let record = self.activity.borrow().service.to_record(world.now());
         let downtime = TrialDowntime::new(&record, fault);
 
-        let mut shards = Vec::new();
-        for ((master, history), keys) in self.plan.masters.iter().zip(self.roles.shards).zip(counts)
-        {
-            let outcome = downtime.of_shard(master);
-            let recovered = outcome.recovered_after();
-            shards.push(ShardOutcome {
-                is_split: history.is_split,
-                promoted: history.successors.first().map(|it| it.1),
-                successors: history.successors,
-                mitigated_after: remedy
-                    .filter(|_| outcome.served)
-                    .map(|at| Span(recovered.0.saturating_sub(at.0))),
-                keys,
-                ..outcome
-            });
+        let mut nodes = Vec::new();
+        let mut down = Vec::new();
+        for node in self.plan.roster.all() {
+            nodes.push(NodeState::of(world, node, self.first_ids[node.index()]));
+            if !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked) {
+                down.push(node);
+            }
         }
 
-        let is_down = |&node: &NodeNo| {
-            !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked)
-        };
         Run {
-            shards,
+            shards: self.shard_outcomes(world, &downtime, fault),
             lost_writes: self.lost_writes,
-            down: self.plan.roster.all().filter(is_down).collect(),
-            nodes: self
-                .plan
-                .roster
-                .all()
-                .map(|node| NodeState::of(world, node, self.first_ids[node.index()]))
-                .collect(),
+            down,
+            nodes,
             absences: self.roles.absences,
             started_healthy: !self.has_reached_fault
                 || downtime.started_healthy(&self.plan.masters),
@@ -229,5 +237,35 @@ impl TrialProbe<'_> {
             pods: self.marks.pods.take(),
             failure: None,
         }
+    }
+
+    /// Combines the availability, the changes of master and the keys of each shard.
+    fn shard_outcomes(
+        &self,
+        world: &World,
+        downtime: &TrialDowntime<'_>,
+        fault: Time,
+    ) -> Vec<ShardOutcome> {
+        let remedy = self.marks.remedy.get().map(|at| at.since(fault));
+        let key_counts = self.census.count(&self.plan.masters, world);
+
+        let mut outcomes = Vec::new();
+        for (shard, master) in self.plan.masters.iter().enumerate() {
+            let history = &self.roles.shards[shard];
+            let mut outcome = downtime.of_shard(master);
+            outcome.is_split = history.is_split;
+            outcome.promoted = history.successors.first().map(|&(_, node)| node);
+            outcome.successors.clone_from(&history.successors);
+            outcome.keys = key_counts[shard];
+
+            if outcome.served
+                && let Some(remedy) = remedy
+            {
+                let recovered = outcome.recovered_after();
+                outcome.mitigated_after = Some(Span(recovered.0.saturating_sub(remedy.0)));
+            }
+            outcomes.push(outcome);
+        }
+        outcomes
     }
 }

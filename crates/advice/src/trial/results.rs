@@ -48,13 +48,14 @@ impl TrialRunner<'_> {
     }
 
     fn run_seeds(&self, plan: &Plan, seeds: std::ops::Range<u32>) -> Trial {
-        let one = |seed: u32| {
-            let result = trial::run(plan, Seed(seed.into())).0;
-            (self.done)();
-            result
-        };
-        let results = self.pool.install(|| seeds.into_par_iter().map(one).collect());
-        Trial { results }
+        let runs = seeds.into_par_iter().map(|seed| self.run_seed(plan, seed));
+        Trial { results: self.pool.install(|| runs.collect()) }
+    }
+
+    fn run_seed(&self, plan: &Plan, seed: u32) -> Run {
+        let (run, _) = trial::run(plan, Seed(seed.into()));
+        (self.done)();
+        run
     }
 }
 
@@ -102,15 +103,18 @@ impl Trial {
     /// Returns the number of keys that their slots' masters have at the end of each run.
     #[must_use]
     pub fn kept(&self) -> SortedSample<u32> {
-        let kept = |run: &Run| run.shards.iter().map(|shard| shard.keys.kept).sum();
-        self.results.iter().map(kept).collect()
+        self.sample(|run| run.shards.iter().map(|shard| shard.keys.kept).sum())
+    }
+
+    /// Takes one measurement from each run.
+    fn sample<T: Ord + Copy>(&self, measure: impl Fn(&Run) -> T) -> SortedSample<T> {
+        self.results.iter().map(measure).collect()
     }
 
     /// Returns the number of keys of `shards` of which no copy is left at the end of each run.
     #[must_use]
     pub fn lost_keys(&self, shards: &[usize]) -> SortedSample<u32> {
-        let lost = |run: &Run| shards.iter().map(|&shard| run.shards[shard].keys.lost()).sum();
-        self.results.iter().map(lost).collect()
+        self.sample(|run| shards.iter().map(|&shard| run.shards[shard].keys.lost()).sum())
     }
 
     /// Returns the number of runs.
@@ -171,23 +175,18 @@ impl Trial {
     /// Returns the time from the fault to the end of the last outage among `shards`.
     #[must_use]
     pub fn recovered_after(&self, shards: &[usize]) -> SortedSample<Span> {
-        let each = self.results.iter().map(|run| {
-            shards
-                .iter()
-                .map(|&shard| run.shards[shard].recovered_after())
-                .max()
-                .unwrap_or_default()
-        });
-        each.collect()
+        self.sample(|run| {
+            let recoveries = shards.iter().map(|&shard| run.shards[shard].recovered_after());
+            recoveries.max().unwrap_or_default()
+        })
     }
 
-    fn longest(&self, shards: &[usize], of: impl Fn(Outage) -> Span) -> SortedSample<Span> {
-        let each = self.results.iter().map(|run| {
-            let outages =
-                shards.iter().flat_map(|&shard| run.shards[shard].outages.iter().copied());
-            outages.max_by_key(|outage| outage.length()).map_or(Span::ZERO, &of)
-        });
-        each.collect()
+    /// Measures the longest outage among `shards` in each run.
+    fn longest(&self, shards: &[usize], measure: impl Fn(Outage) -> Span) -> SortedSample<Span> {
+        self.sample(|run| {
+            let outages = shards.iter().flat_map(|&shard| &run.shards[shard].outages).copied();
+            outages.max_by_key(|outage| outage.length()).map_or(Span::ZERO, &measure)
+        })
     }
 
     /// Returns a shard's outcome in each run.
@@ -223,10 +222,9 @@ impl Trial {
 
     /// Returns true if any run had an outage or lost data.
     pub(crate) fn was_noticed(&self) -> bool {
-        let outage = |run: &Run| {
-            run.shards.iter().any(|shard| !shard.outages.is_empty() || shard.keys.missing() > 0)
-        };
-        self.results.iter().any(|run| outage(run) || run.lost_writes > 0)
+        let lost_writes = self.results.iter().any(|run| run.lost_writes > 0);
+        let mut shards = self.results.iter().flat_map(|run| &run.shards);
+        lost_writes || shards.any(|shard| !shard.outages.is_empty() || shard.keys.missing() > 0)
     }
 
     /// Returns the run to explain: the first that did not recover, else the first that lost keys,
@@ -245,19 +243,87 @@ impl Trial {
     /// Returns the share of each run's keys of `shards` that are gone, in per cent.
     #[must_use]
     pub fn lost_share(&self, shards: &[usize]) -> SortedSample<u64> {
-        let share = |run: &Run| {
-            let sum = |of: fn(&ShardOutcome) -> u32| -> u64 {
-                shards.iter().map(|&shard| u64::from(of(&run.shards[shard]))).sum()
-            };
-            (100 * sum(ShardOutcome::lost_keys)).div_ceil(sum(|shard| shard.keys.written).max(1))
-        };
-        self.results.iter().map(share).collect()
+        self.sample(|run| {
+            let mut lost = 0_u64;
+            let mut written = 0_u64;
+            for &shard in shards {
+                lost += u64::from(run.shards[shard].lost_keys());
+                written += u64::from(run.shards[shard].keys.written);
+            }
+            (100 * lost).div_ceil(written.max(1))
+        })
     }
 
     /// Returns the shards that lose keys in at least one run.
     #[must_use]
     pub fn shards_losing_keys(&self) -> Vec<usize> {
         let shards = 0..self.results.first().map_or(0, |run| run.shards.len());
-        shards.filter(|&shard| self.outcomes(shard).any(|it| it.lost_keys() > 0)).collect()
+        shards
+            .filter(|&shard| self.outcomes(shard).any(|outcome| outcome.lost_keys() > 0))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trial::KeyCount;
+
+    /// Returns a trial of a single shard, with one run for each outcome.
+    fn trial_of(outcomes: impl IntoIterator<Item = ShardOutcome>) -> Trial {
+        let runs = outcomes.into_iter().map(|outcome| Run {
+            shards: vec![outcome],
+            lost_writes: 0,
+            down: Vec::new(),
+            nodes: Vec::new(),
+            absences: Vec::new(),
+            pods: Vec::new(),
+            started_healthy: true,
+            cuts_clients: false,
+            failure: None,
+        });
+        Trial { results: runs.collect() }
+    }
+
+    fn served() -> ShardOutcome {
+        ShardOutcome { served: true, ..ShardOutcome::default() }
+    }
+
+    #[test]
+    fn the_longest_outage_need_not_be_the_last() {
+        let outages = [(2, 9), (20, 21)]
+            .map(|(from, to)| Outage { from: Span::secs(from), to: Span::secs(to) });
+        let trial = trial_of([ShardOutcome { outages: outages.to_vec(), ..served() }]);
+        assert_eq!(trial.outage(&[0]).worst(), Span::secs(7));
+        assert_eq!(trial.begins_after(&[0]).worst(), Span::secs(2));
+        assert_eq!(trial.recovered_after(&[0]).worst(), Span::secs(21));
+    }
+
+    #[test]
+    fn stranded_keys_are_lost_once_the_shard_serves_again() {
+        let keys = KeyCount { written: 3, kept: 1, stranded: 1 };
+        let trial = trial_of([
+            ShardOutcome { keys, ..served() },
+            ShardOutcome { keys, served: false, ..served() },
+        ]);
+        assert_eq!(trial.lost_share(&[0]), SortedSample(vec![34, 67]));
+    }
+
+    #[test]
+    fn the_witness_is_stuck_or_else_loses_keys() {
+        let lossy =
+            ShardOutcome { keys: KeyCount { written: 1, kept: 0, stranded: 0 }, ..served() };
+        let mut trial = trial_of([served(), lossy, ShardOutcome::default()]);
+        assert!(!trial.witness().unwrap().has_recovered());
+
+        trial.results.pop();
+        assert_eq!(trial.witness().unwrap().shards[0].lost_keys(), 1);
+    }
+
+    #[test]
+    fn a_replica_is_named_only_if_all_failovers_agree() {
+        let promoting = |node| ShardOutcome { promoted: Some(NodeNo(node)), ..served() };
+        assert_eq!(trial_of([served(), promoting(3)]).promoted(0), Some(NodeNo(3)));
+        assert_eq!(trial_of([promoting(3), promoting(4)]).promoted(0), None);
     }
 }

@@ -3,6 +3,7 @@
 use sim_engine::network::NodeNo;
 use sim_engine::world::{FormedMaster, ProcessStatus, World};
 use sim_node::Node;
+use sim_node::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
@@ -12,6 +13,13 @@ struct NodePresence {
     is_present: bool,
     /// A version number of the slot map, if the node is a master that claims slots.
     claims: Option<u64>,
+}
+
+struct SlotClaims {
+    /// For each shard, the claiming member with the highest config epoch.
+    strongest: Vec<Option<(Epoch, NodeNo)>>,
+    /// The slots that several masters claim.
+    contested: SlotSet,
 }
 
 /// The masters of one shard since the fault.
@@ -39,9 +47,13 @@ impl<'a> ShardRoles<'a> {
     /// Moves the changes so far to time zero.
     pub(super) fn restart_clock(&mut self) {
         for shard in &mut self.shards {
-            shard.successors.iter_mut().for_each(|(since, _)| *since = Span::ZERO);
+            for (since, _) in &mut shard.successors {
+                *since = Span::ZERO;
+            }
         }
-        self.absences = self.absences.pop().map(|it| (Span::ZERO, it.1)).into_iter().collect();
+        if let Some((_, absent)) = self.absences.pop() {
+            self.absences = vec![(Span::ZERO, absent)];
+        }
     }
 
     /// Records the state of `world`.
@@ -52,45 +64,75 @@ impl<'a> ShardRoles<'a> {
             let mut presence = NodePresence::of(world, node);
             // A restart can take less time than the sampling interval.
             presence.is_present &= known.pid.is_none() || known.pid == presence.pid;
-            has_changed |= std::mem::replace(known, presence) != presence;
+            has_changed |= *known != presence;
+            *known = presence;
         }
+
         if has_changed {
-            self.record(world, world.now().since(origin));
+            let now = world.now().since(origin);
+            self.record_masters(world, now);
+            self.record_absences(now);
         }
     }
 
-    fn record(&mut self, world: &World, now: Span) {
+    fn record_masters(&mut self, world: &World, now: Span) {
+        let SlotClaims { strongest, contested } = self.slot_claims(world);
+        for (index, master) in self.masters.iter().enumerate() {
+            let shard = &mut self.shards[index];
+            let previous = shard.successors.last().map_or(master.node, |&(_, node)| node);
+            if let Some((_, owner)) = strongest[index]
+                && owner != previous
+            {
+                shard.successors.push((now, owner));
+            }
+            shard.is_split = !contested.is_empty()
+                && master.slots.runs().any(|(first, last)| contested.touches(first, last));
+        }
+    }
+
+    /// Collects the slots that each master claims in its own view.
+    fn slot_claims(&self, world: &World) -> SlotClaims {
         let mut claimed = SlotSet::default();
         let mut contested = SlotSet::default();
-        let mut owners = vec![None; self.masters.len()];
-        let nodes = || (0..).map(NodeNo).zip(&self.presences);
-        for (node, _) in nodes().filter(|(_, presence)| presence.claims.is_some()) {
+        let mut strongest = vec![None; self.masters.len()];
+
+        for (node, _) in self.nodes().filter(|(_, presence)| presence.claims.is_some()) {
             let Some(bus) = world.node(node).and_then(Node::cluster) else { continue };
-            for (first, last, _) in bus.slots.runs().filter(|run| run.2 == bus.myself) {
+            let epoch = bus.table.peer(bus.myself).config_epoch;
+
+            for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
                 if claimed.touches(first, last) {
-                    let twice = first.up_to(last).filter(|&slot| claimed.contains(slot));
-                    twice.for_each(|slot| contested.insert(slot));
+                    for slot in first.up_to(last).filter(|&slot| claimed.contains(slot)) {
+                        contested.insert(slot);
+                    }
                 }
                 claimed.insert_run(first, last);
-                let epoch = bus.table.peer(bus.myself).config_epoch;
-                for (master, owner) in self.masters.iter().zip(&mut owners) {
+
+                // Among the members of a shard, the highest config epoch wins.
+                for (shard, master) in self.masters.iter().enumerate() {
                     let is_member = master.node == node || master.replicas.contains(&node);
                     if is_member && master.slots.touches(first, last) {
-                        *owner = (*owner).max(Some((epoch, node)));
+                        strongest[shard] = strongest[shard].max(Some((epoch, node)));
                     }
                 }
             }
         }
-        for ((master, shard), owner) in self.masters.iter().zip(&mut self.shards).zip(owners) {
-            let known = shard.successors.last().map_or(master.node, |it| it.1);
-            shard.successors.extend(owner.filter(|it| it.1 != known).map(|it| (now, it.1)));
-            shard.is_split = !contested.is_empty()
-                && master.slots.runs().any(|(first, last)| contested.touches(first, last));
-        }
-        let absent: Vec<NodeNo> = nodes().filter(|it| !it.1.is_present).map(|it| it.0).collect();
+        SlotClaims { strongest, contested }
+    }
+
+    fn record_absences(&mut self, now: Span) {
+        let absent: Vec<NodeNo> = self
+            .nodes()
+            .filter(|(_, presence)| !presence.is_present)
+            .map(|(node, _)| node)
+            .collect();
         if self.absences.last().is_none_or(|(_, known)| *known != absent) {
             self.absences.push((now, absent));
         }
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = (NodeNo, &NodePresence)> {
+        (0..).map(NodeNo).zip(&self.presences)
     }
 }
 
@@ -106,5 +148,24 @@ impl NodePresence {
             is_present,
             claims: owner.map(|bus| bus.slots.changes()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn absences_are_recorded_on_change_and_restart_at_the_fault() {
+        let mut roles = ShardRoles::new(&[]);
+        roles.presences = vec![NodePresence::default(); 2];
+        roles.record_absences(Span::secs(1));
+        roles.record_absences(Span::secs(2));
+        roles.presences[0].is_present = true;
+        roles.record_absences(Span::secs(3));
+        assert_eq!(roles.absences.len(), 2);
+
+        roles.restart_clock();
+        assert_eq!(roles.absences, [(Span::ZERO, vec![NodeNo(1)])]);
     }
 }

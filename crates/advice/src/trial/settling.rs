@@ -58,7 +58,7 @@ impl Observer for ActivityWatch {
                         .any(|&(from, to)| from == Site::Clients || to == Site::Clients);
                 }
             }
-            RecordPayload::Ended { node, .. } => self.terminating.retain(|&it| it != node),
+            RecordPayload::Ended { node, .. } => self.terminating.retain(|&other| other != node),
             _ => {}
         }
     }
@@ -77,24 +77,36 @@ impl ActivityWatch {
             since_fault(&self.service.clients(stage.now()), fault).filter(|period| period.lasts)
         });
         // A pause or a stall ends without any further event.
-        let mut obstacles = ongoing.periods().iter().filter_map(|it| it.service.access.obstacle());
-        if obstacles.any(|why| matches!(why, Obstacle::Pause(_) | Obstacle::Blocked)) {
+        let mut obstacles =
+            ongoing.periods().iter().filter_map(|period| period.service.access.obstacle());
+        if obstacles.any(|obstacle| matches!(obstacle, Obstacle::Pause(_) | Obstacle::Blocked)) {
             return false;
         }
 
+        // A healthy cluster has settled as soon as it is quiescent.
         let world = &stage.world;
         if !ongoing.lasts() && stage.is_quiescent_ignoring_workloads() && !awaits_pong(world) {
             return true;
         }
-        // A FAIL flag is cleared two node timeouts after it was set, at the next pong (§6.5).
-        let mut limit = stage.node_timeout().times(3) + QUIESCENT_FOR;
-        if members(world).any(|(_, bus)| may_start_election(bus)) {
-            limit = limit.max(stage.max_idle_interval() + QUIESCENT_FOR);
-        }
-        quiet_for >= limit
-            && stage.may_be_stable()
-            && members(world).all(|(node, _)| world.node(node).is_some_and(|it| !it.is_loading()))
+
+        // Otherwise, every timer that could still change the cluster must have expired.
+        let have_timers_expired = quiet_for >= longest_timer(stage) + QUIESCENT_FOR;
+        have_timers_expired && stage.may_be_stable() && !is_any_loading(world)
     }
+}
+
+/// Returns the longest time that the protocol may wait before it acts again.
+fn longest_timer(stage: &Stage) -> Span {
+    // A FAIL flag is cleared two node timeouts after it was set, at the next pong (§6.5).
+    let clearing_fail = stage.node_timeout().times(3);
+    if members(&stage.world).any(|(_, bus)| may_start_election(bus)) {
+        return clearing_fail.max(stage.max_idle_interval());
+    }
+    clearing_fail
+}
+
+fn is_any_loading(world: &World) -> bool {
+    members(world).filter_map(|(node, _)| world.node(node)).any(|server| server.is_loading())
 }
 
 fn members(world: &World) -> impl Iterator<Item = (NodeNo, &Bus)> {
