@@ -15,7 +15,6 @@ use std::cell::RefCell;
 use std::net::IpAddr;
 
 use crate::remedy::Action;
-use crate::trial::Run;
 use crate::whatif::question::Mitigation;
 use crate::whatif::{
     Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion, roles_at,
@@ -127,14 +126,18 @@ pub(super) fn of(
     let Some(run) = answer.trial.witness() else { return (Vec::new(), Vec::new()) };
     let after = roles_at(&answer.plan, run, None);
     let advisor = Advisor { question, bench, answer, after, untested: RefCell::default() };
+
     let advice = match &answer.verdict {
         FaultOutcome::Stuck(reason) => advisor.unstick(reason),
         FaultOutcome::Sometimes(_) => {
             advisor.unstick(&Reason::of_trial(&answer.plan, &answer.trial))
         }
         FaultOutcome::Recovers => {
-            let keep = advisor.append_only().or_else(|| advisor.min_replicas());
-            [advisor.fail_over_first(), advisor.start_soon(), keep].into_iter().flatten().collect()
+            let durability = advisor.append_only().or_else(|| advisor.min_replicas());
+            [advisor.fail_over_first(), advisor.start_soon(), durability]
+                .into_iter()
+                .flatten()
+                .collect()
         }
         FaultOutcome::Unnoticed => advisor.start_soon().into_iter().collect(),
         FaultOutcome::DownAlready => Vec::new(),
@@ -145,31 +148,50 @@ pub(super) fn of(
 impl Advisor<'_> {
     /// Returns the advice for a cluster that does not recover on its own.
     fn unstick(&self, reason: &Reason) -> Vec<Advice> {
-        let mut advice = match reason {
-            Reason::NoMajority { left, of } => match self.take_over(*left, *of) {
-                take_over if take_over.is_empty() => self.start(),
-                take_over => [take_over, self.do_not_start()].concat(),
-            },
-            Reason::NoHeir(masters) => [self.force(masters), self.start()].concat(),
-            Reason::TooFewReplicas(_) => self.start(),
-            _ => Vec::new(),
-        };
+        let mut advice = self.restore_service(reason);
         if advice.is_empty() {
             advice = self.repair();
         }
-        let later = match reason {
-            // If some masters are empty, suggest rebalancing. A failover would only move the single
-            // point of failure elsewhere.
-            Reason::NoMajority { of, .. } => match self.spread_slots() {
-                Some(spread) => vec![Some(spread)],
-                None => vec![self.fail_over_first(), self.move_masters(*of)],
-            },
-            Reason::NoHeir(masters) => {
-                vec![self.serve_the_rest(), self.fail_over_first(), self.relocate_replica(masters)]
+        advice.extend(self.limit_impact(reason));
+        advice
+    }
+
+    /// Tries the failovers and restarts that address `reason`.
+    fn restore_service(&self, reason: &Reason) -> Vec<Advice> {
+        match reason {
+            Reason::NoMajority { left, of } => {
+                let take_over = self.take_over(*left, *of);
+                if take_over.is_empty() {
+                    return self.start();
+                }
+                [take_over, self.do_not_start()].concat()
             }
-            _ => vec![self.fail_over_first()],
-        };
-        advice.extend(later.into_iter().flatten());
+            Reason::NoHeir(masters) => [self.force(masters), self.start()].concat(),
+            Reason::TooFewReplicas(_) => self.start(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Tries the changes that make the same fault less harmful.
+    fn limit_impact(&self, reason: &Reason) -> Vec<Advice> {
+        let mut advice = Vec::new();
+        match reason {
+            Reason::NoMajority { of, .. } => {
+                // If some masters are empty, suggest rebalancing. A failover would only move the
+                // single point of failure elsewhere.
+                if let Some(spread) = self.spread_slots() {
+                    return vec![spread];
+                }
+                advice.extend(self.fail_over_first());
+                advice.extend(self.move_masters(*of));
+            }
+            Reason::NoHeir(masters) => {
+                advice.extend(self.serve_the_rest());
+                advice.extend(self.fail_over_first());
+                advice.extend(self.relocate_replica(masters));
+            }
+            _ => advice.extend(self.fail_over_first()),
+        }
         advice
     }
 
@@ -177,9 +199,9 @@ impl Advisor<'_> {
     fn extra_losses(&self, trial: &Trial) -> Vec<usize> {
         let mut shards = trial.shards_losing_keys();
         shards.retain(|&shard| {
-            let (with, without) =
-                (trial.lost_share(&[shard]), self.answer.trial.lost_share(&[shard]));
-            with.worst() > without.worst() || with.median() > without.median()
+            let mitigated = trial.lost_share(&[shard]);
+            let baseline = self.answer.trial.lost_share(&[shard]);
+            mitigated.worst() > baseline.worst() || mitigated.median() > baseline.median()
         });
         shards
     }
@@ -192,11 +214,7 @@ impl Advisor<'_> {
     /// Returns `advice`, preceded by a warning if it loses keys.
     fn with_warning(&self, trial: &Trial, advice: Advice) -> Vec<Advice> {
         let shards = self.extra_losses(trial);
-        (!shards.is_empty())
-            .then_some(Advice::LosesKeys(shards))
-            .into_iter()
-            .chain([advice])
-            .collect()
+        if shards.is_empty() { vec![advice] } else { vec![Advice::LosesKeys(shards), advice] }
     }
 
     fn plan(&self) -> &Plan {
@@ -230,11 +248,21 @@ impl Advisor<'_> {
     }
 
     fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
-        let plan = question.plan_with(change);
-        let plan = plan.map_err(|rejected| self.untested.borrow_mut().push(*rejected)).ok()?;
+        let plan = match question.plan_with(change) {
+            Ok(plan) => plan,
+            Err(rejected) => {
+                self.untested.borrow_mut().push(*rejected);
+                return None;
+            }
+        };
+
         let trial = self.bench.run(&plan, RUNS.min(self.question.runs));
-        let is_split = |run: &Run| run.shards.iter().any(|shard| shard.is_split);
-        (trial.failure().is_none() && !trial.results().iter().any(is_split)).then_some(trial)
+        let is_split =
+            trial.results().iter().flat_map(|run| &run.shards).any(|shard| shard.is_split);
+        if trial.failure().is_some() || is_split {
+            return None;
+        }
+        Some(trial)
     }
 
     /// Simulates the fault, then runs `after` once the cluster has had time to recover on its own.
@@ -245,9 +273,12 @@ impl Advisor<'_> {
     /// Returns the actions that restart the nodes taken down by the fault, or `None` if there are no
     /// such nodes.
     fn start_all(&self) -> Option<Vec<Action>> {
-        let (mut dead, absent) = (self.answer.down.clone(), self.plan().absent());
-        dead.retain(|node| !absent.contains(node));
-        let dead: Vec<_> = dead.into_iter().map(|node| self.plan().roster.address(node)).collect();
-        (!dead.is_empty()).then(|| vec![Action::Start(dead)])
+        let already_down = self.plan().absent();
+        let failed = self.answer.down.iter().filter(|node| !already_down.contains(node));
+        let addresses: Vec<_> = failed.map(|&node| self.plan().roster.address(node)).collect();
+        if addresses.is_empty() {
+            return None;
+        }
+        Some(vec![Action::Start(addresses)])
     }
 }

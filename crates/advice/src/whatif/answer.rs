@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use crate::remedy::{NodeAccess, Shell};
 use crate::settings::SettingsAccount;
-use crate::trial::Run;
 use crate::whatif::faults::{self, Extent};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
@@ -69,23 +68,34 @@ impl Answer {
     pub fn commands(&self, advice: &Advice) -> Vec<String> {
         let mut shell = Shell::of(&self.cluster);
         for node in self.plan.roster.all() {
-            // The simulator makes up the new address of a pod, so print a placeholder instead.
-            let (address, listed) = (self.address(node), self.plan.roster.address(node));
-            let mut moves = self.plan.steps.iter().flat_map(|planned| planned.step.moves());
+            let listed = self.plan.roster.address(node);
+            let address = self.address(node);
             if address != listed {
-                let pod = self.plan.roster.pod(node).map(str::to_owned);
-                let name = pod.clone().unwrap_or_else(|| names::host(&self.plan, listed.ip()));
-                let host = match moves.any(|(_, to)| to == address) {
-                    true => address.ip().to_string(),
-                    false => format!("NEW-IP-OF-{name}"),
-                };
-                shell.relocate(listed, address, NodeAccess { host, port: address.port(), pod });
+                shell.relocate(listed, address, self.access_after_move(node, address));
             }
         }
-        let commands = |action: &crate::remedy::Action| {
-            action.commands(&shell).expect("no action in `Advice::actions` takes a node ID")
+
+        let mut lines = Vec::new();
+        for action in advice.actions(self) {
+            let commands = action.commands(&shell);
+            lines.extend(commands.expect("no action in `Advice::actions` takes a node ID"));
+        }
+        lines
+    }
+
+    /// Returns how an operator reaches a node that has moved to `address`.
+    fn access_after_move(&self, node: NodeNo, address: SocketAddr) -> NodeAccess {
+        let pod = self.plan.roster.pod(node).map(str::to_owned);
+        let mut scripted_moves = self.plan.steps.iter().flat_map(|planned| planned.step.moves());
+        let host = if scripted_moves.any(|(_, to)| to == address) {
+            address.ip().to_string()
+        } else {
+            // The simulator makes up the new address of a pod, so print a placeholder instead.
+            let old_ip = self.plan.roster.address(node).ip();
+            let name = pod.clone().unwrap_or_else(|| names::host(&self.plan, old_ip));
+            format!("NEW-IP-OF-{name}")
         };
-        advice.actions(self).iter().flat_map(commands).collect()
+        NodeAccess { host, port: address.port(), pod }
     }
 
     /// Returns the address that a node has after the fault.
@@ -138,37 +148,43 @@ impl WhatifQuestion<'_> {
         cases: &[Case],
         bench: &TrialRunner<'_>,
     ) -> Result<Vec<Answer>, Box<Rejected>> {
-        let plan =
-            |case: &Case| WhatifQuestion { faults: case.faults.clone(), ..self.clone() }.plan();
-        let plans: Vec<Plan> = cases.iter().map(plan).collect::<Result<_, _>>()?;
+        // Validate all cases before simulating any.
+        let mut plans = Vec::new();
+        for case in cases {
+            plans.push(WhatifQuestion { faults: case.faults.clone(), ..self.clone() }.plan()?);
+        }
+
         // Network settings can make the latency depend on where a node is.
         let is_uniform = !self.set.iter().any(|set| set.trim().starts_with("network"));
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
         let mut answers: Vec<Answer> = Vec::new();
-        for plan in plans {
-            let form = CanonicalForm::of(&plan).filter(|_| is_uniform);
-            let same = form.as_ref().and_then(|form| {
-                let (known, index) = simulated.iter().find(|it| it.0.is_equivalent(form))?;
-                Some((known.translate(&answers[*index].trial, form, &plan), *index))
-            });
-            answers.push(match same {
-                Some((trial, index)) => Answer {
-                    same_as: Some(cases[index].name.clone()),
-                    ..self.answer_of(plan, trial)
-                },
-                None => {
-                    let trial = bench.run_until_clear(&plan, self.runs);
-                    let form = form.filter(|_| trial.failure().is_none());
-                    simulated.extend(form.map(|form| (form, answers.len())));
-                    self.answer_of(plan, trial)
-                }
-            });
+        for (index, plan) in plans.into_iter().enumerate() {
+            let form = if is_uniform { CanonicalForm::of(&plan) } else { None };
+
+            // Reuse the results of an equivalent case, if there is one.
+            if let Some(form) = &form
+                && let Some((known, earlier)) =
+                    simulated.iter().find(|(known, _)| known.is_equivalent(form))
+            {
+                let trial = known.translate(&answers[*earlier].trial, form, &plan);
+                let same_as = Some(cases[*earlier].name.clone());
+                answers.push(Answer { same_as, ..self.answer_of(plan, trial) });
+                continue;
+            }
+
+            let trial = bench.run_until_clear(&plan, self.runs);
+            if let Some(form) = form
+                && trial.failure().is_none()
+            {
+                simulated.push((form, index));
+            }
+            answers.push(self.answer_of(plan, trial));
         }
         Ok(answers)
     }
 
     fn answer_of(&self, plan: Plan, trial: Trial) -> Answer {
-        let (hit, others) = hit(&plan, &trial);
+        let (hit, others) = split_by_impact(&plan, &trial);
         let lasts = Extent::of(&plan).last_end;
         let away = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
         Answer {
@@ -199,21 +215,34 @@ impl WhatifQuestion<'_> {
 /// Splits the slot-owning masters into those that were hit directly and the rest. CLUSTERDOWN
 /// affects all shards equally, so a surviving master only counts as hit if its outage is longer
 /// than the cluster-wide outage.
-fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
-    let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
-    let is_gone = |shard: usize| {
-        let replaced = trial.outcomes(shard).filter(|outcome| outcome.promoted.is_some()).count();
-        let was_down = |run: &Run| {
-            let mut absences = run.absences.iter();
-            !run.shards[shard].outages.is_empty()
-                && absences.any(|(_, nodes)| nodes.contains(&plan.masters[shard].node))
-        };
-        trial.witness().is_some_and(was_down) || replaced >= majority(trial.runs())
-    };
+fn split_by_impact(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
+    let shards = (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
+
+    let surviving = shards.clone().filter(|&shard| !has_lost_master(plan, trial, shard));
+    let cluster_wide =
+        surviving.map(|shard| typical_outage(trial, shard)).min().unwrap_or_default();
+    let threshold =
+        if cluster_wide == Span::ZERO { Span::ZERO } else { cluster_wide + OUTAGE_TOLERANCE };
+
+    shards.partition(|&shard| {
+        has_lost_master(plan, trial, shard) || typical_outage(trial, shard) > threshold
+    })
+}
+
+/// Returns true if a shard's master was replaced in most runs, or was down and had an outage.
+fn has_lost_master(plan: &Plan, trial: &Trial, shard: usize) -> bool {
+    let failovers = trial.outcomes(shard).filter(|outcome| outcome.promoted.is_some()).count();
+    if failovers >= majority(trial.runs()) {
+        return true;
+    }
+
+    let Some(run) = trial.witness() else { return false };
+    let master = plan.masters[shard].node;
+    let had_outage = !run.shards[shard].outages.is_empty();
+    had_outage && run.absences.iter().any(|(_, nodes)| nodes.contains(&master))
+}
+
+fn typical_outage(trial: &Trial, shard: usize) -> Span {
     // Use the 75th percentile to ignore outages that only occur in a few runs.
-    let typical_outage = |shard: usize| trial.outage(&[shard]).percentile(75);
-    let shared =
-        shards().filter(|&shard| !is_gone(shard)).map(typical_outage).min().unwrap_or_default();
-    let least = if shared == Span::ZERO { Span::ZERO } else { shared + OUTAGE_TOLERANCE };
-    shards().partition(|&shard| is_gone(shard) || typical_outage(shard) > least)
+    trial.outage(&[shard]).percentile(75)
 }

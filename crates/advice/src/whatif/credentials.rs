@@ -22,6 +22,16 @@ pub enum CredentialError {
     Different,
 }
 
+/// A password or a user name in the settings.
+struct Credential {
+    value: String,
+    is_override: bool,
+}
+
+fn is_one_of(name: &str, names: &[&str]) -> bool {
+    names.iter().any(|known| name.trim().eq_ignore_ascii_case(known))
+}
+
 /// Splits an override such as `config.requirepass=secret` into a directive's name and value.
 fn directive_of(set: &str) -> Option<(&str, &str)> {
     set.trim().strip_prefix("config.")?.split_once('=')
@@ -29,10 +39,10 @@ fn directive_of(set: &str) -> Option<(&str, &str)> {
 
 /// Returns true if an override sets a password or a user name.
 pub(super) fn is_set_by(set: &str) -> bool {
-    directive_of(set).is_some_and(|(name, _)| {
-        let mut names = REPLICA_PASSWORD.iter().chain(&REPLICA_USER).chain(&[PASSWORD]);
-        names.any(|known| name.trim().eq_ignore_ascii_case(known))
-    })
+    let Some((name, _)) = directive_of(set) else { return false };
+    is_one_of(name, &[PASSWORD])
+        || is_one_of(name, &REPLICA_PASSWORD)
+        || is_one_of(name, &REPLICA_USER)
 }
 
 impl WhatifQuestion<'_> {
@@ -41,17 +51,26 @@ impl WhatifQuestion<'_> {
         self.cluster.deployment.needs_password || self.credential(&[PASSWORD]).is_some()
     }
 
-    /// Returns the last value of a directive unless it is empty, and whether an override set it.
-    fn credential(&self, names: &[&str]) -> Option<(String, bool)> {
+    /// Returns the last value of a directive, unless it is empty. Overrides follow the redis.conf.
+    fn credential(&self, names: &[&str]) -> Option<Credential> {
         let conf = self.redis_conf.as_deref().and_then(|name| (self.files)(name).ok());
         let conf = String::from_utf8_lossy(conf.as_deref().unwrap_or_default());
-        let lines = conf.lines().filter_map(|line| line.trim().split_once(char::is_whitespace));
-        let lines = lines.map(|directive| (directive, false));
-        let overrides = self.set.iter().filter_map(|set| Some((directive_of(set)?, true)));
-        let is_named = |name: &str| names.iter().any(|it| name.trim().eq_ignore_ascii_case(it));
-        let ((_, value), is_override) = lines.chain(overrides).rfind(|it| is_named(it.0.0))?;
+        let in_conf = conf
+            .lines()
+            .filter_map(|line| line.trim().split_once(char::is_whitespace))
+            .rfind(|(name, _)| is_one_of(name, names));
+        let in_overrides = self
+            .set
+            .iter()
+            .filter_map(|set| directive_of(set))
+            .rfind(|(name, _)| is_one_of(name, names));
+
+        let (_, value) = in_overrides.or(in_conf)?;
         let value = value.trim().trim_matches(['"', '\'']);
-        (!value.is_empty()).then(|| (value.to_owned(), is_override))
+        if value.is_empty() {
+            return None;
+        }
+        Some(Credential { value: value.to_owned(), is_override: in_overrides.is_some() })
     }
 
     /// Checks that replicas can authenticate with their masters.
@@ -59,17 +78,20 @@ impl WhatifQuestion<'_> {
     /// # Errors
     /// Fails if the redis.conf and the overrides require a password that replicas do not send.
     pub fn check_credentials(&self) -> Result<(), CredentialError> {
-        let find = |names: &[&str]| self.credential(names);
+        let Some(required) = self.credential(&[PASSWORD]) else { return Ok(()) };
         let has_replicas = self.cluster.nodes.iter().any(|node| node.master().is_some());
-        match (find(&[PASSWORD]).filter(|_| has_replicas), find(&REPLICA_PASSWORD)) {
-            (Some(_), None) => Err(CredentialError::Missing),
-            // An override may be a placeholder that only confirms that the password is set.
-            (Some((required, false)), Some((sent, false)))
-                if required != sent && find(&REPLICA_USER).is_none() =>
-            {
-                Err(CredentialError::Different)
-            }
-            _ => Ok(()),
+        if !has_replicas {
+            return Ok(());
         }
+
+        let sent = self.credential(&REPLICA_PASSWORD).ok_or(CredentialError::Missing)?;
+        // An override may be a placeholder that only confirms that the password is set.
+        if required.is_override || sent.is_override {
+            return Ok(());
+        }
+        if required.value != sent.value && self.credential(&REPLICA_USER).is_none() {
+            return Err(CredentialError::Different);
+        }
+        Ok(())
     }
 }

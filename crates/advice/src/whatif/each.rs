@@ -42,11 +42,13 @@ impl WhatifQuestion<'_> {
     /// Returns the kind of target if any fault uses `each`.
     #[must_use]
     pub fn each(&self) -> Option<Each> {
-        let mentions = |word: &str| {
+        for (word, each) in Each::ALL {
             let phrase = format!("each {word}");
-            self.faults.iter().any(|fault| fault.contains(&phrase))
-        };
-        Each::ALL.iter().find(|(word, _)| mentions(word)).map(|(_, each)| *each)
+            if self.faults.iter().any(|fault| fault.contains(&phrase)) {
+                return Some(each);
+            }
+        }
+        None
     }
 
     /// Measures the cost of a short node timeout by pausing a master for four seconds. Returns the
@@ -54,10 +56,10 @@ impl WhatifQuestion<'_> {
     #[must_use]
     pub fn stall_failovers(&self, bench: &TrialRunner<'_>) -> Option<(usize, usize)> {
         const RUNS: u32 = 40;
-        let is_live_master = |node: &&ListedNode| node.is_up && node.slots().is_some();
-        let master = self.cluster.nodes.iter().find(is_live_master)?;
+        let master = self.running_masters().next()?;
         let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
         let pause = Step::Process(ProcessAction::Pause, vec![master]).lasting(Span::secs(4));
+
         let without_faults = WhatifQuestion { faults: Vec::new(), ..self.clone() };
         let plan = without_faults.plan_of(&Mitigation::default(), &[pause]).ok()?;
         let trial = bench.run(&plan, self.runs.min(RUNS));
@@ -67,35 +69,45 @@ impl WhatifQuestion<'_> {
     /// Returns one case for each target of the given kind.
     #[must_use]
     pub fn cases(&self, each: Each) -> Vec<Case> {
-        let phrase = format!("each {}", each.word());
-        let case = |name: String, words: String| Case {
-            faults: self.faults.iter().map(|fault| fault.replace(&phrase, &words)).collect(),
-            name,
+        let names = match each {
+            Each::Master => self.running_masters().map(ListedNode::display_name).collect(),
+            Each::Host => self.cluster.machines(),
+            Each::Zone => self.zone_names(),
         };
-        match each {
-            Each::Master => {
-                let masters = self.cluster.nodes.iter().filter(|node| node.slots().is_some());
-                let up = masters.filter(|node| node.is_up).map(|node| node.display_name());
-                up.map(|name| case(name.clone(), name)).collect()
-            }
-            Each::Host => {
-                let names = self.cluster.machines().into_iter();
-                names.map(|name| case(name.clone(), format!("host {name}"))).collect()
-            }
-            Each::Zone => {
-                let mut names: Vec<String> = self.zones.iter().map(|it| it.0.clone()).collect();
-                // The zones in the listing only apply to nodes that `zones` does not cover.
-                let hosts = || self.zones.iter().flat_map(|(_, hosts)| hosts);
-                let nodes =
-                    self.cluster.nodes.iter().filter(|node| !hosts().any(|it| node.is_on(it)));
-                let listed: BTreeSet<String> = nodes
-                    .filter_map(|it| it.facts.zone.clone())
-                    .filter(|it| !names.contains(it))
-                    .collect();
-                names.extend(listed);
-                let names = names.into_iter();
-                names.map(|name| case(name.clone(), format!("zone {name}"))).collect()
+
+        let phrase = format!("each {}", each.word());
+        let mut cases = Vec::new();
+        for name in names {
+            let target = match each {
+                Each::Master => name.clone(),
+                Each::Host => format!("host {name}"),
+                Each::Zone => format!("zone {name}"),
+            };
+            let faults = self.faults.iter().map(|fault| fault.replace(&phrase, &target)).collect();
+            cases.push(Case { name, faults });
+        }
+        cases
+    }
+
+    fn running_masters(&self) -> impl Iterator<Item = &ListedNode> {
+        self.cluster.nodes.iter().filter(|node| node.is_up && node.slots().is_some())
+    }
+
+    /// Returns the zones that the user has defined, followed by those of the listing.
+    fn zone_names(&self) -> Vec<String> {
+        let mut names: Vec<String> = self.zones.iter().map(|(name, _)| name.clone()).collect();
+
+        // The zones in the listing only apply to nodes that `zones` does not cover.
+        let mut listed = BTreeSet::new();
+        for node in &self.cluster.nodes {
+            let Some(zone) = &node.facts.zone else { continue };
+            let is_covered =
+                self.zones.iter().flat_map(|(_, hosts)| hosts).any(|host| node.is_on(host));
+            if !is_covered && !names.contains(zone) {
+                listed.insert(zone.clone());
             }
         }
+        names.extend(listed);
+        names
     }
 }

@@ -88,13 +88,14 @@ pub(super) fn stops_processes(plan: &Plan) -> bool {
 /// Returns the downtime of the reboots among the faults, if there are any.
 pub(super) fn reboot_time(plan: &Plan) -> Option<Span> {
     let reboots =
-        steps(plan).filter(|it| matches!(it.step, Step::Process(ProcessAction::Reboot, _)));
+        steps(plan).filter(|step| matches!(step.step, Step::Process(ProcessAction::Reboot, _)));
     reboots.filter_map(|step| step.lasts).max()
 }
 
 /// Returns the downtime of the nodes that restart at another address, if they have one.
 pub(super) fn move_time(plan: &Plan) -> Option<Span> {
-    steps(plan).filter(|it| matches!(it.step, Step::RestartAt(..))).filter_map(|it| it.lasts).max()
+    let moves = steps(plan).filter(|step| matches!(step.step, Step::RestartAt(..)));
+    moves.filter_map(|step| step.lasts).max()
 }
 
 /// Returns the nodes that the faults stop or pause, whether temporarily or permanently.
@@ -130,24 +131,33 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
 /// joined into one fault, unless a later argument starts a new step.
 #[must_use]
 pub fn as_typed(words: &[String]) -> Vec<String> {
-    let begins_a_step = |word: &String| {
-        let first = word.split_whitespace().next().unwrap_or_default();
-        step::verbs().any(|verb| verb == first)
-    };
-    let is_one_word = |word: &String| word.split_whitespace().count() == 1;
-    let tail = match words {
-        [first, ..] if !is_one_word(first) => return words.to_vec(),
-        // These faults have further verbs among their words.
-        _ if words.iter().any(|word| ["kubectl", "rolling", "rollout"].contains(&&**word)) => &[],
-        // Skip the `after 10s` prefix and the verb that follows it.
-        [time, _, _, behind @ ..] if time == "after" || time == "at" => behind,
-        [_, behind @ ..] => behind,
-        [] => return Vec::new(),
-    };
-    match tail.iter().any(begins_a_step) {
-        true => words.to_vec(),
-        false => vec![words.iter().map(|word| word.trim()).collect::<Vec<_>>().join(" ")],
+    if !is_one_unquoted_fault(words) {
+        return words.to_vec();
     }
+    let trimmed: Vec<&str> = words.iter().map(|word| word.trim()).collect();
+    vec![trimmed.join(" ")]
+}
+
+fn is_one_unquoted_fault(words: &[String]) -> bool {
+    let Some(first) = words.first() else { return false };
+    if first.split_whitespace().count() != 1 {
+        return false;
+    }
+    // These faults have further verbs among their words.
+    if words.iter().any(|word| matches!(word.as_str(), "kubectl" | "rolling" | "rollout")) {
+        return true;
+    }
+
+    let operands = match words {
+        [prefix, _time, _verb, operands @ ..] if prefix == "after" || prefix == "at" => operands,
+        _ => &words[1..],
+    };
+    !operands.iter().any(|operand| starts_with_verb(operand))
+}
+
+fn starts_with_verb(text: &str) -> bool {
+    let first = text.split_whitespace().next().unwrap_or_default();
+    step::verbs().any(|verb| verb == first)
 }
 
 #[cfg(test)]

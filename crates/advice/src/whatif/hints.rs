@@ -34,11 +34,19 @@ pub(super) fn add_hints(
     let Rejected { source, diagnostics } = &mut *rejected;
     for diagnostic in diagnostics {
         let piece = source.piece(diagnostic.span.start);
-        let is_quoted =
-            |fault: &&String| toml::Value::from(fault.as_str()).to_string() == piece.text;
-        if let Some(fault) = question.faults.iter().find(is_quoted).filter(|_| piece.name == FAULT)
+        if piece.name != FAULT {
+            continue;
+        }
+
+        // The source holds each fault as a quoted TOML string.
+        let fault = question
+            .faults
+            .iter()
+            .find(|fault| toml::Value::from(fault.as_str()).to_string() == piece.text);
+        if let Some(fault) = fault
+            && let Some(hint) = hint(question, source, fault, diagnostic)
         {
-            diagnostic.hint = hint(question, source, fault, diagnostic).or(diagnostic.hint.take());
+            diagnostic.hint = Some(hint);
         }
     }
     rejected
@@ -50,69 +58,96 @@ fn hint(
     fault: &str,
     diagnostic: &Diagnostic,
 ) -> Option<String> {
-    let known = |verb: &&str| step::verbs().any(|known| known == *verb);
     let verb = step::from_verb(fault).next().unwrap_or_default();
     let host = question.host_names().into_iter().next()?;
     let word = source.text(&diagnostic.span);
-    if !known(&verb) {
-        let faults: Vec<&str> = FAULTS.into_iter().filter(known).collect();
-        return Some(match suggest::nearest(verb, faults.iter().copied()) {
-            Some(near) if !verb.is_empty() => format!("did you mean `{near}`?"),
-            _ => {
-                format!("expected one of: {}; for example `kill host {host}`", faults.join(", "))
-            }
-        });
-    }
-    if diagnostic.topic == Topic::UnknownNode && fault.contains(&format!("zone {word}")) {
-        return Some(format!("define the zone's hosts first, for example `--zone {word}={host}`"));
-    }
-    if diagnostic.topic == Topic::UnknownNode && fault.contains(&format!("host {word}")) {
-        let is_node = question.cluster.nodes.iter().any(|node| node.display_name() == word);
-        return Some(match is_node {
-            true => format!("did you mean `{}`?", fault.replace("host ", "")),
-            false => format!("known hosts: {}", question.host_names().join(", ")),
-        });
+
+    if !is_verb(verb) {
+        return Some(unknown_verb_hint(verb, &host));
     }
     if diagnostic.topic == Topic::UnknownNode {
-        return suggest_fault(question, fault, word)
-            .map(|fault| format!("did you mean `{fault}`?"));
+        return unknown_node_hint(question, fault, word, &host);
     }
-    // An empty span marks the end of the input, so the fault's description is incomplete.
-    if word.is_empty() && verb == "partition" {
-        return Some(format!(
-            "quote the whole fault, for example \"partition host {host} | rest\""
-        ));
+
+    // The remaining hints are for incomplete faults. An empty span marks the end of the input.
+    if !word.is_empty() {
+        return None;
     }
-    let is_short = word.is_empty() && fault.split_whitespace().count() <= 2;
-    let takes_nodes =
-        matches!(verb, "kill" | "stop" | "restart" | "reboot" | "power-off" | "pause");
-    (is_short && takes_nodes).then(|| {
-        let node = question.cluster.nodes.first().map(ListedNode::display_name);
-        format!("for example `{verb} host {host}` or `{verb} {}`", node.unwrap_or_default())
-    })
+    let is_short = fault.split_whitespace().count() <= 2;
+    match verb {
+        "partition" => {
+            Some(format!("quote the whole fault, for example \"partition host {host} | rest\""))
+        }
+        "kill" | "stop" | "restart" | "reboot" | "power-off" | "pause" if is_short => {
+            let node =
+                question.cluster.nodes.first().map(ListedNode::display_name).unwrap_or_default();
+            Some(format!("for example `{verb} host {host}` or `{verb} {node}`"))
+        }
+        _ => None,
+    }
+}
+
+fn is_verb(word: &str) -> bool {
+    step::verbs().any(|verb| verb == word)
+}
+
+fn unknown_verb_hint(verb: &str, host: &str) -> String {
+    let faults: Vec<&str> = FAULTS.into_iter().filter(|fault| is_verb(fault)).collect();
+    match suggest::nearest(verb, faults.iter().copied()) {
+        Some(near) if !verb.is_empty() => format!("did you mean `{near}`?"),
+        _ => format!("expected one of: {}; for example `kill host {host}`", faults.join(", ")),
+    }
+}
+
+/// Returns the hint for a `word` that names no node. `host` serves as an example.
+fn unknown_node_hint(
+    question: &WhatifQuestion<'_>,
+    fault: &str,
+    word: &str,
+    host: &str,
+) -> Option<String> {
+    if fault.contains(&format!("zone {word}")) {
+        return Some(format!("define the zone's hosts first, for example `--zone {word}={host}`"));
+    }
+
+    if fault.contains(&format!("host {word}")) {
+        let is_node = question.cluster.nodes.iter().any(|node| node.display_name() == word);
+        if is_node {
+            return Some(format!("did you mean `{}`?", fault.replace("host ", "")));
+        }
+        return Some(format!("known hosts: {}", question.host_names().join(", ")));
+    }
+
+    let corrected = suggest_fault(question, fault, word)?;
+    Some(format!("did you mean `{corrected}`?"))
 }
 
 /// Suggests a corrected fault when `word` does not name a node.
 fn suggest_fault(question: &WhatifQuestion<'_>, fault: &str, word: &str) -> Option<String> {
-    let is_host = |name: &str| {
-        let is_named =
-            question.cluster.nodes.iter().any(|at| at.host_name.as_deref() == Some(name));
-        is_named || question.hosts().iter().any(|host| host.to_string() == name)
-    };
-    let words: Vec<&str> = fault.split_whitespace().collect();
-    let at = words.iter().position(|&other| other == word)?;
-    let next = words.get(at + 1).copied().unwrap_or_default();
-    let better = match word {
+    let mut words: Vec<&str> = fault.split_whitespace().collect();
+    let index = words.iter().position(|&other| other == word)?;
+    let next = words.get(index + 1).copied().unwrap_or_default();
+
+    let replacement = match word {
         "each" => format!("each {}", suggest::nearest(next, GROUPS).unwrap_or("host")),
-        "hosts" | "machine" | "server" if is_host(next) => format!("host {next}"),
+        "hosts" | "machine" | "server" if is_host(question, next) => format!("host {next}"),
         "zones" => format!("zone {next}"),
         "every" => format!("each {next}"),
         "node" | "nodes" | "master" | "replica" | "slave" if !next.is_empty() => next.to_owned(),
-        word if is_host(word) => format!("host {word}"),
+        word if is_host(question, word) => format!("host {word}"),
         _ => return None,
     };
-    let takes_two = word != better.trim_start_matches("host ") && !next.is_empty();
-    let rest = &words[(at + 1 + usize::from(takes_two)).min(words.len())..];
-    let all = words[..at].iter().copied().chain([better.as_str()]).chain(rest.iter().copied());
-    Some(all.collect::<Vec<_>>().join(" "))
+
+    // The replacement also covers the next word, unless it only puts `host` before this one.
+    let only_adds_prefix = word == replacement.trim_start_matches("host ");
+    if !only_adds_prefix && !next.is_empty() {
+        words.remove(index + 1);
+    }
+    words[index] = &replacement;
+    Some(words.join(" "))
+}
+
+fn is_host(question: &WhatifQuestion<'_>, name: &str) -> bool {
+    question.cluster.nodes.iter().any(|node| node.host_name.as_deref() == Some(name))
+        || question.hosts().iter().any(|host| host.to_string() == name)
 }

@@ -12,15 +12,22 @@ use sim_scenario::roster::GroupKind;
 #[must_use]
 pub fn host(plan: &Plan, ip: IpAddr) -> String {
     let address = ip.to_string();
+    if !is_synthetic(ip) {
+        return address;
+    }
+
+    // The hostname is another host group with these nodes, apart from their Kubernetes worker.
     let nodes = plan.roster.group(GroupKind::Host, &address);
-    let mut names = plan.roster.group_names(GroupKind::Host);
-    let is_alias = |name: &&str| {
-        *name != address
-            && nodes.iter().all(|&node| plan.roster.machine(node) != Some(name))
-            && plan.roster.group(GroupKind::Host, name).iter().any(|it| nodes.contains(it))
-    };
-    let name = if is_synthetic(ip) { names.find(is_alias).map(str::to_owned) } else { None };
-    name.unwrap_or(address)
+    for name in plan.roster.group_names(GroupKind::Host) {
+        let is_worker = nodes.iter().any(|&node| plan.roster.machine(node) == Some(name));
+        if name == address || is_worker {
+            continue;
+        }
+        if plan.roster.group(GroupKind::Host, name).iter().any(|node| nodes.contains(node)) {
+            return name.to_owned();
+        }
+    }
+    address
 }
 
 /// Returns the name of the machine that runs the node at an IP address: its Kubernetes worker if
@@ -38,9 +45,10 @@ pub fn node(plan: &Plan, node: NodeNo) -> String {
         return pod.to_owned();
     }
     let address = plan.roster.address(node);
-    match is_synthetic(address.ip()) {
-        true => format!("{}:{}", host(plan, address.ip()), address.port()),
-        false => address.to_string(),
+    if is_synthetic(address.ip()) {
+        format!("{}:{}", host(plan, address.ip()), address.port())
+    } else {
+        address.to_string()
     }
 }
 

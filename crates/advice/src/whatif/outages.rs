@@ -11,58 +11,91 @@ fn outages<'a>(run: &'a Run, shards: &'a [usize]) -> impl Iterator<Item = Outage
     shards.iter().flat_map(|&shard| run.shards[shard].outages.iter().copied())
 }
 
+/// Counts the periods that remain when the overlapping outages of `shards` are merged.
+fn count_periods(run: &Run, shards: &[usize]) -> usize {
+    let mut outages: Vec<Outage> = outages(run, shards).collect();
+    outages.sort_by_key(|outage| outage.from);
+
+    let mut periods = 0;
+    let mut period_end = None;
+    for outage in outages {
+        if period_end.is_none_or(|end| outage.from > end) {
+            periods += 1;
+        }
+        period_end = period_end.max(Some(outage.to));
+    }
+    periods
+}
+
+/// Returns those of `shards` that are unavailable at `time`.
+fn down_at(run: &Run, shards: &[usize], time: Span) -> Vec<usize> {
+    let down = shards.iter().copied().filter(|&shard| {
+        run.shards[shard].outages.iter().any(|outage| outage.from <= time && time < outage.to)
+    });
+    down.collect()
+}
+
+/// The median start and length of a shard's longest outage.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OutageTiming {
+    start: Span,
+    length: Span,
+}
+
+impl OutageTiming {
+    fn is_near(self, other: OutageTiming) -> bool {
+        self.start.0.abs_diff(other.start.0) <= OUTAGE_TOLERANCE.0
+            && self.length.0.abs_diff(other.length.0) <= OUTAGE_TOLERANCE.0
+    }
+}
+
 impl Answer {
     /// Groups the affected masters by similar outage duration and start. If this would produce more
     /// than six groups, returns a single group instead.
     #[must_use]
     pub fn outage_groups(&self) -> Vec<Vec<usize>> {
         const GROUPS_MAX: usize = 6;
-        let timed = self.hit.iter().map(|&shard| {
-            let (begins, lasts) = (self.trial.begins_after(&[shard]), self.trial.outage(&[shard]));
-            (begins.median(), lasts.median(), shard)
-        });
-        let mut timed: Vec<(Span, Span, usize)> = timed.collect();
-        timed.sort_unstable();
-        let is_near = |a: Span, b: Span| a.0.abs_diff(b.0) <= OUTAGE_TOLERANCE.0;
-        let mut groups: Vec<(Span, Span, Vec<usize>)> = Vec::new();
-        for (begins, lasts, shard) in timed {
-            match groups.iter_mut().find(|it| is_near(it.0, begins) && is_near(it.1, lasts)) {
-                Some(group) => group.2.push(shard),
-                None => groups.push((begins, lasts, vec![shard])),
+
+        let mut timings = Vec::new();
+        for &shard in &self.hit {
+            let start = self.trial.begins_after(&[shard]).median();
+            let length = self.trial.outage(&[shard]).median();
+            timings.push((OutageTiming { start, length }, shard));
+        }
+        timings.sort_unstable();
+
+        // A group has the timing of its first shard.
+        let mut groups: Vec<(OutageTiming, Vec<usize>)> = Vec::new();
+        for (timing, shard) in timings {
+            match groups.iter_mut().find(|(first, _)| first.is_near(timing)) {
+                Some((_, shards)) => shards.push(shard),
+                None => groups.push((timing, vec![shard])),
             }
         }
-        match groups.len() > GROUPS_MAX {
-            true => vec![self.hit.clone()],
-            false => groups.into_iter().map(|group| group.2).collect(),
+
+        if groups.len() > GROUPS_MAX {
+            return vec![self.hit.clone()];
         }
+        groups.into_iter().map(|(_, shards)| shards).collect()
     }
 
     /// Returns the median number of separate periods in which any of `shards` is unavailable.
     #[must_use]
     pub fn separate_outages(&self, shards: &[usize]) -> usize {
-        let count = |run: &Run| {
-            let mut outages: Vec<Outage> = outages(run, shards).collect();
-            outages.sort_by_key(|outage| outage.from);
-            let (mut periods, mut end) = (0, None);
-            for outage in outages {
-                periods += usize::from(end.is_none_or(|end| outage.from > end));
-                end = end.max(Some(outage.to));
-            }
-            periods
-        };
-        self.trial.results().iter().map(count).collect::<SortedSample<usize>>().median()
+        let counts = self.trial.results().iter().map(|run| count_periods(run, shards));
+        SortedSample::from_iter(counts).median()
     }
 
     /// Returns the largest subset of `shards` that is unavailable at the same time in any run.
     #[must_use]
     pub fn simultaneously_down(&self, shards: &[usize]) -> Vec<usize> {
-        let sizes: Vec<u32> = self.plan.masters.iter().map(|it| it.slots.len().into()).collect();
-        let down_at = |run: &Run, time: Span| -> Vec<usize> {
-            let covers = |outage: &Outage| outage.from <= time && time < outage.to;
-            shards.iter().copied().filter(|&it| run.shards[it].outages.iter().any(covers)).collect()
-        };
+        let sizes: Vec<u32> =
+            self.plan.masters.iter().map(|master| master.slots.len().into()).collect();
+
+        // The set of unavailable shards only grows when an outage begins.
         let runs = self.trial.results().iter();
-        let sets = runs.flat_map(|run| outages(run, shards).map(|it| down_at(run, it.from)));
+        let sets = runs
+            .flat_map(|run| outages(run, shards).map(|outage| down_at(run, shards, outage.from)));
         let largest = sets.max_by_key(|set| set.iter().map(|&shard| sizes[shard]).sum::<u32>());
         largest.unwrap_or_else(|| shards.to_vec())
     }
@@ -70,14 +103,15 @@ impl Answer {
     /// Returns the median time from the fault to the first outage among `shards`, and the shards
     /// whose outages begin then.
     pub(crate) fn first_outage(&self, shards: &[usize]) -> Option<(Span, Vec<usize>)> {
-        let begins = |shard: usize| {
-            let first = self.trial.outcomes(shard).filter_map(|outcome| outcome.outages.first());
-            first.map(|outage| outage.from).collect::<SortedSample<Span>>().median()
-        };
-        let earliest = shards.iter().copied().map(begins).min()?;
-        let first =
-            shards.iter().copied().filter(|&shard| begins(shard) <= earliest + OUTAGE_TOLERANCE);
-        Some((earliest, first.collect()))
+        let earliest = shards.iter().map(|&shard| self.first_outage_start(shard)).min()?;
+        let mut first = shards.to_vec();
+        first.retain(|&shard| self.first_outage_start(shard) <= earliest + OUTAGE_TOLERANCE);
+        Some((earliest, first))
+    }
+
+    fn first_outage_start(&self, shard: usize) -> Span {
+        let first = self.trial.outcomes(shard).filter_map(|outcome| outcome.outages.first());
+        SortedSample::from_iter(first.map(|outage| outage.from)).median()
     }
 
     /// Returns the shards that have an outage in the median run, but always recover.

@@ -73,7 +73,7 @@ pub fn steps(plan: &Plan) -> impl Iterator<Item = &PodStep> {
 
 /// Moves the pod steps to the background, so that they coincide with the other faults.
 pub(super) fn start_in_background(script: &mut ScriptBuilder) {
-    for planned in script.plan.steps.iter_mut().filter(|it| matches!(it.step, Step::Pods(_))) {
+    for planned in script.plan.steps.iter_mut().filter(|step| matches!(step.step, Step::Pods(_))) {
         planned.after.get_or_insert(Span::millis(1));
     }
 }
@@ -89,50 +89,76 @@ pub(super) fn wait(script: &mut ScriptBuilder) {
 #[must_use]
 pub fn stalled_runs(trial: &Trial) -> usize {
     let runs = trial.results().iter();
-    runs.filter(|run| run.pods.iter().any(|it| matches!(it.change, PodChange::Stalled { .. })))
+    runs.filter(|run| run.pods.iter().any(|pod| matches!(pod.change, PodChange::Stalled { .. })))
         .count()
 }
 
 /// Returns the longest outage, or `None` if any run ends with lasting damage.
 fn outage_if_safe(plan: &Plan, trial: &Trial) -> Option<Span> {
+    if trial.failure().is_some() || !trial.always_recovered() || stalled_runs(trial) > 0 {
+        return None;
+    }
+
+    let loses_data = trial
+        .results()
+        .iter()
+        .any(|run| run.lost_writes > 0 || run.shards.iter().any(|shard| shard.keys.missing() > 0));
+    // A pod without its volume never rejoins, so its shard is left with one node fewer.
+    let loses_node = steps(plan).any(|step| !step.options.keeps_volume);
+    if loses_data || loses_node {
+        return None;
+    }
+
     let shards: Vec<usize> =
         (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty()).collect();
-    let is_intact = trial.results().iter().all(|run| {
-        run.lost_writes == 0 && run.shards.iter().all(|shard| shard.keys.missing() == 0)
-    });
-    // A pod without its volume never rejoins, so its shard is left with one node fewer.
-    let is_intact = is_intact && steps(plan).all(|step| step.options.keeps_volume);
-    (is_intact && trial.failure().is_none() && trial.always_recovered() && stalled_runs(trial) == 0)
-        .then(|| trial.outage(&shards).worst())
+    Some(trial.outage(&shards).worst())
+}
+
+/// Simulates the fault with `settings` applied to every pod step. See [`outage_if_safe`].
+fn outage_with(bench: &TrialRunner<'_>, answer: &Answer, settings: &[PodSetting]) -> Option<Span> {
+    let mut plan = answer.plan.clone();
+    for planned in &mut plan.steps {
+        let Step::Pods(step) = &mut planned.step else { continue };
+        for setting in settings {
+            step.options = setting.applied_to(step, step.options);
+        }
+    }
+
+    let trial = bench.run(&plan, RUNS.min(answer.trial.runs() as u32));
+    outage_if_safe(&plan, &trial)
 }
 
 /// Simulates the fault with all settings, and then drops those that make no difference.
 pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvice> {
-    let changes = |setting: &PodSetting| {
+    // Leave out the settings that the pods already have.
+    let mut settings = PodSetting::ALL.to_vec();
+    settings.retain(|setting| {
         steps(&answer.plan).any(|step| setting.applied_to(step, step.options) != step.options)
-    };
-    let mut settings: Vec<PodSetting> = PodSetting::ALL.into_iter().filter(changes).collect();
-    let before = outage_if_safe(&answer.plan, &answer.trial);
-    let attempt = |settings: &[PodSetting]| {
-        let mut plan = answer.plan.clone();
-        for planned in &mut plan.steps {
-            if let Step::Pods(step) = &mut planned.step {
-                step.options = settings.iter().fold(step.options, |it, by| by.applied_to(step, it));
-            }
-        }
-        outage_if_safe(&plan, &bench.run(&plan, RUNS.min(answer.trial.runs() as u32)))
-    };
-    if settings.is_empty() || before.is_some_and(|outage| outage <= TOLERANCE) {
+    });
+
+    let baseline = outage_if_safe(&answer.plan, &answer.trial);
+    let is_harmless = baseline.is_some_and(|outage| outage <= TOLERANCE);
+    if settings.is_empty() || is_harmless {
         return None;
     }
-    let best = attempt(&settings).filter(|best| before.is_none_or(|it| best.times(2) < it))?;
-    let mut outage = best;
-    for setting in settings.clone() {
-        let fewer: Vec<PodSetting> = settings.iter().copied().filter(|it| *it != setting).collect();
-        let result = if fewer.is_empty() { None } else { attempt(&fewer) };
-        if let Some(longest) = result.filter(|&it| it <= best + TOLERANCE) {
-            (settings, outage) = (fewer, longest);
+
+    // Unless they prevent lasting damage, the settings have to more than halve the outage.
+    let best = outage_with(bench, answer, &settings)?;
+    if baseline.is_some_and(|outage| best.times(2) >= outage) {
+        return None;
+    }
+
+    let mut advice = PodAdvice { settings: settings.clone(), outage: best };
+    for setting in settings {
+        let mut fewer = advice.settings.clone();
+        fewer.retain(|&other| other != setting);
+        if fewer.is_empty() {
+            continue;
+        }
+        let Some(outage) = outage_with(bench, answer, &fewer) else { continue };
+        if outage <= best + TOLERANCE {
+            advice = PodAdvice { settings: fewer, outage };
         }
     }
-    Some(PodAdvice { settings, outage })
+    Some(advice)
 }

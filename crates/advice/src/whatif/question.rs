@@ -72,8 +72,11 @@ impl WhatifQuestion<'_> {
     }
 
     fn load(&self, set: &[String], files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
-        let (head, set) = (self.head(), [&self.set, set].concat());
-        let set: Vec<String> = set.into_iter().filter(|it| !credentials::is_set_by(it)).collect();
+        // The simulated servers run without passwords.
+        let mut set = [&self.set, set].concat();
+        set.retain(|setting| !credentials::is_set_by(setting));
+
+        let head = self.head();
         let mut plan =
             sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)?;
         plan.roster.chart = self.cluster.deployment.chart;
@@ -94,20 +97,22 @@ impl WhatifQuestion<'_> {
         generated: &[TimedStep],
     ) -> Result<Plan, Box<Rejected>> {
         let mut script = ScriptBuilder::new(self.load(&mitigation.set, &self.files)?);
-        let take = |script: &mut ScriptBuilder, actions: &[Action]| {
-            let steps: Vec<_> = actions.iter().flat_map(|it| it.steps(&script.plan)).collect();
-            steps.into_iter().for_each(|step| script.push(step));
-        };
         trial::begin(&mut script);
-        take(&mut script, &mitigation.before);
+        push_actions(&mut script, &mitigation.before);
+
         trial::mark_fault(&mut script);
-        take(&mut script, &mitigation.first);
-        generated.iter().for_each(|step| script.push(step.clone()));
+        push_actions(&mut script, &mitigation.first);
+        for step in generated {
+            script.push(step.clone());
+        }
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
         let faults = self.faults.iter().map(|text| ExtraStep { place: FAULT, text });
         script.parse(&faults.collect::<Vec<_>>());
         super::pods::start_in_background(&mut script);
-        let (times, extent) = (WaitTimes::of(&script.plan), Extent::of(&script.plan));
+
+        // Heal an open-ended partition, and give the cluster time to recover before any remedy.
+        let times = WaitTimes::of(&script.plan);
+        let extent = Extent::of(&script.plan);
         if stays_cut(&script.plan) {
             script.push(Step::wait(ceil_secs(extent.last_start + times.cut)));
             script.push(Fault::Heal);
@@ -116,29 +121,48 @@ impl WhatifQuestion<'_> {
         if !mitigation.after.is_empty() {
             script.push(Step::wait(ceil_secs(extent.last_end + times.stuck)));
         }
+
         // Wait for temporary faults to end before evaluating the outcome.
         let horizon = ceil_secs(extent.last_end + times.horizon);
-        let finish = |script| remedy::script(script, &mitigation.after, horizon);
-        let mut plan = finish(script.clone()).or_else(|rejected| {
-            script.plan.strict = false;
-            let plan = finish(script).ok().and_then(without_down_nodes);
-            plan.ok_or_else(|| hints::add_hints(self, rejected))
-        })?;
+        let mut plan = self.finish_script(script, &mitigation.after, horizon)?;
         together::make_simultaneous(&mut plan);
         Ok(plan)
     }
 
+    /// Appends the actions of a remedy, and validates the script.
+    fn finish_script(
+        &self,
+        mut script: ScriptBuilder,
+        actions: &[Action],
+        horizon: Span,
+    ) -> Result<Plan, Box<Rejected>> {
+        let rejected = match remedy::script(script.clone(), actions, horizon) {
+            Ok(plan) => return Ok(plan),
+            Err(rejected) => rejected,
+        };
+
+        // Some targets may just be down already. If not, the first error stands.
+        script.plan.strict = false;
+        let plan = remedy::script(script, actions, horizon).ok().and_then(without_down_nodes);
+        plan.ok_or_else(|| hints::add_hints(self, rejected))
+    }
+
     /// Returns the scenario's TOML with an empty script.
     fn head(&self) -> String {
-        let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
-        let conf = self.redis_conf.as_deref();
-        let conf = conf.map_or(String::new(), |name| format!("redis-conf = {}\n", quoted(name)));
+        let conf = match &self.redis_conf {
+            Some(name) => format!("redis-conf = {}\n", quoted(name)),
+            None => String::new(),
+        };
+
         let mut zones = String::new();
+        if !self.zones.is_empty() {
+            zones.push_str("[cluster.zone-hosts]\n");
+        }
         for (zone, hosts) in &self.zones {
             let hosts: Vec<String> = hosts.iter().map(|host| quoted(host)).collect();
             zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
         }
-        let zones = if zones.is_empty() { zones } else { format!("[cluster.zone-hosts]\n{zones}") };
+
         // The clients only serve to count lost writes, so they do not retry.
         let clients = CLIENTS.min(self.rate);
         let rate = (self.rate + clients / 2) / clients;
@@ -159,10 +183,24 @@ impl WhatifQuestion<'_> {
 
     /// Returns the display names of the hosts, in the same order as `hosts`.
     pub(super) fn host_names(&self) -> Vec<String> {
-        let nodes = || self.cluster.nodes.iter();
-        let name = |ip: IpAddr| nodes().find(|node| node.address.ip() == ip).map(ListedNode::host);
-        self.hosts().into_iter().filter_map(name).collect()
+        self.hosts()
+            .into_iter()
+            .filter_map(|ip| self.cluster.nodes.iter().find(|node| node.address.ip() == ip))
+            .map(ListedNode::host)
+            .collect()
     }
+}
+
+fn push_actions(script: &mut ScriptBuilder, actions: &[Action]) {
+    let steps: Vec<_> = actions.iter().flat_map(|action| action.steps(&script.plan)).collect();
+    for step in steps {
+        script.push(step);
+    }
+}
+
+/// Formats `text` as a TOML string.
+fn quoted(text: &str) -> String {
+    toml::Value::String(text.to_owned()).to_string()
 }
 
 /// Removes nodes that are already down from each fault's targets, since a fault may target a whole

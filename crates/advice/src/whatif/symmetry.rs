@@ -44,7 +44,7 @@ fn groups(step: &Step) -> Option<Vec<Vec<NodeNo>>> {
         Step::Disturb(faults) => match faults.as_slice() {
             [Fault::Partition(sides)] => Some(sides.clone()),
             [Fault::Heal] => Some(Vec::new()),
-            all if all.iter().all(|it| matches!(it, Fault::LoseDisk(_) | Fault::LoseConfig(_))) => {
+            all if all.iter().all(loses_files) => {
                 Some(vec![all.iter().flat_map(Fault::nodes).collect()])
             }
             _ => None,
@@ -57,69 +57,126 @@ fn groups(step: &Step) -> Option<Vec<Vec<NodeNo>>> {
     }
 }
 
+fn loses_files(fault: &Fault) -> bool {
+    matches!(fault, Fault::LoseDisk(_) | Fault::LoseConfig(_))
+}
+
+/// Returns the part of each node in the faults, by node number, or `None` if the faults may depend
+/// on more than that.
+fn node_parts(plan: &Plan) -> Option<Vec<NodePart>> {
+    let mut all_groups = Vec::new();
+    for planned in faults::steps(plan) {
+        if planned.has_names {
+            return None;
+        }
+        all_groups.extend(groups(&planned.step)?);
+    }
+
+    let absent = plan.absent();
+    let parts = (0..).map(NodeNo).zip(&plan.nodes).map(|(node, planned)| NodePart {
+        groups: all_groups.iter().map(|group| group.contains(&node)).collect(),
+        is_absent: absent.contains(&node),
+        never_takes_over: planned.config.replica_no_failover,
+    });
+    Some(parts.collect())
+}
+
+impl CanonicalShard {
+    fn is_equivalent(&self, other: &CanonicalShard) -> bool {
+        let tolerance = 1 + self.slots / 100;
+        let is_only_one_empty = (self.slots == 0) != (other.slots == 0);
+        self.parts == other.parts
+            && !is_only_one_empty
+            && self.slots.abs_diff(other.slots) <= tolerance
+    }
+}
+
+/// The new number of each shard and of each node, indexed by the old one.
+struct Renumbering {
+    shards: Vec<usize>,
+    nodes: Vec<NodeNo>,
+}
+
+impl Renumbering {
+    fn node(&self, node: NodeNo) -> NodeNo {
+        self.nodes[node.index()]
+    }
+
+    fn sorted_nodes(&self, nodes: &[NodeNo]) -> Vec<NodeNo> {
+        let mut nodes: Vec<NodeNo> = nodes.iter().map(|&node| self.node(node)).collect();
+        nodes.sort_unstable();
+        nodes
+    }
+
+    /// Renumbers the shards and nodes of a run, so that it becomes a run of `plan`.
+    fn apply(&self, run: &Run, plan: &Plan) -> Run {
+        let mut renumbered = run.clone();
+        renumbered.down = self.sorted_nodes(&run.down);
+        for (_, absent) in &mut renumbered.absences {
+            *absent = self.sorted_nodes(absent);
+        }
+
+        for (outcome, &index) in run.shards.iter().zip(&self.shards) {
+            let shard = &mut renumbered.shards[index];
+            shard.clone_from(outcome);
+            shard.promoted = shard.promoted.map(|node| self.node(node));
+            for (_, successor) in &mut shard.successors {
+                *successor = self.node(*successor);
+            }
+        }
+
+        // A node has the ID and the address of its new number, unless the fault changed them.
+        for (state, &node) in run.nodes.iter().zip(&self.nodes) {
+            let planned = &plan.nodes[node.index()];
+            let id = if state.is_stranger { state.id } else { planned.id };
+            let has_moved = plan.roster.at(state.address).is_none();
+            let address = if has_moved { state.address } else { planned.address };
+            renumbered.nodes[node.index()] = NodeState { address, id, ..*state };
+        }
+        renumbered
+    }
+}
+
 impl CanonicalForm {
     /// Returns `None` if the faults are of a kind whose equivalence cannot be established.
     pub(super) fn of(plan: &Plan) -> Option<CanonicalForm> {
-        let groups = faults::steps(plan).map(|it| groups(&it.step).filter(|_| !it.has_names));
-        let groups = groups.collect::<Option<Vec<_>>>()?.concat();
-        let absent = plan.absent();
-        let part = |node: NodeNo| NodePart {
-            groups: groups.iter().map(|group| group.contains(&node)).collect(),
-            is_absent: absent.contains(&node),
-            never_takes_over: plan.nodes[node.index()].config.replica_no_failover,
-        };
-        let shards = plan.masters.iter().enumerate().map(|(index, master)| {
+        let node_parts = node_parts(plan)?;
+
+        let mut shards = Vec::new();
+        for (index, master) in plan.masters.iter().enumerate() {
             let mut nodes = master.replicas.clone();
-            nodes.sort_by_cached_key(|&node| part(node));
+            nodes.sort_by_key(|node| &node_parts[node.index()]);
             nodes.insert(0, master.node);
-            let parts = nodes.iter().map(|&node| part(node)).collect();
-            CanonicalShard { index, slots: master.slots.len(), parts, nodes }
-        });
-        let mut shards: Vec<CanonicalShard> = shards.collect();
+            let parts = nodes.iter().map(|node| node_parts[node.index()].clone()).collect();
+            shards.push(CanonicalShard { index, slots: master.slots.len(), parts, nodes });
+        }
         shards.sort_by(|a, b| (&a.parts, a.slots).cmp(&(&b.parts, b.slots)));
+
+        // A node outside of all shards could not be renumbered.
         let members: usize = shards.iter().map(|shard| shard.nodes.len()).sum();
-        (members == plan.nodes.len()).then_some(CanonicalForm(shards))
+        if members != plan.nodes.len() {
+            return None;
+        }
+        Some(CanonicalForm(shards))
     }
 
     pub(super) fn is_equivalent(&self, other: &CanonicalForm) -> bool {
-        let is_same_size = |a: u16, b: u16| (a == 0) == (b == 0) && a.abs_diff(b) <= 1 + a / 100;
-        let mut pairs = self.0.iter().zip(&other.0);
         self.0.len() == other.0.len()
-            && pairs.all(|(a, b)| a.parts == b.parts && is_same_size(a.slots, b.slots))
+            && self.0.iter().zip(&other.0).all(|(a, b)| a.is_equivalent(b))
     }
 
     /// Converts the results of this form's faults into those of `other`'s equivalent faults, whose
     /// scenario is `plan`.
     pub(super) fn translate(&self, trial: &Trial, other: &CanonicalForm, plan: &Plan) -> Trial {
-        let pairs = || self.0.iter().zip(&other.0);
-        let mut images = vec![NodeNo(0); plan.nodes.len()];
-        for (from, to) in pairs().flat_map(|(a, b)| a.nodes.iter().zip(&b.nodes)) {
-            images[from.index()] = *to;
+        let mut renumbering =
+            Renumbering { shards: vec![0; self.0.len()], nodes: vec![NodeNo(0); plan.nodes.len()] };
+        for (from, to) in self.0.iter().zip(&other.0) {
+            renumbering.shards[from.index] = to.index;
+            for (old, &new) in from.nodes.iter().zip(&to.nodes) {
+                renumbering.nodes[old.index()] = new;
+            }
         }
-        let image = |node: NodeNo| images[node.index()];
-        let set_image = |nodes: &[NodeNo]| {
-            let mut nodes: Vec<NodeNo> = nodes.iter().copied().map(image).collect();
-            nodes.sort_unstable();
-            nodes
-        };
-        let translate = |run: &Run| {
-            let mut new = Run { down: set_image(&run.down), ..run.clone() };
-            new.absences.iter_mut().for_each(|(_, nodes)| *nodes = set_image(nodes));
-            for (from, to) in pairs() {
-                let shard = &mut new.shards[to.index];
-                shard.clone_from(&run.shards[from.index]);
-                shard.promoted = shard.promoted.map(image);
-                shard.successors.iter_mut().for_each(|(_, node)| *node = image(*node));
-            }
-            for (state, &node) in run.nodes.iter().zip(&images) {
-                let planned = &plan.nodes[node.index()];
-                let id = if state.is_stranger { state.id } else { planned.id };
-                let has_moved = plan.roster.at(state.address).is_none();
-                let address = if has_moved { state.address } else { planned.address };
-                new.nodes[node.index()] = NodeState { address, id, ..*state };
-            }
-            new
-        };
-        Trial { results: trial.results().iter().map(translate).collect() }
+
+        Trial { results: trial.results().iter().map(|run| renumbering.apply(run, plan)).collect() }
     }
 }

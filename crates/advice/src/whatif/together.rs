@@ -16,38 +16,47 @@ const MOVE_TAKES: Span = Span::secs(1);
 /// Turns the user's blocking faults into timers that fire at once. A fault stays as it is if a later
 /// one depends on its completion, as `lose disk 7000` depends on `stop 7000`.
 pub(super) fn make_simultaneous(plan: &mut Plan) {
-    let is_fault = |step: &PlannedStep| plan.source.piece(step.span.start).name == FAULT;
-    let faults: Vec<usize> =
-        (0..plan.steps.len()).filter(|&at| is_fault(&plan.steps[at])).collect();
-    let moves = faults.iter().map(|&at| &plan.steps[at]);
-    let moves = moves.filter(|step| matches!(step.step, Step::RestartAt(..)));
-    let move_times: Vec<Option<Span>> = moves.map(|step| step.after).collect();
-    // The nodes that later undelayed faults act on, or `None` if they may depend on any node.
-    let mut needed = Some(Vec::new());
-    for &at in faults.iter().rev() {
-        let step = &mut plan.steps[at];
-        let is_shared = move_times.iter().filter(|&&after| after == step.after).count() > 1;
-        if matches!(step.step, Step::RestartAt(..)) && is_shared {
-            step.lasts.get_or_insert(MOVE_TAKES);
-        }
+    let mut faults: Vec<&mut PlannedStep> = plan
+        .steps
+        .iter_mut()
+        .filter(|step| plan.source.piece(step.span.start).name == FAULT)
+        .collect();
+    overlap_moves(&mut faults);
+
+    // Walk backwards, collecting the nodes that later undelayed faults act on.
+    let mut needed_later = Vec::new();
+    for step in faults.into_iter().rev() {
         if step.after.is_some() {
             continue;
         }
-        let Some((needed, nodes)) = needed.as_mut().zip(targets(step)) else {
-            needed = None;
-            continue;
-        };
-        if blocks(&step.step) && !nodes.iter().any(|node| needed.contains(node)) {
+        // A step with unknown targets may depend on any earlier fault.
+        let Some(nodes) = targets(step) else { break };
+        if blocks(&step.step) && !nodes.iter().any(|node| needed_later.contains(node)) {
             step.after = Some(Span::ZERO);
         }
-        needed.extend(nodes);
+        needed_later.extend(nodes);
+    }
+}
+
+/// Gives a downtime to the nodes that move at the same time, unless they already have one.
+fn overlap_moves(faults: &mut [&mut PlannedStep]) {
+    let moves: Vec<_> =
+        faults.iter_mut().filter(|step| matches!(step.step, Step::RestartAt(..))).collect();
+    let delays: Vec<Option<Span>> = moves.iter().map(|step| step.after).collect();
+    for step in moves {
+        let simultaneous = delays.iter().filter(|&&delay| delay == step.after).count();
+        if simultaneous > 1 {
+            step.lasts.get_or_insert(MOVE_TAKES);
+        }
     }
 }
 
 /// Returns the nodes that a fault acts on, or `None` for other kinds of steps.
 fn targets(step: &PlannedStep) -> Option<Vec<NodeNo>> {
+    if step.has_names || step.at.is_some() {
+        return None;
+    }
     match &step.step {
-        _ if step.has_names || step.at.is_some() => None,
         Step::Process(_, nodes) => Some(nodes.clone()),
         Step::RestartAt(node, _) => Some(vec![*node]),
         Step::Disturb(faults) => Some(faults.iter().flat_map(|fault| fault.nodes()).collect()),

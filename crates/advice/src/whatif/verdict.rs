@@ -49,12 +49,19 @@ impl FaultOutcome {
     /// Classifies the results of a trial.
     #[must_use]
     pub fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
-        match trial.recovered() {
-            _ if !trial.started_healthy() => FaultOutcome::DownAlready,
-            0 => FaultOutcome::Stuck(Reason::of_trial(plan, trial)),
-            all if all == trial.runs() && !trial.was_noticed() => FaultOutcome::Unnoticed,
-            all if all == trial.runs() => FaultOutcome::Recovers,
-            some => FaultOutcome::Sometimes(some),
+        if !trial.started_healthy() {
+            return FaultOutcome::DownAlready;
+        }
+
+        let recovered = trial.recovered();
+        if recovered == 0 {
+            FaultOutcome::Stuck(Reason::of_trial(plan, trial))
+        } else if recovered < trial.runs() {
+            FaultOutcome::Sometimes(recovered)
+        } else if trial.was_noticed() {
+            FaultOutcome::Recovers
+        } else {
+            FaultOutcome::Unnoticed
         }
     }
 }
@@ -68,42 +75,62 @@ impl Reason {
 
     fn of_run(plan: &Plan, run: &Run) -> Reason {
         let plan = &roles_at(plan, run, None);
-        let unserved = plan.masters.iter().zip(&run.shards).filter(|(_, shard)| !shard.served);
-        let unserved: Vec<NodeNo> = unserved.map(|(master, _)| master.node).collect();
-        let select = |test: &dyn Fn(NodeNo) -> bool| {
-            let nodes: Vec<NodeNo> = unserved.iter().copied().filter(|&node| test(node)).collect();
-            (!nodes.is_empty()).then_some(nodes)
-        };
-        let is_down = |node: NodeNo| run.down.contains(&node);
-        let state = |node: NodeNo| run.nodes[node.index()];
-        let has_moved = |&node: &NodeNo| state(node).address != plan.roster.address(node);
-        let moved = plan.roster.members().filter(has_moved).filter(|&node| !is_down(node));
-        let moved: Vec<NodeNo> = moved.collect();
-        match Reason::of(plan, &run.down) {
-            Reason::Unclear => select(&|node| state(node).is_stranger)
-                .map(Reason::Strangers)
-                .or_else(|| (moved.len() > 1).then_some(Reason::Moved(moved)))
-                .or_else(|| select(&is_down).map(Reason::NotPromoted))
-                .or_else(|| select(&|node| state(node).lacks_replicas).map(Reason::TooFewReplicas))
-                .unwrap_or(Reason::Unclear),
-            reason => reason,
+        let obstacle = Reason::of(plan, &run.down);
+        if obstacle != Reason::Unclear {
+            return obstacle;
         }
+
+        let strangers = unserved_masters(plan, run, |node| run.nodes[node.index()].is_stranger);
+        if !strangers.is_empty() {
+            return Reason::Strangers(strangers);
+        }
+
+        let running = plan.roster.members().filter(|node| !run.down.contains(node));
+        let moved: Vec<NodeNo> = running
+            .filter(|&node| run.nodes[node.index()].address != plan.roster.address(node))
+            .collect();
+        if moved.len() > 1 {
+            return Reason::Moved(moved);
+        }
+
+        let down = unserved_masters(plan, run, |node| run.down.contains(&node));
+        if !down.is_empty() {
+            return Reason::NotPromoted(down);
+        }
+
+        let refusing = unserved_masters(plan, run, |node| run.nodes[node.index()].lacks_replicas);
+        if !refusing.is_empty() {
+            return Reason::TooFewReplicas(refusing);
+        }
+        Reason::Unclear
     }
 
     /// Determines what prevents a failover while the nodes in `down` are down.
     #[must_use]
     pub fn of(plan: &Plan, down: &[NodeNo]) -> Reason {
-        let masters = || plan.masters.iter().filter(|master| !master.slots.is_empty());
-        let left = masters().filter(|it| !down.contains(&it.node)).count();
-        let (of, without_heir) = (masters().count(), without_eligible_replica(plan, down));
-        if left < majority(of) {
-            Reason::NoMajority { left, of }
-        } else if without_heir.is_empty() {
-            Reason::Unclear
-        } else {
-            Reason::NoHeir(without_heir)
+        let voters = plan.masters.iter().filter(|master| !master.slots.is_empty());
+        let total = voters.clone().count();
+        let running = voters.filter(|master| !down.contains(&master.node)).count();
+        if running < majority(total) {
+            return Reason::NoMajority { left: running, of: total };
         }
+
+        let without_replica = without_eligible_replica(plan, down);
+        if !without_replica.is_empty() {
+            return Reason::NoHeir(without_replica);
+        }
+        Reason::Unclear
     }
+}
+
+/// Returns the masters that match `predicate` and whose slots are unavailable at the end of `run`.
+fn unserved_masters(plan: &Plan, run: &Run, predicate: impl Fn(NodeNo) -> bool) -> Vec<NodeNo> {
+    plan.masters
+        .iter()
+        .zip(&run.shards)
+        .filter(|(master, shard)| !shard.served && predicate(master.node))
+        .map(|(master, _)| master.node)
+        .collect()
 }
 
 /// Returns `plan` with the masters and replicas that a run has at `time` after the fault, or at its
@@ -112,10 +139,11 @@ impl Reason {
 pub fn roles_at(plan: &Plan, run: &Run, time: Option<Span>) -> Plan {
     let mut plan = plan.clone();
     for (master, shard) in plan.masters.iter_mut().zip(&run.shards) {
-        let latest = shard.successors.iter().rfind(|it| time.is_none_or(|time| it.0 <= time));
-        let successor = master.replicas.iter_mut().find(|it| Some(**it) == latest.map(|it| it.1));
-        if let Some(successor) = successor {
-            std::mem::swap(successor, &mut master.node);
+        let latest =
+            shard.successors.iter().rfind(|(since, _)| time.is_none_or(|time| *since <= time));
+        let Some(&(_, successor)) = latest else { continue };
+        if let Some(replica) = master.replicas.iter_mut().find(|replica| **replica == successor) {
+            std::mem::swap(replica, &mut master.node);
         }
     }
     plan
@@ -124,11 +152,17 @@ pub fn roles_at(plan: &Plan, run: &Run, time: Option<Span>) -> Plan {
 /// Returns the slot-owning masters that are down and have no replica eligible for failover.
 #[must_use]
 pub fn without_eligible_replica(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
-    let may_take_over = |replica: &NodeNo| {
-        !down.contains(replica) && !plan.nodes[replica.index()].config.replica_no_failover
-    };
-    let masters = plan.masters.iter().filter(|master| !master.slots.is_empty());
-    let lost =
-        masters.filter(|it| down.contains(&it.node) && !it.replicas.iter().any(may_take_over));
-    lost.map(|master| master.node).collect()
+    let mut masters = Vec::new();
+    for master in &plan.masters {
+        if master.slots.is_empty() || !down.contains(&master.node) {
+            continue;
+        }
+        let has_eligible_replica = master.replicas.iter().any(|replica| {
+            !down.contains(replica) && !plan.nodes[replica.index()].config.replica_no_failover
+        });
+        if !has_eligible_replica {
+            masters.push(master.node);
+        }
+    }
+    masters
 }

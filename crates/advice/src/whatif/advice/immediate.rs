@@ -12,52 +12,76 @@ pub(super) const AOF: &str = "config.appendonly=yes";
 
 impl Advisor<'_> {
     /// Tries CLUSTER FAILOVER TAKEOVER on just enough replicas to restore the quorum.
-    pub(super) fn take_over(&self, left: usize, of: usize) -> Vec<Advice> {
-        let missing = majority(of) - left;
-        let dead =
-            self.after.masters.iter().filter(|it| !it.slots.is_empty() && self.is_down(it.node));
-        let replicas: Vec<NodeNo> =
-            dead.filter_map(|master| self.promotion_candidate(master)).take(missing).collect();
+    pub(super) fn take_over(&self, running_masters: usize, all_masters: usize) -> Vec<Advice> {
+        let missing = majority(all_masters) - running_masters;
+        let replicas: Vec<NodeNo> = self
+            .after
+            .masters
+            .iter()
+            .filter(|master| !master.slots.is_empty() && self.is_down(master.node))
+            .filter_map(|master| self.promotion_candidate(master))
+            .take(missing)
+            .collect();
         if replicas.len() < missing {
             return Vec::new();
         }
-        let trial =
-            self.attempt_after(actions::promote(self.answer, &replicas, FailoverMode::Takeover));
-        let Some(trial) = trial.filter(Trial::always_recovered) else { return Vec::new() };
-        let (served_after, lost) = (trial.mitigated_after(&self.shards()), trial.lost());
-        self.with_warning(&trial, Advice::TakeOver { replicas, served_after, lost })
+
+        let Some(trial) = self.attempt_promotion(&replicas, FailoverMode::Takeover) else {
+            return Vec::new();
+        };
+        let served_after = trial.mitigated_after(&self.shards());
+        self.with_warning(&trial, Advice::TakeOver { replicas, served_after, lost: trial.lost() })
     }
 
     /// Tries CLUSTER FAILOVER FORCE for masters whose replicas all have automatic failover
     /// disabled.
     pub(super) fn force(&self, masters: &[NodeNo]) -> Vec<Advice> {
-        let dead = self.after.masters.iter().filter(|master| masters.contains(&master.node));
-        let replicas: Option<Vec<NodeNo>> =
-            dead.map(|master| self.promotion_candidate(master)).collect();
-        let Some(replicas) = replicas else { return Vec::new() };
-        let trial =
-            self.attempt_after(actions::promote(self.answer, &replicas, FailoverMode::Force));
-        let Some(trial) = trial.filter(Trial::always_recovered) else { return Vec::new() };
-        let (served_after, lost) = (trial.mitigated_after(&self.shards()), trial.lost());
-        self.with_warning(&trial, Advice::Force { replicas, served_after, lost })
+        let mut replicas = Vec::new();
+        for master in self.after.masters.iter().filter(|master| masters.contains(&master.node)) {
+            let Some(replica) = self.promotion_candidate(master) else { return Vec::new() };
+            replicas.push(replica);
+        }
+
+        let Some(trial) = self.attempt_promotion(&replicas, FailoverMode::Force) else {
+            return Vec::new();
+        };
+        let served_after = trial.mitigated_after(&self.shards());
+        self.with_warning(&trial, Advice::Force { replicas, served_after, lost: trial.lost() })
+    }
+
+    /// Simulates promoting `replicas`. Returns `None` unless every run recovers.
+    fn attempt_promotion(&self, replicas: &[NodeNo], mode: FailoverMode) -> Option<Trial> {
+        let failovers = actions::promote(self.answer, replicas, mode);
+        self.attempt_after(failovers).filter(Trial::always_recovered)
+    }
+
+    fn attempt_restart(&self) -> Option<Trial> {
+        self.attempt_after(self.start_all()?)
     }
 
     /// Returns a warning if restarting the failed masters before a failover loses data.
     pub(super) fn do_not_start(&self) -> Vec<Advice> {
-        let trial = self.start_all().and_then(|start| self.attempt_after(start));
-        let loses_data = |it: &Trial| it.lost().median() > 0 || !self.extra_losses(it).is_empty();
-        let Some(trial) = trial.filter(loses_data) else { return Vec::new() };
-        let (lost, is_fine_with_aof) = (trial.lost(), self.is_fine_with_aof());
+        let Some(trial) = self.attempt_restart() else { return Vec::new() };
+        let lost = trial.lost();
+        if lost.median() == 0 && self.extra_losses(&trial).is_empty() {
+            return Vec::new();
+        }
+
+        let is_fine_with_aof = self.is_fine_with_aof();
         self.with_warning(&trial, Advice::DoNotStart { lost, is_fine_with_aof })
     }
 
     /// Tries restarting the failed nodes.
     pub(super) fn start(&self) -> Vec<Advice> {
-        let trial = self.start_all().and_then(|start| self.attempt_after(start));
-        let Some(trial) = trial.filter(Trial::always_recovered) else { return Vec::new() };
-        let (served_after, lost) = (trial.mitigated_after(&self.shards()), trial.lost());
-        let is_fine_with_aof = self.is_fine_with_aof();
-        self.with_warning(&trial, Advice::Start { served_after, lost, is_fine_with_aof })
+        let Some(trial) = self.attempt_restart().filter(Trial::always_recovered) else {
+            return Vec::new();
+        };
+        let advice = Advice::Start {
+            served_after: trial.mitigated_after(&self.shards()),
+            lost: trial.lost(),
+            is_fine_with_aof: self.is_fine_with_aof(),
+        };
+        self.with_warning(&trial, advice)
     }
 
     fn is_fine_with_aof(&self) -> bool {
@@ -83,18 +107,23 @@ impl Advisor<'_> {
 
     /// Tries restarting the failed nodes if the fault has left any master without a replica.
     pub(super) fn start_soon(&self) -> Option<Advice> {
-        let had_replicas = self.plan().masters.iter().filter(|master| !master.replicas.is_empty());
-        let unprotected = had_replicas.filter_map(|master| {
-            let all = std::iter::once(master.node).chain(master.replicas.iter().copied());
-            let mut left = all.filter(|&node| !self.is_down(node));
-            left.next().filter(|_| left.next().is_none())
-        });
-        let unprotected: Vec<NodeNo> = unprotected.collect();
+        let mut unprotected = Vec::new();
+        for master in self.plan().masters.iter().filter(|master| !master.replicas.is_empty()) {
+            let members = std::iter::once(master.node).chain(master.replicas.iter().copied());
+            let running: Vec<NodeNo> = members.filter(|&node| !self.is_down(node)).collect();
+            if let [survivor] = running[..] {
+                unprotected.push(survivor);
+            }
+        }
         if unprotected.is_empty() {
             return None;
         }
-        let trial = self.attempt_after(self.start_all()?)?;
-        let is_harmless = trial.lost().worst() <= self.answer.trial.lost().worst();
-        (self.is_safe(&trial) && is_harmless).then_some(Advice::StartSoon(unprotected))
+
+        let trial = self.attempt_restart()?;
+        let loses_more_writes = trial.lost().worst() > self.answer.trial.lost().worst();
+        if loses_more_writes || !self.is_safe(&trial) {
+            return None;
+        }
+        Some(Advice::StartSoon(unprotected))
     }
 }

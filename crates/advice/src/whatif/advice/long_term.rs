@@ -20,19 +20,24 @@ impl Advisor<'_> {
     /// Tries rebalancing slots onto the empty masters, since only masters with slots can vote.
     pub(super) fn spread_slots(&self) -> Option<Advice> {
         let mut question = self.question.clone();
-        let masters = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
+        let running = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
         let mut masters: Vec<&mut ListedNode> =
-            masters.filter(|it| it.master().is_none()).collect();
+            running.filter(|node| node.master().is_none()).collect();
         let entry_node = masters.iter().find(|node| node.slots().is_some())?.address;
-        masters.iter().find(|node| node.slots().is_none())?;
+        if masters.iter().all(|node| node.slots().is_some()) {
+            return None;
+        }
+
         // Split the slots evenly. `redis-cli --cluster rebalance` would give each master the same
         // number of slots, although in different ranges.
-        let (count, all) = (masters.len(), usize::from(SLOTS));
-        for (number, master) in masters.iter_mut().enumerate() {
-            let range = all * number / count..all * (number + 1) / count;
-            let slots = range.filter_map(|slot| Slot::new(u16::try_from(slot).ok()?));
+        let count = masters.len();
+        for (index, master) in masters.iter_mut().enumerate() {
+            let start = usize::from(SLOTS) * index / count;
+            let end = usize::from(SLOTS) * (index + 1) / count;
+            let slots = (start..end).filter_map(|slot| Slot::new(u16::try_from(slot).ok()?));
             master.role = ListedRole::Master(Box::new(slots.collect()));
         }
+
         let trial = self.attempt_on(&question, &Mitigation::default())?;
         let entry_node = self.plan().roster.at(entry_node)?;
         trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
@@ -40,19 +45,27 @@ impl Advisor<'_> {
 
     /// Tries failing over as few masters as possible in advance, so that the cluster keeps its
     /// quorum during the fault. Does not apply if only one master fails.
-    pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
+    pub(super) fn move_masters(&self, all_masters: usize) -> Option<Advice> {
         let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
-        let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
-        let too_many = majority(of).checked_sub(of - dead).filter(|_| dead > 1)?;
-        let candidates = hit.filter(|master| self.is_down(master.node)).filter_map(|master| {
-            master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
-        });
-        let replicas: Vec<NodeNo> = candidates.take(too_many).collect();
-        if replicas.len() < too_many || replicas.is_empty() {
+        let failed: Vec<_> = hit.filter(|master| self.is_down(master.node)).collect();
+        let surviving = all_masters - failed.len();
+        let quorum = majority(all_masters);
+        if failed.len() <= 1 || surviving >= quorum {
             return None;
         }
-        let command = |&node: &NodeNo| actions::switch_over(self.plan(), node);
-        let before = replicas.iter().map(command).chain([SETTLE_WAIT]).collect();
+
+        let missing = quorum - surviving;
+        let candidates = failed.iter().filter_map(|master| {
+            master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
+        });
+        let replicas: Vec<NodeNo> = candidates.take(missing).collect();
+        if replicas.len() < missing {
+            return None;
+        }
+
+        let mut before: Vec<Action> =
+            replicas.iter().map(|&replica| actions::switch_over(self.plan(), replica)).collect();
+        before.push(SETTLE_WAIT);
         let trial = self.attempt(&Mitigation { before, ..Mitigation::default() })?;
         self.is_safe(&trial).then_some(Advice::MoveMasters(replicas))
     }
@@ -63,50 +76,57 @@ impl Advisor<'_> {
         let &[master] = masters else { return None };
         let host = self.least_loaded_host()?;
         let shard = self.plan().masters.iter().find(|shard| shard.node == master)?;
+
         let mut question = self.question.clone();
         let nodes = &mut question.cluster.nodes;
-        let port = (6_379..).find(|&port| {
-            let address = SocketAddr::new(host, port);
-            nodes.iter().all(|node| node.address != address)
-        })?;
-        let place = nodes.iter().find(|node| node.address.ip() == host)?.facts.clone();
-        let advice = match shard.replicas.first() {
-            Some(&replica) => {
-                let address = self.plan().roster.address(replica);
-                let moved = nodes.iter_mut().find(|node| node.address == address)?;
-                moved.address = SocketAddr::new(host, port);
-                (moved.facts.worker, moved.facts.zone) = (place.worker, place.zone);
-                Advice::MoveReplica(replica, host)
-            }
-            None => {
-                let address = self.plan().roster.address(master);
-                let master_id = nodes.iter().find(|node| node.address == address)?.id;
-                nodes.push(replica(master_id, SocketAddr::new(host, port))?);
-                Advice::AddReplica(master, host)
-            }
+        let new_address = unused_address(nodes, host)?;
+        let host_facts = nodes.iter().find(|node| node.address.ip() == host)?.facts.clone();
+
+        let advice = if let Some(&replica) = shard.replicas.first() {
+            let old_address = self.plan().roster.address(replica);
+            let moved = nodes.iter_mut().find(|node| node.address == old_address)?;
+            moved.address = new_address;
+            moved.facts.worker = host_facts.worker;
+            moved.facts.zone = host_facts.zone;
+            Advice::MoveReplica(replica, host)
+        } else {
+            let master_address = self.plan().roster.address(master);
+            let master_id = nodes.iter().find(|node| node.address == master_address)?.id;
+            nodes.push(replica(master_id, new_address)?);
+            Advice::AddReplica(master, host)
         };
+
         let trial = self.attempt_on(&question, &Mitigation::default())?;
         self.is_safe(&trial).then_some(advice)
     }
 
     /// Returns the unaffected host with the fewest nodes.
     fn least_loaded_host(&self) -> Option<IpAddr> {
-        let machine = |ip: IpAddr| names::machine(self.plan(), ip);
-        let of_node = |node| machine(self.plan().roster.address(node).ip());
-        let machines: Vec<String> = self.plan().roster.all().map(of_node).collect();
-        let is_hit = |name: &str| self.answer.down.iter().any(|it| machines[it.index()] == name);
-        let hosts = self.question.hosts().into_iter().map(|ip| (machine(ip), ip));
-        let load = |name: &String| machines.iter().filter(|other| *other == name).count();
-        hosts.filter(|it| !is_hit(&it.0)).min_by_key(|it| load(&it.0)).map(|it| it.1)
+        let plan = self.plan();
+        let node_ips = plan.roster.all().map(|node| plan.roster.address(node).ip());
+        let node_machines: Vec<String> = node_ips.map(|ip| names::machine(plan, ip)).collect();
+
+        let mut unaffected = Vec::new();
+        for host in self.question.hosts() {
+            let machine = names::machine(plan, host);
+            let is_hit = self.answer.down.iter().any(|node| node_machines[node.index()] == machine);
+            if !is_hit {
+                let load = node_machines.iter().filter(|other| **other == machine).count();
+                unaffected.push((host, load));
+            }
+        }
+        unaffected.into_iter().min_by_key(|&(_, load)| load).map(|(host, _)| host)
     }
 
     /// Tries enabling AOF. Without it, a restarted master can only load its last RDB snapshot.
     pub(super) fn append_only(&self) -> Option<Advice> {
         let before = self.answer.trial.lost().median();
         let loses_keys = !self.answer.trial.shards_losing_keys().is_empty();
-        if (before == 0 || self.answer.cut.is_some()) && !loses_keys {
+        let loses_writes_without_partition = before > 0 && self.answer.cut.is_none();
+        if !loses_keys && !loses_writes_without_partition {
             return None;
         }
+
         let trial =
             self.attempt(&Mitigation { set: vec![AOF.to_owned()], ..Mitigation::default() })?;
         let lost = trial.lost();
@@ -127,6 +147,13 @@ impl Advisor<'_> {
         let lost = trial.lost();
         (self.is_safe(&trial) && lost.median() * 2 < before).then_some(Advice::MinReplicas { lost })
     }
+}
+
+fn unused_address(nodes: &[ListedNode], host: IpAddr) -> Option<SocketAddr> {
+    const DEFAULT_PORT: u16 = 6379;
+    (DEFAULT_PORT..)
+        .map(|port| SocketAddr::new(host, port))
+        .find(|&address| nodes.iter().all(|node| node.address != address))
 }
 
 /// Creates the listing entry for a new replica of `master`.

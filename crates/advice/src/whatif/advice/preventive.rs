@@ -13,31 +13,41 @@ impl Advisor<'_> {
         if !faults::could_be_planned(self.plan()) {
             return None;
         }
-        let stopped = &self.answer.away;
-        let masters = self.plan().masters.iter();
-        let masters = masters.filter(|it| !it.slots.is_empty() && stopped.contains(&it.node));
-        let candidates = masters.filter_map(|master| {
-            let mut replicas = master.replicas.iter().copied();
-            replicas.find(|replica| !stopped.contains(replica) && self.may_take_over(*replica))
-        });
-        let replicas: Vec<NodeNo> = candidates.collect();
+        let replicas = self.replacements_for_stopped_masters();
         if replicas.is_empty() {
             return None;
         }
-        let steps = replicas.iter().flat_map(|&replica| {
-            let promoted = Action::AwaitPromotion(self.plan().roster.address(replica));
-            [actions::switch_over(self.plan(), replica), promoted]
-        });
-        let trial =
-            self.attempt(&Mitigation { first: steps.collect(), ..Mitigation::default() })?;
-        let (outage, lost) = (trial.outage(&self.shards()), trial.lost());
+
+        let mut mitigation = Mitigation::default();
+        for &replica in &replicas {
+            mitigation.first.push(actions::switch_over(self.plan(), replica));
+            mitigation.first.push(Action::AwaitPromotion(self.plan().roster.address(replica)));
+        }
+        let trial = self.attempt(&mitigation)?;
+
+        // The failovers have to remove most of the outage, and lose no data.
+        let outage = trial.outage(&self.shards());
+        let lost = trial.lost();
         let baseline = self.answer.trial.outage(&self.shards()).median();
         let is_better = outage.worst() == Span::ZERO || outage.median().times(2) < baseline;
         let is_lossless = lost.worst() == 0 && trial.shards_losing_keys().is_empty();
-        (trial.always_recovered() && is_better && is_lossless).then_some(Advice::FailOverFirst {
-            replicas,
-            outage,
-            lost,
-        })
+        if !trial.always_recovered() || !is_better || !is_lossless {
+            return None;
+        }
+        Some(Advice::FailOverFirst { replicas, outage, lost })
+    }
+
+    /// Returns an unaffected replica for each stopped master that has one.
+    fn replacements_for_stopped_masters(&self) -> Vec<NodeNo> {
+        let stopped = &self.answer.away;
+        self.plan()
+            .masters
+            .iter()
+            .filter(|master| !master.slots.is_empty() && stopped.contains(&master.node))
+            .filter_map(|master| {
+                let mut replicas = master.replicas.iter().copied();
+                replicas.find(|replica| !stopped.contains(replica) && self.may_take_over(*replica))
+            })
+            .collect()
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::remedy::{Action, FailoverMode, Score};
-use crate::trial::Trial;
+use crate::trial::Run;
 use crate::whatif::Answer;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use sim_engine::network::NodeNo;
@@ -26,15 +26,18 @@ pub struct Repair {
 
 impl Repair {
     pub(super) fn actions(&self, answer: &Answer) -> Vec<Action> {
-        let mut addresses = self.meet.iter().map(|&node| answer.address(node));
-        let from = addresses.next();
-        let mut all: Vec<Action> =
-            addresses.filter_map(|to| Some(Action::Meet { from: from?, to })).collect();
+        let mut all = Vec::new();
+        if let Some((&first, others)) = self.meet.split_first() {
+            let from = answer.address(first);
+            all.extend(others.iter().map(|&node| Action::Meet { from, to: answer.address(node) }));
+        }
         if !all.is_empty() && !self.promote.is_empty() {
             all.push(Action::Sleep(GOSSIP_TIME));
         }
+
         let mode = if self.takes_over { FailoverMode::Takeover } else { FailoverMode::Force };
         all.extend(actions::promote(answer, &self.promote, mode));
+
         if !self.unguard.is_empty() {
             let nodes = self.unguard.iter().copied();
             all.push(actions::config_set(answer, nodes, "min-replicas-to-write", "0"));
@@ -47,47 +50,91 @@ impl Advisor<'_> {
     /// Tries every applicable repair, and returns the mildest of those that keep the most keys.
     /// Falls back to restarting the failed nodes.
     pub(super) fn repair(&self) -> Vec<Advice> {
-        let tried = self.candidates().into_iter().filter_map(|repair| {
-            let trial = self.attempt_after(repair.actions(self.answer))?;
-            trial.always_recovered().then_some((repair, trial))
+        let mut successful = Vec::new();
+        for repair in self.candidates() {
+            let Some(trial) = self.attempt_after(repair.actions(self.answer)) else { continue };
+            if trial.always_recovered() {
+                successful.push((repair, trial));
+            }
+        }
+
+        // Unlike `max_by_key`, this gives a tie to the first repair, which is the mildest.
+        let best = successful.into_iter().min_by_key(|(_, trial)| {
+            let worst_score = trial.results().iter().map(Score::of).min();
+            Reverse(worst_score)
         });
-        let score = |trial: &Trial| trial.results().iter().map(Score::of).min();
-        let Some((repair, trial)) = tried.min_by_key(|(_, trial)| Reverse(score(trial))) else {
-            return self.start();
-        };
-        let (served_after, lost) = (trial.mitigated_after(&self.shards()), trial.lost());
-        self.with_warning(&trial, Advice::Repair { repair, served_after, lost })
+        let Some((repair, trial)) = best else { return self.start() };
+
+        let served_after = trial.mitigated_after(&self.shards());
+        self.with_warning(&trial, Advice::Repair { repair, served_after, lost: trial.lost() })
     }
 
     /// Returns the repairs that apply to the state after the fault, mildest first.
     fn candidates(&self) -> Vec<Repair> {
         let Some(run) = self.answer.trial.witness() else { return Vec::new() };
-        let state = |node: NodeNo| run.nodes[node.index()];
-        let is_member = |&node: &NodeNo| !self.is_down(node) && !state(node).is_stranger;
-        let members = || self.plan().roster.members().filter(is_member);
-        let has_moved = |&node: &NodeNo| state(node).address != self.plan().roster.address(node);
-        let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = members().partition(has_moved);
-        let meet: Vec<NodeNo> = stayed.into_iter().take(1).chain(moved).collect();
-        let orphaned =
-            self.after.masters.iter().filter(|it| !it.slots.is_empty() && !is_member(&it.node));
-        let promote: Vec<NodeNo> =
-            orphaned.filter_map(|it| it.replicas.iter().copied().find(is_member)).collect();
-        let mut unguard: Vec<NodeNo> =
-            members().filter(|&node| state(node).lacks_replicas).collect();
-        let is_guarded =
-            |node: &&NodeNo| self.plan().nodes[node.index()].config.min_replicas_to_write > 0;
-        unguard.extend(promote.iter().filter(is_guarded));
+        let meet = self.nodes_to_introduce(run);
+        let promote = self.replicas_to_promote(run);
+        let unguard = self.masters_to_unguard(run, &promote);
+
+        // Each repair is tried without CLUSTER MEET, and with it if there are nodes to introduce.
+        let mut meetings = vec![Vec::new()];
+        if meet.len() > 1 {
+            meetings.push(meet);
+        }
 
         let mut candidates = Vec::new();
-        let meetings = [Vec::new()].into_iter().chain((meet.len() > 1).then_some(meet));
         for meet in meetings {
             let base = Repair { meet, unguard: unguard.clone(), ..Repair::default() };
-            candidates.extend((base != Repair::default()).then(|| base.clone()));
-            for takes_over in [false, true].into_iter().filter(|_| !promote.is_empty()) {
-                candidates.push(Repair { promote: promote.clone(), takes_over, ..base.clone() });
+            if base != Repair::default() {
+                candidates.push(base.clone());
+            }
+            if !promote.is_empty() {
+                let forced = Repair { promote: promote.clone(), ..base };
+                candidates.push(forced.clone());
+                candidates.push(Repair { takes_over: true, ..forced });
             }
         }
+
         candidates.sort_by_key(|repair| (repair.takes_over, !repair.promote.is_empty()));
         candidates
+    }
+
+    /// Returns true if a node is running under its original ID at the end of `run`.
+    fn is_member(&self, run: &Run, node: NodeNo) -> bool {
+        !self.is_down(node) && !run.nodes[node.index()].is_stranger
+    }
+
+    /// Returns one member that has kept its address, followed by all that have moved.
+    fn nodes_to_introduce(&self, run: &Run) -> Vec<NodeNo> {
+        let roster = &self.plan().roster;
+        let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = roster
+            .members()
+            .filter(|&node| self.is_member(run, node))
+            .partition(|&node| run.nodes[node.index()].address != roster.address(node));
+        stayed.into_iter().take(1).chain(moved).collect()
+    }
+
+    /// Returns a surviving replica of each master that is no longer a member.
+    fn replicas_to_promote(&self, run: &Run) -> Vec<NodeNo> {
+        self.after
+            .masters
+            .iter()
+            .filter(|master| !master.slots.is_empty() && !self.is_member(run, master.node))
+            .filter_map(|master| master.replicas.iter().find(|&&node| self.is_member(run, node)))
+            .copied()
+            .collect()
+    }
+
+    /// Returns the nodes that `min-replicas-to-write` blocks, or may block once they are promoted.
+    fn masters_to_unguard(&self, run: &Run, promoted: &[NodeNo]) -> Vec<NodeNo> {
+        let plan = self.plan();
+        let blocked = plan
+            .roster
+            .members()
+            .filter(|&node| self.is_member(run, node) && run.nodes[node.index()].lacks_replicas);
+        let guarded = promoted
+            .iter()
+            .filter(|node| plan.nodes[node.index()].config.min_replicas_to_write > 0);
+        blocked.chain(guarded.copied()).collect()
     }
 }
