@@ -63,9 +63,10 @@ fn run(seed: Seed, to_the_end: bool) -> bool {
     let mut stage = Stage::new(Setup { formed, ..Setup::cluster(seed, 3, 1, &config) });
     let faults = schedule(seed, &NetworkBaseline::of(&stage.world));
     stage.schedule(faults);
-    match to_the_end {
-        true => stage.run_until(MINUTE).map(|()| stage.is_quiescent()),
-        false => stage.run_until_quiescent(MINUTE),
+    if to_the_end {
+        stage.run_until(MINUTE).map(|()| stage.is_quiescent())
+    } else {
+        stage.run_until_quiescent(MINUTE)
     }
     .expect("no budget is set")
 }

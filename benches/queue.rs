@@ -33,7 +33,9 @@ fn hold(bencher: divan::Bencher, pending: u64) {
         let at = now + delays[next as usize % delays.len()];
         queue.push(EventKey { at, id: EventId(next) }, [next; 4]);
     };
-    (0..pending).for_each(|_| push(&mut queue, Time::ZERO));
+    for _ in 0..pending {
+        push(&mut queue, Time::ZERO);
+    }
     bencher.counter(ItemsCount::new(HOLDS)).bench_local(|| {
         for _ in 0..HOLDS {
             if let Some((key, _)) = queue.pop() {
@@ -51,7 +53,9 @@ fn hold_ticks(bencher: divan::Bencher, pending: u64) {
         next += 1;
         lane.push(EventKey { at, id: EventId(next) }, next);
     };
-    (0..pending).for_each(|n| push(&mut lane, Time(n * 100_000 / pending)));
+    for n in 0..pending {
+        push(&mut lane, Time(n * 100_000 / pending));
+    }
     bencher.counter(ItemsCount::new(HOLDS)).bench_local(|| {
         for _ in 0..HOLDS {
             if let Some((key, _)) = lane.pop() {

@@ -145,7 +145,9 @@ fn inject_random_fault(world: &mut World, rng: &mut SmallStream) -> ClientNo {
 fn recover(world: &mut World, clients: Vec<ClientNo>) {
     // Close the clients first, so that a delayed command cannot crash a node later. Commands that
     // were already delivered may take a while to finish.
-    clients.into_iter().for_each(|client| world.client_close(client));
+    for client in clients {
+        world.client_close(client);
+    }
     world.heal();
     for from in (0..NODES).map(NodeNo) {
         for to in (0..NODES).map(|node| Site::Node(NodeNo(node))).chain([Site::Clients]) {
@@ -157,7 +159,9 @@ fn recover(world: &mut World, clients: Vec<ClientNo>) {
         let _ = world.resume(from);
     }
     for from in (0..NODES).map(NodeNo) {
-        (0..NODES).map(NodeNo).for_each(|to| _ = world.release(from, to));
+        for to in (0..NODES).map(NodeNo) {
+            _ = world.release(from, to);
+        }
     }
     world.run_until(world.now() + Span::secs(30)).unwrap();
     for round in 0..3 {

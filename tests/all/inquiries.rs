@@ -393,7 +393,9 @@ fn expectations_do_not_affect_the_run() {
 #[test]
 #[ignore = "slow"]
 fn expectations_do_not_affect_any_scenario() {
-    scenarios().iter().for_each(|name| assert_checks_have_no_effect(name));
+    for name in &scenarios() {
+        assert_checks_have_no_effect(name);
+    }
 }
 
 /// The audit cannot see a node's keys while the node is loading its dataset, so those writes count

@@ -126,7 +126,9 @@ fn extreme_values_are_accepted_or_briefly_rejected() {
                 () if kind.contains("array") && !table.is_empty() => vec!["[]", "['']", "[0]"],
                 () => Vec::new(),
             };
-            values.iter().for_each(|value| assert_accepted_or_short_error(table, key, value));
+            for value in values {
+                assert_accepted_or_short_error(table, key, value);
+            }
         }
     }
 }

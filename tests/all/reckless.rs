@@ -382,7 +382,9 @@ fn run_seed(seed: u64) {
     let mut administrator = Administrator { rng, commands, options, ids };
     assert!(administrator.commands.len() > 200 && administrator.options.len() > 50);
     assert_eq!(administrator.ids.len() as u32, NODES - 1);
-    (0..NODES).for_each(|node| drop(ask(&mut world, node, &["cluster", "saveconfig"])));
+    for node in 0..NODES {
+        drop(ask(&mut world, node, &["cluster", "saveconfig"]));
+    }
     for round in 1..=ROUNDS {
         for _ in 0..ACTIONS_PER_ROUND {
             administrator.act(&mut world);

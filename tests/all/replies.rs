@@ -235,7 +235,9 @@ fn render(bytes: &mut &[u8], indent: usize, out: &mut Vec<String>) {
         _ => (head, 0),
     };
     out.push(" ".repeat(indent) + &line);
-    (0..elements).for_each(|_| render(bytes, indent + 2, out));
+    for _ in 0..elements {
+        render(bytes, indent + 2, out);
+    }
 }
 
 fn quote(bytes: &[u8]) -> String {

@@ -40,7 +40,9 @@ fn slot_migration_pushes_sunsubscribe() {
         assert_eq!(reply, Reply::ok());
     };
     set_slot(&mut nodes[0], "IMPORTING", &source);
-    nodes.iter_mut().for_each(|node| set_slot(node, "NODE", &target));
+    for node in &mut nodes {
+        set_slot(node, "NODE", &target);
+    }
     let push = read_until(&mut subscriber, ":0\r\n");
     assert_eq!(push, ">3\r\n$12\r\nsunsubscribe\r\n$1\r\na\r\n:0\r\n");
 }

@@ -125,7 +125,9 @@ impl Plan {
         let node_timeout = Millis(self.node_timeout);
         let config = Config { port: 7_000, node_timeout, ..Config::default() };
         let mut setup = Setup::cluster(Seed(self.seed), masters, replicas_each, &config);
-        setup.nodes.iter_mut().for_each(|node| (self.configure)(&mut node.config));
+        for node in &mut setup.nodes {
+            (self.configure)(&mut node.config);
+        }
         setup
     }
 

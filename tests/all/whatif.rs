@@ -94,7 +94,9 @@ const FAULTS: [&str; 3] = ["kill host 10.0.0.3", "kill host 10.0.0.4", "kill hos
 #[test]
 #[ignore = "slow"]
 fn advice_works_with_a_hundred_seeds() {
-    FAULTS.iter().for_each(|fault| try_advice(fault, "0..99"));
+    for fault in FAULTS {
+        try_advice(fault, "0..99");
+    }
 }
 
 #[test]
@@ -301,12 +303,13 @@ fn existing_outage_is_reported_first() {
     // All masters are down, but their replicas are still running.
     let down: String = THREE_HOSTS
         .lines()
-        .map(|line| match line.contains(" master ") {
-            true => {
+        .map(|line| {
+            if line.contains(" master ") {
                 line.replace(" master ", " master,fail ").replace(" connected", " disconnected")
                     + "\n"
+            } else {
+                line.to_owned() + "\n"
             }
-            false => line.to_owned() + "\n",
         })
         .collect();
     let cluster = draft::cluster("nodes.txt", down.as_bytes()).unwrap();

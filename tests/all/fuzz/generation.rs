@@ -66,7 +66,9 @@ fn every_generated_test_case_loads() {
 #[test]
 fn permanent_kills_leave_each_shard_a_node() {
     let mut campaign = campaign("masters = 3\nreplicas-per-master = 2\nsteps = 20");
-    FaultKind::all().for_each(|kind| campaign.profile.set_weight(kind, 0));
+    for kind in FaultKind::all() {
+        campaign.profile.set_weight(kind, 0);
+    }
     campaign.profile.set_weight(FaultKind::KillForGood, 1);
     let mut most = 0;
     for seed in sample(20, (0..200).map(Seed)) {

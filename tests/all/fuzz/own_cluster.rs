@@ -64,7 +64,9 @@ fn every_fault_kind_applies_to_a_listing() {
     let mut campaign = campaign(&listed(), "steps = 12\npermanent-cuts = 50");
     assert_eq!(shards(campaign.ground.as_ref().unwrap()), [&[0, 3][..], &[1, 4, 5], &[2], &[6]]);
     for (kind, seed) in sample(4, FaultKind::all().zip(0..)) {
-        FaultKind::all().for_each(|it| campaign.profile.set_weight(it, u32::from(it == kind)));
+        for other in FaultKind::all() {
+            campaign.profile.set_weight(other, u32::from(other == kind));
+        }
         let lines = lines(&campaign.plan(Seed(seed)));
         assert!(lines.contains(&"stop workload writers".to_owned()), "{lines:?}");
     }
@@ -80,7 +82,9 @@ fn hosts_and_zones_fail_together() {
             (FaultKind::Kill, "kill"),
             (FaultKind::Isolate, "partition"),
         ] {
-            FaultKind::all().for_each(|it| campaign.profile.set_weight(it, u32::from(it == kind)));
+            for other in FaultKind::all() {
+                campaign.profile.set_weight(other, u32::from(other == kind));
+            }
             let step = format!("{verb} {nodes} ");
             assert!(
                 (0..30).any(|it| replay::text(&campaign.plan(Seed(it))).contains(&step)),
@@ -187,7 +191,9 @@ fn shrinking_does_not_break_a_promise_trivially() {
 #[ignore = "slow"]
 fn findings_involve_the_requested_version() {
     let mut profile = Profile::read("profile.toml", b"version = 'valkey-9.1'\nsteps = 3").unwrap();
-    FaultKind::all().for_each(|kind| profile.set_weight(kind, 0));
+    for kind in FaultKind::all() {
+        profile.set_weight(kind, 0);
+    }
     for kind in [FaultKind::Upgrade, FaultKind::Failover, FaultKind::SetSlot] {
         profile.set_weight(kind, 1);
     }
@@ -209,7 +215,9 @@ fn findings_involve_the_requested_version() {
 fn fuzz(name: &str, files: &[(&str, &str)], args: &str) -> (i32, String) {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     fs::create_dir_all(&dir).unwrap();
-    files.iter().for_each(|(name, text)| fs::write(dir.join(name), text).unwrap());
+    for (name, text) in files {
+        fs::write(dir.join(name), text).unwrap();
+    }
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     let output = command.arg("fuzz").args(args.split(' ')).current_dir(dir).output().unwrap();
     let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();

@@ -98,8 +98,12 @@ fn the_screen_fits_and_known_findings_never_displace_new_ones() {
     let promise = Signature::of_promise(&format!("expect on 7000 get {} = 1", "키".repeat(90)));
     for (known_count, new_count) in sample(2, [(200, 200), (200, 1), (200, 0), (1, 0), (0, 0)]) {
         let mut results = Results::new();
-        (0..known_count).for_each(|seed| results.add(1_000 + seed, known(), 1_000_000, 600));
-        (0..new_count).for_each(|seed| results.add(2_000 + seed, ViolationCause::Unknown, 0, 1));
+        for seed in 0..known_count {
+            results.add(1_000 + seed, known(), 1_000_000, 600);
+        }
+        for seed in 0..new_count {
+            results.add(2_000 + seed, ViolationCause::Unknown, 0, 1);
+        }
         if new_count > 0 {
             results.add_unshrunk(promise.clone(), u64::MAX, Harm::default());
         }
@@ -195,7 +199,9 @@ fn the_worst_test_case_does_not_depend_on_the_order_of_merging() {
     for _ in 0..parts.len() {
         parts.rotate_left(1);
         let mut total = Tally::default();
-        parts.iter().for_each(|part| total.merge(part));
+        for part in &parts {
+            total.merge(part);
+        }
         assert_eq!(total.harm[&HarmKind::AllowedLoss], HarmCount { cases: 3, max: 5, seed: 4 });
         assert_eq!(total.broken.values().next().unwrap().worst.unwrap().seed, 4);
     }

@@ -87,7 +87,9 @@ impl Observer for CheckerPair {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.checkers.iter_mut().for_each(|checker| checker.record(record.at, &record.what));
+        for checker in &mut self.checkers {
+            checker.record(record.at, &record.what);
+        }
         self.records += 1;
         if self.records.is_multiple_of(97) {
             let (one, other) = (NodeNo(self.records % 3), NodeNo((self.records + 1) % 3));

@@ -78,7 +78,9 @@ fn collect(seed: u64, staged: &Staged, records: &str, has_gaps: bool) -> Collect
         }
     }
     let project = Project::with(&[]);
-    files.iter().for_each(|(name, text)| project.write(name, text));
+    for (name, text) in &files {
+        project.write(name, text);
+    }
     let wins = ["Failover election won", "Taking over the"];
     let is_win = |it: &Value| {
         wins.iter().any(|win| it["text"].as_str().is_some_and(|it| it.starts_with(win)))

@@ -86,9 +86,10 @@ pub fn stage(seed: u64) -> Staged {
     let members: Vec<Member> = (0..masters + replicas.len())
         .map(|index| Member {
             id: (0..40).map(|_| format!("{:x}", dice.below(16))).collect(),
-            address: match is_loopback {
-                true => format!("127.0.0.1:{}", 7000 + index),
-                false => format!("10.0.0.{}:6379", index + 1),
+            address: if is_loopback {
+                format!("127.0.0.1:{}", 7000 + index)
+            } else {
+                format!("10.0.0.{}:6379", index + 1)
             },
         })
         .collect();

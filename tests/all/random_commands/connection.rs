@@ -73,7 +73,9 @@ impl WireClient {
 
     pub fn pipeline(&mut self, commands: &[Args]) -> Vec<WireValue> {
         let mut bytes = Vec::new();
-        commands.iter().for_each(|command| write_command(command, &mut bytes));
+        for command in commands {
+            write_command(command, &mut bytes);
+        }
         self.0.get_mut().write_all(&bytes).unwrap();
         let lost = |command: &Args| panic!("no reply to {}", shown(command));
         commands.iter().map(|command| self.receive().unwrap_or_else(|| lost(command))).collect()
@@ -106,9 +108,12 @@ impl WireClient {
 
 /// Formats a command for a failure message.
 pub fn shown(command: &Args) -> String {
-    let word = |word: &Vec<u8>| match word.is_empty() || word.contains(&b' ') {
-        true => format!("\"{}\"", word.escape_ascii()),
-        false => word.escape_ascii().to_string(),
+    let word = |word: &Vec<u8>| {
+        if word.is_empty() || word.contains(&b' ') {
+            format!("\"{}\"", word.escape_ascii())
+        } else {
+            word.escape_ascii().to_string()
+        }
     };
     command.iter().map(word).collect::<Vec<_>>().join(" ")
 }

@@ -161,7 +161,9 @@ impl CommandGenerator {
         }
         if self.below(10) == 0 {
             let keywords = words.iter_mut().filter(|word| word.iter().all(u8::is_ascii_uppercase));
-            keywords.for_each(|word| word.make_ascii_lowercase());
+            for word in keywords {
+                word.make_ascii_lowercase();
+            }
         }
         (words, template.undefined)
     }
@@ -190,7 +192,11 @@ impl CommandGenerator {
                 ' ' => {}
                 '[' if self.below(2) == 0 => {}
                 '(' | '[' => self.choose(&text[1..end - 1], out),
-                '<' => (0..=self.below(3)).for_each(|_| self.choose(&text[1..end - 1], out)),
+                '<' => {
+                    for _ in 0..=self.below(3) {
+                        self.choose(&text[1..end - 1], out);
+                    }
+                }
                 '$' => {
                     let word = self.words.iter().find(|(name, _)| *name == &text[1..end]);
                     self.choose(word.expect(text).1, out);

@@ -166,14 +166,18 @@ impl CommandComparison {
         let mut report = String::new();
         for (name, texts) in &self.differences {
             writeln!(report, "{name}: {} differences", texts.len()).unwrap();
-            texts.iter().take(3).for_each(|text| writeln!(report, "  {text}").unwrap());
+            for text in texts.iter().take(3) {
+                writeln!(report, "  {text}").unwrap();
+            }
         }
         report
     }
 }
 
 fn flush(sides: &mut [ObservedServer]) {
-    sides.iter_mut().for_each(|side| _ = side.send(vec![args(["FLUSHALL"])]));
+    for side in sides {
+        _ = side.send(vec![args(["FLUSHALL"])]);
+    }
 }
 
 fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {

@@ -26,7 +26,9 @@ fn causes_of_random_incidents_are_right_or_undecided() {
             let project = Project::with(&[("a.toml", &staged.scenario)]);
             let mut run = project.command("run a.toml --log all --format json --server");
             let records = Finished::of(run.arg(&servers[seed as usize % servers.len()])).stdout;
-            cached.iter().for_each(|path| fs::write(path, &records).unwrap());
+            if let Some(path) = &cached {
+                fs::write(path, &records).unwrap();
+            }
             records
         });
         complete.add(seed, &staged, &records, false);

@@ -82,7 +82,11 @@ fn lines_from_a_pipe_print_the_same_18() {
     let version = binaries.feed_cli(&["--version"], &[]).stdout;
     for format in [&[][..], &["--no-raw"], &["--csv"]] {
         let words = [&["-c", "-p", &first], format].concat();
-        let forget = || (0..3).for_each(|number| servers.call_ok(number, "FLUSHALL"));
+        let forget = || {
+            for number in 0..3 {
+                servers.call_ok(number, "FLUSHALL");
+            }
+        };
         forget();
         let mut real = binaries.feed_cli(&words, &lines);
         real.stdout = real.stdout.replace(version.trim(), "redis-cli 6.2.3");

@@ -36,7 +36,9 @@ impl Cluster {
         // Use a short node timeout while the cluster forms, to speed up gossip.
         let set_timeout = |servers: &Servers, timeout: &str| {
             let command = format!("CONFIG SET cluster-node-timeout {timeout}");
-            (0..count).for_each(|number| servers.call_ok(number, &command));
+            for number in 0..count {
+                servers.call_ok(number, &command);
+            }
         };
         set_timeout(&servers, "1000");
         let mut order: Vec<usize> = (0..count).collect();

@@ -135,11 +135,15 @@ proptest! {
 fn deleting_each_page_deletes_everything() {
     for kind in sample(1, KINDS) {
         let mut node = ScannedNode::new("valkey-9.1");
-        (0..1_000).for_each(|number| _ = kind.run(&mut node, kind.add, number));
+        for number in 0..1_000 {
+            _ = kind.run(&mut node, kind.add, number);
+        }
         let (mut cursor, mut sizes) = ("0".to_owned(), Vec::new());
         while sizes.is_empty() || cursor != "0" {
             let page = kind.page(&mut node, &mut cursor, 10);
-            page.iter().for_each(|name| _ = node.ask(&kind.remove.replace('$', name)));
+            for name in &page {
+                _ = node.ask(&kind.remove.replace('$', name));
+            }
             sizes.push(page.len());
         }
         assert_eq!(sizes, [10; 100], "{kind:?}");
@@ -168,7 +172,9 @@ fn random_picks_reach_every_element() {
 #[test]
 fn randomkey_finds_the_one_key_that_has_not_expired() {
     let mut node = ScannedNode::new("redis-8.10");
-    (0..2_000).for_each(|number| _ = node.ask(&format!("SET {number} v PX 5000")));
+    for number in 0..2_000 {
+        _ = node.ask(&format!("SET {number} v PX 5000"));
+    }
     node.ask("SET live v");
     node.0.now = node.0.now + Span::millis(6_000);
     assert_eq!(node.ask("RANDOMKEY"), ["live"]);
@@ -185,7 +191,9 @@ fn clusterscan_returns_every_key_once() {
     while cursor != "0" {
         let page = kind.page(&mut node, &mut cursor, 7);
         assert!(page.len() <= 7);
-        page.iter().step_by(2).for_each(|key| _ = node.ask(&format!("DEL {key}")));
+        for key in page.iter().step_by(2) {
+            _ = node.ask(&format!("DEL {key}"));
+        }
         seen.extend(page);
     }
     seen.sort();

@@ -139,7 +139,9 @@ impl ProbingClients {
                 self.connections.insert(route, connection);
                 continue;
             }
-            connection.client.into_iter().for_each(|client| net.close(client));
+            if let Some(client) = connection.client {
+                net.close(client);
+            }
         }
         self.current = Some(Round { from: now, to: now, paths, addresses, surveys });
         now + INTERVAL

@@ -44,9 +44,10 @@ fn master_with_a_new_id_has_not_come_back() {
     let lost_disk = ["kill 7000", "lose disk 7000", "wait 1s", "start 7000"];
     for steps in [&lost_disk[..], &["redis-cli -p 7000 cluster reset hard"]] {
         check(steps, "why did 7000 fail?", |_, version| {
-            match version.has(Rule::OtherIdMeansFail) {
-                true => Some("because another node ID replied at its address"),
-                false => Some("not marked as FAIL, because 7000 now has a new ID"),
+            if version.has(Rule::OtherIdMeansFail) {
+                Some("because another node ID replied at its address")
+            } else {
+                Some("not marked as FAIL, because 7000 now has a new ID")
             }
         });
         check(steps, NO_FAILOVER, |_, version| {

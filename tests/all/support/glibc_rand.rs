@@ -20,9 +20,9 @@ impl GlibcRand {
         // glibc initialises 34 words, but never reads the first three again.
         state.drain(..3);
         let mut rand = GlibcRand(state);
-        (0..310).for_each(|_| {
+        for _ in 0..310 {
             rand.step();
-        });
+        }
         rand
     }
 

@@ -375,8 +375,12 @@ fn differences(name: &str, version: Version) -> String {
             let missing = real.iter().filter(|line| !ours.contains(line));
             let added = ours.iter().filter(|line| !real.contains(line));
             writeln!(report, "=== {title}").unwrap();
-            missing.for_each(|line| writeln!(report, "  real:    {line}").unwrap());
-            added.for_each(|line| writeln!(report, "  virtual: {line}").unwrap());
+            for line in missing {
+                writeln!(report, "  real:    {line}").unwrap();
+            }
+            for line in added {
+                writeln!(report, "  virtual: {line}").unwrap();
+            }
         }
     }
     report

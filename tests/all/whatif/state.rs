@@ -33,7 +33,9 @@ fn report(question: &WhatifQuestion<'_>) -> (Answer, String) {
 
 #[track_caller]
 fn assert_contains(text: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(text.contains(part), "no `{part}` in: {text}"));
+    for part in parts {
+        assert!(text.contains(part), "no `{part}` in: {text}");
+    }
 }
 
 #[test]

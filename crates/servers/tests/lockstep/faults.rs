@@ -102,7 +102,9 @@ fn paused_replica_overflows_its_output_buffer() {
         c.pause(NodeNo(1));
         let set = format!("SET a {}", "x".repeat(500_000));
         let mut is_dropped_after = |writes| {
-            (0..writes).for_each(|_| assert_eq!(text(c, 0, &set), "OK"));
+            for _ in 0..writes {
+                assert_eq!(text(c, 0, &set), "OK");
+            }
             c.log(NODE).contains("output buffer limits")
         };
         assert!(!is_dropped_after(8) && is_dropped_after(8));

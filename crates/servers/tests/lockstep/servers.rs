@@ -53,7 +53,9 @@ fn equal_seeds_give_equal_runs() {
         for seed in 0..seeds {
             let (first, second) = (fail_over(server, seed), fail_over(server, seed));
             for (first, second) in first.1.iter().zip(&second.1) {
-                first.lines().zip(second.lines()).for_each(|(a, b)| assert_eq!(a, b));
+                for (a, b) in first.lines().zip(second.lines()) {
+                    assert_eq!(a, b);
+                }
             }
             assert_eq!(first.0, second.0, "seed {seed}");
             assert!(!seen.contains(&first.0), "seed {seed} repeats an earlier run");
@@ -110,7 +112,9 @@ fn crash_is_a_result_with_a_repeatable_report() {
             let (first, second) = (run(), run());
             assert!(first.status.signal().is_some(), "{}", first.log);
             assert!(first.log.contains("BUG REPORT END"), "{}", first.log);
-            first.log.lines().zip(second.log.lines()).for_each(|(a, b)| assert_eq!(a, b));
+            for (a, b) in first.log.lines().zip(second.log.lines()) {
+                assert_eq!(a, b);
+            }
         }
     });
 }
@@ -182,7 +186,9 @@ fn io_threads_work_or_are_reported() {
             for _ in 0..20 {
                 clients.iter().try_for_each(|client| c.send(client, &args(["PING"])))?;
                 c.run_for(Span::millis(20))?;
-                clients.iter().for_each(|client| assert_eq!(c.read(client), b"+PONG\r\n"));
+                for client in &clients {
+                    assert_eq!(c.read(client), b"+PONG\r\n");
+                }
             }
             Ok(c.fingerprint())
         };

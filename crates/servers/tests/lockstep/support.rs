@@ -77,7 +77,9 @@ pub(crate) fn start(cluster: &mut Cluster, node: u32) {
 
 pub(crate) fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
     let mut cluster = Cluster::new(&setup(server, nodes, config, 1).unwrap()).unwrap();
-    (0..nodes).for_each(|node| start(&mut cluster, node));
+    for node in 0..nodes {
+        start(&mut cluster, node);
+    }
     cluster
 }
 
@@ -94,13 +96,19 @@ pub(crate) fn form(server: &Path, config: &str, seed: u64) -> Cluster {
             (16384 * node / 3..16384 * (node + 1) / 3).map(|n| n.to_string()).collect();
         assert_eq!(text(c, node, &format!("CLUSTER ADDSLOTS {}", slots.join(" "))), "OK");
     }
-    (1..6).for_each(|node| assert_eq!(text(c, node, "CLUSTER MEET 127.0.0.1 7000"), "OK"));
-    (0..6).for_each(|node| wait_for(c, node, "CLUSTER INFO", "cluster_state:ok"));
+    for node in 1..6 {
+        assert_eq!(text(c, node, "CLUSTER MEET 127.0.0.1 7000"), "OK");
+    }
+    for node in 0..6 {
+        wait_for(c, node, "CLUSTER INFO", "cluster_state:ok");
+    }
     for node in 3..6 {
         let master = text(c, node - 3, "CLUSTER MYID");
         assert_eq!(text(c, node, &format!("CLUSTER REPLICATE {master}")), "OK");
     }
-    (3..6).for_each(|node| wait_for(c, node, "INFO replication", "master_link_status:up"));
+    for node in 3..6 {
+        wait_for(c, node, "INFO replication", "master_link_status:up");
+    }
     c.run_for(Span::secs(3)).unwrap();
     cluster
 }

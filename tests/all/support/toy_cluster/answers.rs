@@ -209,7 +209,9 @@ impl ToyCluster {
             self.nodes[other].peers.push(newcomer.clone());
             // The new node has the highest config epoch, so it wins any slot conflict.
             let claimed = self.nodes[number].slots.clone();
-            claimed.iter().for_each(|slot| self.nodes[other].slots.remove(slot));
+            for slot in claimed.iter() {
+                self.nodes[other].slots.remove(slot);
+            }
         }
         self.nodes[number].peers = known;
     }

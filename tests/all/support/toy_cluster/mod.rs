@@ -126,7 +126,9 @@ impl ToyKeys {
 impl FromIterator<(Vec<u8>, Vec<u8>)> for ToyKeys {
     fn from_iter<I: IntoIterator<Item = (Vec<u8>, Vec<u8>)>>(pairs: I) -> ToyKeys {
         let mut keys = ToyKeys::default();
-        pairs.into_iter().for_each(|(key, value)| keys.insert(key, value));
+        for (key, value) in pairs {
+            keys.insert(key, value);
+        }
         keys
     }
 }
@@ -156,7 +158,9 @@ impl ToyNode {
     pub fn slots_in_view(&self, own_view: bool) -> SlotSet {
         let mut slots = self.slots.clone();
         if !own_view {
-            self.stale_slots.iter().for_each(|slot| slots.insert(slot));
+            for slot in self.stale_slots.iter() {
+                slots.insert(slot);
+            }
         }
         slots
     }
