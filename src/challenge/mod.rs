@@ -36,7 +36,7 @@ use sim_scenario::units;
 use sim_store::time::Span;
 
 /// The embedded `challenges` directory. Each file is a scenario with a `[challenge]` table.
-static CHALLENGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/challenges");
+static CHALLENGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/teaching/challenges");
 
 /// A built-in challenge, parsed from its scenario file.
 #[derive(Debug, Clone)]

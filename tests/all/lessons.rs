@@ -119,7 +119,7 @@ fn stored_statistics_are_current() {
         measured[shipped.name()] = json!({ "runs": RUNS, "sentences": sentences });
     }
 
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/lessons/statistics.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/teaching/lessons/statistics.json");
     let measured = format!("{measured:#}\n");
     if std::env::var_os("UPDATE_STATISTICS").is_some() {
         std::fs::write(path, &measured).unwrap();

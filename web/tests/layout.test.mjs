@@ -8,8 +8,8 @@ import { axeViolations } from "./browser.mjs";
 import { atEveryStep, open, stepTo, write } from "./pages.mjs";
 
 const minority = write("@minority_with_clients", "minority");
-const nineNodes = write("lessons/11-wait-said-1.toml", "nine");
-const twelveNodes = write("lessons/04-ten-of-twelve.toml", "twelve");
+const nineNodes = write("teaching/lessons/11-wait-said-1.toml", "nine");
+const twelveNodes = write("teaching/lessons/04-ten-of-twelve.toml", "twelve");
 
 // Returns the URL of a copy of the page that starts the viewer as the playground does.
 function embedded(address) {

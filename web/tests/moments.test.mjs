@@ -25,7 +25,7 @@ const SCENARIOS = [
   "@clusters_merge_by_address",
   "@found/empty_replica_takes_over",
   "@found/old_master_wins_back_its_slots",
-  "lessons/10-cut-off-with-its-clients.toml",
+  "teaching/lessons/10-cut-off-with-its-clients.toml",
 ];
 
 const masterDies = write("@master_dies", "master_dies");
@@ -101,7 +101,7 @@ test("every shape of a network fault is drawn as it is", async (t) => {
 });
 
 test("a write in a minority is unsafe, and is only called gone once no node has it", async (t) => {
-  const page = await open(t, write("lessons/10-cut-off-with-its-clients.toml", "stranded"));
+  const page = await open(t, write("teaching/lessons/10-cut-off-with-its-clients.toml", "stranded"));
   const runs = await page.evaluate(readRuns);
   const [{ zero, ended, events }] = runs;
   const screens = await screensAt(page, [zero + 1e6, events.find(({ is }) => is === "heal").at - 1, ended]);

@@ -103,7 +103,7 @@ test("a caption announces every shard that starts refusing clients", async (t) =
 });
 
 test("nodes show their zone, and the clock names the first of two kills", async (t) => {
-  const page = await open(t, write("lessons/07-all-green-again.toml", "zones"));
+  const page = await open(t, write("teaching/lessons/07-all-green-again.toml", "zones"));
   await stepTo(page, /are killed/);
   assert.match(await page.locator("#clock b").textContent(), /after the kill$/);
   await stepTo(page, /^7001 and 7003 are killed/);
