@@ -17,8 +17,8 @@
 //!    master without slots. A master with slots stays in FAIL for twice the node timeout, which
 //!    gives its replicas time to fail over (§6.5).
 //!
-//! The quorum is checked only when a report arrives from a master. In a single-master cluster, the
-//! master can therefore never be marked as FAIL.
+//! The quorum is checked only when a report arrives from a master. If all other nodes are replicas,
+//! a master can therefore never be marked as FAIL.
 //!
 //! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
 //! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
