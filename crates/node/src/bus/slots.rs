@@ -413,7 +413,7 @@ mod tests {
     fn members_share_the_map_until_one_of_them_changes_it() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let shared = |lab: &mut Lab| {
-            let maps = [0, 1].map(|slot_index| lab.node(slot_index).bus.slots.owner.clone());
+            let maps = [0, 1].map(|node| lab.node(node).bus.slots.owner.clone());
             maps[0].iter().zip(&maps[1]).filter(|(one, other)| Arc::ptr_eq(one, other)).count()
         };
         assert_eq!(shared(&mut lab), CHUNKS);

@@ -137,7 +137,7 @@ fn clocks_that_agree_have_the_same_base() {
     assert_eq!(early.pong_secs(PeerIx(0)), 1_700_000_100);
 }
 
-fn pong_offsets(hot_state: &HotState, peers: u16) -> Vec<u32> {
+fn pong_times(hot_state: &HotState, peers: u16) -> Vec<u32> {
     (0..peers).map(|at| hot_state.pong_secs(PeerIx(at))).collect()
 }
 
@@ -191,7 +191,7 @@ proptest! {
                 at_once.advance_pong(ix, entry.pong_received);
             }
         }
-        prop_assert_eq!(pong_offsets(&at_once, 40), pong_offsets(&one_by_one, 40));
+        prop_assert_eq!(pong_times(&at_once, 40), pong_times(&one_by_one, 40));
         let is_unhealthy = |entry: &&Gossip| !at_once.is_healthy(PeerIx(entry.node.0 as u16));
         let (left, entries) = (rest.iter().filter(is_unhealthy).count(), briefs.iter());
         prop_assert_eq!(left, entries.filter(|entry| is_unhealthy(&entry)).count());
