@@ -87,23 +87,30 @@ fn expand_set(text: &str) -> Result<Vec<u8>, &'static str> {
     }
 }
 
+/// A byte of a set. An escaped dash does not form a range.
+struct SetByte {
+    value: u8,
+    is_range_dash: bool,
+}
+
 /// Resolves backslash escapes. A trailing backslash is literal.
-fn unescape(text: &str) -> Vec<u8> {
+fn unescape(text: &str) -> Vec<SetByte> {
     let mut unescaped = Vec::new();
     let mut bytes = text.bytes().peekable();
     while let Some(byte) = bytes.next() {
         if byte != b'\\' {
-            unescaped.push(byte);
+            unescaped.push(SetByte { value: byte, is_range_dash: byte == b'-' });
             continue;
         }
-        unescaped.push(match bytes.next() {
+        let value = match bytes.next() {
             Some(b'n') => b'\n',
             Some(b'r') => b'\r',
             Some(b't') => b'\t',
             Some(digit @ b'0'..=b'7') => octal_escape(digit, &mut bytes),
             Some(other) => other,
             None => b'\\',
-        });
+        };
+        unescaped.push(SetByte { value, is_range_dash: false });
     }
     unescaped
 }
@@ -120,19 +127,19 @@ fn octal_escape(first: u8, rest: &mut std::iter::Peekable<std::str::Bytes<'_>>) 
 }
 
 /// Replaces each range such as `a-f` with the bytes in it.
-fn expand_ranges(mut rest: &[u8]) -> Result<Vec<u8>, &'static str> {
+fn expand_ranges(mut rest: &[SetByte]) -> Result<Vec<u8>, &'static str> {
     let mut set = Vec::new();
     loop {
         match rest {
-            [first, b'-', last, after @ ..] => {
-                if last < first {
+            [first, dash, last, after @ ..] if dash.is_range_dash => {
+                if last.value < first.value {
                     return Err("the end of a range is before its start");
                 }
-                set.extend(*first..=*last);
+                set.extend(first.value..=last.value);
                 rest = after;
             }
             [byte, after @ ..] => {
-                set.push(*byte);
+                set.push(byte.value);
                 rest = after;
             }
             [] => return Ok(set),
