@@ -1,6 +1,7 @@
 //! BITFIELD and BITFIELD_RO.
 
 use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, offset, set_bit};
+use crate::commands::error::integer;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, string};
 use crate::resp3::Reply;
 use crate::text::number;
@@ -10,7 +11,7 @@ use crate::text::number;
 struct Bitfield {
     is_signed: bool,
     width: u32,
-    at: usize,
+    offset: usize,
 }
 
 /// The OVERFLOW behaviour for results that do not fit in the field.
@@ -22,6 +23,17 @@ enum Overflow {
     Fail,
 }
 
+impl Overflow {
+    fn parse(word: &[u8]) -> Result<Overflow, CommandError> {
+        match word.to_ascii_lowercase().as_slice() {
+            b"wrap" => Ok(Overflow::Wrap),
+            b"sat" => Ok(Overflow::Saturate),
+            b"fail" => Ok(Overflow::Fail),
+            _ => Err(CommandError::fixed("ERR Invalid OVERFLOW type specified")),
+        }
+    }
+}
+
 /// A BITFIELD subcommand.
 #[derive(Debug, Clone, Copy)]
 enum FieldAction {
@@ -31,29 +43,38 @@ enum FieldAction {
 }
 
 impl Bitfield {
-    fn parse(kind: &[u8], at: &[u8]) -> Result<Bitfield, CommandError> {
-        let wrong = CommandError::fixed(
+    fn parse(encoding: &[u8], position: &[u8]) -> Result<Bitfield, CommandError> {
+        const INVALID_TYPE: CommandError = CommandError::fixed(
             "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported \
              but i64 is.",
         );
-        let (is_signed, widest, width) = match kind {
-            [b'i', width @ ..] => (true, 64, width),
-            [b'u', width @ ..] => (false, 63, width),
-            _ => return Err(wrong),
+
+        let (is_signed, digits) = match encoding {
+            [b'i', digits @ ..] => (true, digits),
+            [b'u', digits @ ..] => (false, digits),
+            _ => return Err(INVALID_TYPE),
         };
-        let width = number::parse(width).filter(|width| (1..=widest).contains(width));
-        let width = width.ok_or(wrong)? as u32;
-        Ok(Bitfield { is_signed, width, at: offset(at, Some(width))? })
+        let max_width = if is_signed { 64 } else { 63 };
+        let width = match number::parse(digits) {
+            Some(width) if (1..=max_width).contains(&width) => width as u32,
+            _ => return Err(INVALID_TYPE),
+        };
+
+        Ok(Bitfield { is_signed, width, offset: offset(position, Some(width))? })
     }
 
     fn get(self, bytes: &[u8]) -> i128 {
-        let places = self.at..self.at + self.width as usize;
-        self.wrap(places.fold(0, |number, at| number << 1 | i128::from(bit(bytes, at))))
+        let mut number = 0;
+        for offset in self.offset..self.offset + self.width as usize {
+            number = number << 1 | i128::from(bit(bytes, offset));
+        }
+        self.wrap(number)
     }
 
     fn set(self, bytes: &mut [u8], number: i128) {
         for bit in 0..self.width {
-            set_bit(bytes, self.at + bit as usize, number >> (self.width - 1 - bit) & 1 == 1);
+            let is_set = number >> (self.width - 1 - bit) & 1 == 1;
+            set_bit(bytes, self.offset + bit as usize, is_set);
         }
     }
 
@@ -66,99 +87,140 @@ impl Bitfield {
 
     /// Applies the overflow behaviour. Returns `None` if the number overflows in FAIL mode.
     fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {
-        let (least, greatest) = match self.is_signed {
-            true => (-(1 << (self.width - 1)), (1 << (self.width - 1)) - 1),
-            false => (0, (1 << self.width) - 1),
-        };
+        let value_bits = if self.is_signed { self.width - 1 } else { self.width };
+        let max = (1 << value_bits) - 1;
+        let min = if self.is_signed { -max - 1 } else { 0 };
+        if (min..=max).contains(&number) {
+            return Some(number);
+        }
+
         match overflow {
-            _ if (least..=greatest).contains(&number) => Some(number),
             Overflow::Wrap => Some(self.wrap(number)),
-            Overflow::Saturate => Some(number.clamp(least, greatest)),
+            Overflow::Saturate => Some(number.clamp(min, max)),
             Overflow::Fail => None,
         }
     }
 
+    /// Interprets the argument of SET as Redis does, before the overflow behaviour is applied.
+    fn set_operand(self, number: i64, overflow: Overflow) -> i128 {
+        // For an unsigned field, a negative value is reinterpreted as a large positive one.
+        if !self.is_signed {
+            return i128::from(number as u64);
+        }
+
+        // Redis's range check overflows for a very small number, and treats it as too large.
+        if matches!(overflow, Overflow::Saturate) && self.width < 64 {
+            let max = i64::MAX >> (64 - self.width);
+            if max.checked_sub(number).is_none() {
+                return i128::MAX;
+            }
+        }
+        i128::from(number)
+    }
+
     /// Returns the offset of the last bit that the action writes, or `None` for GET.
     fn last_written(self, action: FieldAction) -> Option<usize> {
-        (!matches!(action, FieldAction::Get)).then_some(self.at + self.width as usize - 1)
+        match action {
+            FieldAction::Get => None,
+            _ => Some(self.offset + self.width as usize - 1),
+        }
     }
 }
 
+/// Parses the subcommands. An OVERFLOW option applies to all the writes that follow it.
 fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
-    let (mut actions, mut overflow, mut at) = (Vec::new(), Overflow::default(), 2);
-    while at < db.args.len() {
-        let left = db.args.len() - at - 1;
-        if db.is(at, "overflow") && left >= 1 {
-            overflow = match db.arg(at + 1).to_ascii_lowercase().as_slice() {
-                b"wrap" => Overflow::Wrap,
-                b"sat" => Overflow::Saturate,
-                b"fail" => Overflow::Fail,
-                _ => return Err(CommandError::fixed("ERR Invalid OVERFLOW type specified")),
-            };
-            at += 2;
-            continue;
+    let mut actions = Vec::new();
+    let mut overflow = Overflow::default();
+
+    let mut index = 2;
+    while index < db.args.len() {
+        match &db.args[index + 1..] {
+            [mode, ..] if db.is(index, "overflow") => {
+                overflow = Overflow::parse(mode)?;
+                index += 2;
+            }
+            [encoding, offset, ..] if db.is(index, "get") => {
+                let field = Bitfield::parse(encoding, offset)?;
+                actions.push((field, FieldAction::Get));
+                index += 3;
+            }
+            [encoding, offset, value, ..] if db.is(index, "set") => {
+                let field = Bitfield::parse(encoding, offset)?;
+                actions.push((field, FieldAction::Set(integer(value)?, overflow)));
+                index += 4;
+            }
+            [encoding, offset, step, ..] if db.is(index, "incrby") => {
+                let field = Bitfield::parse(encoding, offset)?;
+                actions.push((field, FieldAction::Increment(integer(step)?, overflow)));
+                index += 4;
+            }
+            _ => return Err(CommandError::SYNTAX),
         }
-        let is_get = db.is(at, "get") && left >= 2;
-        let is_set = db.is(at, "set") && left >= 3;
-        let is_increment = db.is(at, "incrby") && left >= 3;
-        if !(is_get || is_set || is_increment) {
-            return Err(CommandError::SYNTAX);
-        }
-        let field = Bitfield::parse(db.arg(at + 1), db.arg(at + 2))?;
-        actions.push(match is_get {
-            true => (field, FieldAction::Get),
-            false if is_set => (field, FieldAction::Set(db.integer(at + 3)?, overflow)),
-            false => (field, FieldAction::Increment(db.integer(at + 3)?, overflow)),
-        });
-        at += if is_get { 3 } else { 4 };
     }
     Ok(actions)
 }
 
-/// Executes one subcommand. Returns its reply and, if it wrote a value, whether that changed.
-fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, Option<bool>) {
-    let before = field.get(bytes);
-    let (wanted, overflow, shows_old) = match action {
-        FieldAction::Get => return (Reply::Int(before as i64), None),
-        // The range check of Redis overflows for a number this small, and takes it for too large.
-        FieldAction::Set(number, overflow @ Overflow::Saturate)
-            if field.is_signed
-                && field.width < 64
-                && (i64::MAX >> (64 - field.width)).checked_sub(number).is_none() =>
-        {
-            (i128::MAX, overflow, true)
-        }
-        FieldAction::Set(number, overflow) if field.is_signed => {
-            (i128::from(number), overflow, true)
-        }
-        // For an unsigned field, a negative value is reinterpreted as a large positive one.
-        FieldAction::Set(number, overflow) => (i128::from(number as u64), overflow, true),
-        FieldAction::Increment(step, overflow) => (before + i128::from(step), overflow, false),
-    };
-    let Some(after) = field.fit(wanted, overflow) else { return (Reply::Nil, None) };
-    field.set(bytes, after);
-    (Reply::Int(if shows_old { before } else { after } as i64), Some(before != after))
+/// The effect of a subcommand on its field.
+enum FieldEffect {
+    Read,
+    /// OVERFLOW FAIL prevented the write.
+    Rejected,
+    /// The write stored the value that the field already had.
+    Unchanged,
+    Changed,
 }
 
+/// Executes one subcommand.
+fn apply(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, FieldEffect) {
+    let old = field.get(bytes);
+    let new = match action {
+        FieldAction::Get => return (Reply::Int(old as i64), FieldEffect::Read),
+        FieldAction::Set(number, overflow) => {
+            field.fit(field.set_operand(number, overflow), overflow)
+        }
+        FieldAction::Increment(step, overflow) => field.fit(old + i128::from(step), overflow),
+    };
+    let Some(new) = new else { return (Reply::Nil, FieldEffect::Rejected) };
+    field.set(bytes, new);
+
+    // SET replies with the old value, and INCRBY with the new one.
+    let result = if matches!(action, FieldAction::Set(..)) { old } else { new };
+    let effect = if old == new { FieldEffect::Unchanged } else { FieldEffect::Changed };
+    (Reply::Int(result as i64), effect)
+}
+
+/// Executes the subcommands in order, and replies with the result of each.
 fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
     let key = db.key(1);
-    let last_written = actions.iter().filter_map(|(field, action)| field.last_written(*action));
-    let Some(last_written) = last_written.max() else {
+    let last_written =
+        actions.iter().filter_map(|(field, action)| field.last_written(*action)).max();
+
+    // A command that only reads must not create or grow the string.
+    let Some(last_written) = last_written else {
         let bytes = string::read(db, key)?.map(Vec::as_slice).unwrap_or_default();
-        let shown = actions.iter().map(|(field, _)| Reply::Int(field.get(bytes) as i64));
-        return Ok(Reply::Array(shown.collect()));
+        let values = actions.iter().map(|(field, _)| Reply::Int(field.get(bytes) as i64));
+        return Ok(Reply::Array(values.collect()));
     };
-    let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = grow_to_bit(db, key, last_written)?;
-    let (replies, changes): (Vec<Reply>, Vec<Option<bool>>) =
-        actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
-    let changes = match always_counts {
-        // Even a write that fails with OVERFLOW FAIL counts.
-        true => actions.iter().filter(|(_, action)| !matches!(action, FieldAction::Get)).count(),
-        false => {
-            changes.into_iter().flatten().filter(|is_changed| *is_changed || !was_long).count()
+
+    let counts_every_write = !SKIPS_UNCHANGED_BITS.is_in(db.release);
+    let (bytes, was_long_enough) = grow_to_bit(db, key, last_written)?;
+    let mut replies = Vec::with_capacity(actions.len());
+    let mut changes = 0;
+    for &(field, action) in actions {
+        let (reply, effect) = apply(bytes, field, action);
+        replies.push(reply);
+
+        let counts_as_change = match effect {
+            FieldEffect::Read => false,
+            FieldEffect::Rejected => counts_every_write,
+            FieldEffect::Unchanged => counts_every_write || !was_long_enough,
+            FieldEffect::Changed => true,
+        };
+        if counts_as_change {
+            changes += 1;
         }
-    };
+    }
+
     db.edited(key, EventClass::STRING, "setbit", changes);
     Ok(Reply::Array(replies))
 }

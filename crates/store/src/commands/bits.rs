@@ -1,7 +1,7 @@
 //! Bitmap commands. Bit 0 is the most significant bit of the first byte.
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::string::{MAX_BYTES, read, write};
+use crate::commands::string::{MAX_BYTES, read, resolve_offset, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, Value};
@@ -22,25 +22,27 @@ const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 /// Parses a bit offset. If `width` is given, the offset may also be written as `#n`, which means
 /// `n * width`.
 pub(super) fn offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
-    let wrong = CommandError::fixed("ERR bit offset is not an integer or out of range");
     let (digits, unit) = match (word.strip_prefix(b"#"), width) {
         (Some(digits), Some(width)) => (digits, i64::from(width)),
         _ => (word, 1),
     };
-    let offset = integer(digits).ok().and_then(|number| number.checked_mul(unit));
-    let offset = offset.filter(|offset| (0..MAX_BYTES * 8).contains(offset));
-    offset.map(|offset| offset as usize).ok_or(wrong)
+
+    match integer(digits).ok().and_then(|number| number.checked_mul(unit)) {
+        Some(offset) if (0..MAX_BYTES * 8).contains(&offset) => Ok(offset as usize),
+        _ => Err(CommandError::fixed("ERR bit offset is not an integer or out of range")),
+    }
 }
 
-pub(super) fn bit(bytes: &[u8], at: usize) -> bool {
-    bytes.get(at / 8).is_some_and(|byte| byte >> (7 - at % 8) & 1 == 1)
+pub(super) fn bit(bytes: &[u8], offset: usize) -> bool {
+    bytes.get(offset / 8).is_some_and(|byte| byte >> (7 - offset % 8) & 1 == 1)
 }
 
-pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
-    let mask = 1 << (7 - at % 8);
-    match on {
-        true => bytes[at / 8] |= mask,
-        false => bytes[at / 8] &= !mask,
+pub(super) fn set_bit(bytes: &mut [u8], offset: usize, on: bool) {
+    let mask = 1 << (7 - offset % 8);
+    if on {
+        bytes[offset / 8] |= mask;
+    } else {
+        bytes[offset / 8] &= !mask;
     }
 }
 
@@ -51,42 +53,51 @@ pub(super) fn grow_to_bit<'c>(
     key: Key<'_>,
     last_bit: usize,
 ) -> Result<(&'c mut Vec<u8>, bool), CommandError> {
+    let min_len = last_bit / 8 + 1;
     let is_new = write(db, key)?.is_none();
-    db.reserve_string(&key, last_bit / 8 + 1)?;
+    db.reserve_string(&key, min_len)?;
+
     if is_new {
         db.keys_mut().insert(key, Value::String(Vec::new()));
         db.created(&key);
     }
     db.keys_mut().make_raw(key);
+
     let bytes = write(db, key)?.ok_or(CommandError::WRONG_TYPE)?;
-    let is_long = bytes.len() > last_bit / 8;
-    if !is_long {
-        footprint::zero_extend(bytes, last_bit / 8 + 1);
+    let was_long_enough = bytes.len() >= min_len;
+    if !was_long_enough {
+        footprint::zero_extend(bytes, min_len);
     }
-    Ok((bytes, is_long))
+    Ok((bytes, was_long_enough))
 }
 
 /// Implements `SETBIT key offset value`.
 pub fn setbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
-    let on = match integer(db.arg(3)) {
-        Ok(on @ 0..=1) => on == 1,
+    let key = db.key(1);
+    let offset = offset(db.arg(2), None)?;
+    let new = match integer(db.arg(3)) {
+        Ok(0) => false,
+        Ok(1) => true,
         _ => return Err(CommandError::fixed("ERR bit is not an integer or out of range")),
     };
-    let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = grow_to_bit(db, key, at)?;
-    let before = bit(bytes, at);
-    set_bit(bytes, at, on);
-    if always_counts || before != on || !was_long {
+
+    let (bytes, was_long_enough) = grow_to_bit(db, key, offset)?;
+    let old = bit(bytes, offset);
+    set_bit(bytes, offset, new);
+
+    let is_changed = old != new || !was_long_enough;
+    if is_changed || !SKIPS_UNCHANGED_BITS.is_in(db.release) {
         db.modified(&key, EventClass::STRING, "setbit");
     }
-    Ok(Reply::Int(i64::from(before)))
+    Ok(Reply::Int(i64::from(old)))
 }
 
 /// Implements `GETBIT key offset`.
 pub fn getbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
-    Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|bytes| bit(bytes, at)))))
+    let key = db.key(1);
+    let offset = offset(db.arg(2), None)?;
+    let is_set = read(db, key)?.is_some_and(|bytes| bit(bytes, offset));
+    Ok(Reply::Int(i64::from(is_set)))
 }
 
 /// The range argument of BITCOUNT or BITPOS.
@@ -98,33 +109,53 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Parses `[start [end [BYTE|BIT]]]`. Where the end is optional, the unit is checked before it.
+    /// Parses `[start [end [BYTE|BIT]]]`. With `unit_first`, an invalid unit is reported before an
+    /// invalid end.
     fn parse(
         words: &[Vec<u8>],
         release: Release,
         unit_first: bool,
     ) -> Result<BitRange, CommandError> {
-        if words.len() > 2 + usize::from(HAS_RANGE_UNITS.is_in(release)) {
+        let max_words = if HAS_RANGE_UNITS.is_in(release) { 3 } else { 2 };
+        if words.len() > max_words {
             return Err(CommandError::SYNTAX);
         }
+
         let start = words.first().map_or(Ok(0), |word| integer(word))?;
-        let end = words.get(1).map(|word| integer(word)).transpose();
         let in_bits = match words.get(2) {
-            Some(unit) if unit.eq_ignore_ascii_case(b"bit") => true,
-            Some(unit) if !unit.eq_ignore_ascii_case(b"byte") => {
-                return Err(end.err().filter(|_| !unit_first).unwrap_or(CommandError::SYNTAX));
-            }
-            _ => false,
+            None => Ok(false),
+            Some(unit) if unit.eq_ignore_ascii_case(b"byte") => Ok(false),
+            Some(unit) if unit.eq_ignore_ascii_case(b"bit") => Ok(true),
+            Some(_) => Err(CommandError::SYNTAX),
         };
-        Ok(BitRange { start, end: end?, in_bits })
+        if unit_first && let Err(error) = in_bits {
+            return Err(error);
+        }
+
+        let end = words.get(1).map(|word| integer(word)).transpose()?;
+        Ok(BitRange { start, end, in_bits: in_bits? })
+    }
+
+    /// Parses the range of BITCOUNT. Where the end is optional, the unit is checked before it.
+    fn for_bitcount(words: &[Vec<u8>], release: Release) -> Result<BitRange, CommandError> {
+        let is_end_optional = BITCOUNT_END_IS_OPTIONAL.is_in(release);
+        if words.len() == 1 && !is_end_optional {
+            return Err(CommandError::SYNTAX);
+        }
+        BitRange::parse(words, release, is_end_optional)
+    }
+
+    /// Parses the range of BITPOS, whose end is always optional.
+    fn for_bitpos(words: &[Vec<u8>], release: Release) -> Result<BitRange, CommandError> {
+        BitRange::parse(words, release, true)
     }
 
     /// Resolves the range to bit offsets in a string of the given length.
     fn bit_offsets(self, bytes: usize) -> std::ops::Range<usize> {
         let unit = if self.in_bits { 1 } else { 8 };
         let len = (bytes * 8 / unit) as i64;
-        let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
-        let (start, end) = (from_end(self.start), from_end(self.end.unwrap_or(-1)).min(len - 1));
+        let start = resolve_offset(self.start, len);
+        let end = resolve_offset(self.end.unwrap_or(-1), len).min(len - 1);
         if start > end {
             return 0..0;
         }
@@ -133,61 +164,85 @@ impl BitRange {
 }
 
 /// Counts the set bits in a range.
-fn ones(bytes: &[u8], range: std::ops::Range<usize>) -> u32 {
-    let whole = range.start.next_multiple_of(8)..range.end / 8 * 8;
-    if whole.start >= whole.end {
-        return range.filter(|at| bit(bytes, *at)).count() as u32;
+fn count_ones(bytes: &[u8], range: std::ops::Range<usize>) -> u32 {
+    let aligned = range.start.next_multiple_of(8)..range.end / 8 * 8;
+    if aligned.is_empty() {
+        return range.filter(|offset| bit(bytes, *offset)).count() as u32;
     }
-    let edges = (range.start..whole.start).chain(whole.end..range.end);
-    let inner = bytes[whole.start / 8..whole.end / 8].iter().map(|byte| byte.count_ones());
-    inner.sum::<u32>() + edges.filter(|at| bit(bytes, *at)).count() as u32
+
+    // Count whole bytes at once, and only the partial bytes at either end bit by bit.
+    let whole_bytes = &bytes[aligned.start / 8..aligned.end / 8];
+    let in_whole_bytes: u32 = whole_bytes.iter().map(|byte| byte.count_ones()).sum();
+    let edges = (range.start..aligned.start).chain(aligned.end..range.end);
+    in_whole_bytes + edges.filter(|offset| bit(bytes, *offset)).count() as u32
+}
+
+/// Returns the offset of the first bit in `range` that equals `wanted`.
+fn find_bit(bytes: &[u8], range: std::ops::Range<usize>, wanted: bool) -> Option<usize> {
+    let skip_byte = if wanted { 0 } else { 0xff };
+    let mut offset = range.start;
+    while offset < range.end {
+        if offset.is_multiple_of(8) && bytes[offset / 8] == skip_byte {
+            offset += 8;
+        } else if bit(bytes, offset) == wanted {
+            return Some(offset);
+        } else {
+            offset += 1;
+        }
+    }
+    None
 }
 
 /// Implements `BITCOUNT key [start end [BYTE|BIT]]`.
 pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
-    let (key, words, release) = (db.key(1), &db.args[2..], db.release);
-    let range = || match words.len() {
-        1 if !BITCOUNT_END_IS_OPTIONAL.is_in(release) => Err(CommandError::SYNTAX),
-        _ => BitRange::parse(words, release, BITCOUNT_END_IS_OPTIONAL.is_in(release)),
-    };
+    let key = db.key(1);
+    let range_args = &db.args[2..];
+    let release = db.release;
+
+    // Newer releases reject an invalid range even if the key is missing.
     if CHECKS_RANGE_FIRST.is_in(release) {
-        range()?;
+        BitRange::for_bitcount(range_args, release)?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(0)) };
+
     // Redis 7.0 returns early for a reversed range, before it has checked the unit.
-    let has_unit = words.len() == 3 && HAS_RANGE_UNITS.is_in(release);
-    let bounds = if has_unit { BitRange::parse(&words[..2], release, false)? } else { range()? };
+    let has_unit = range_args.len() == 3 && HAS_RANGE_UNITS.is_in(release);
+    let without_unit = if has_unit { &range_args[..2] } else { range_args };
+    let bounds = BitRange::for_bitcount(without_unit, release)?;
     if bounds.start < 0 && bounds.end.is_some_and(|end| end < bounds.start) {
         return Ok(Reply::Int(0));
     }
-    let range = range()?;
-    Ok(Reply::Int(ones(bytes, range.bit_offsets(bytes.len())).into()))
+
+    let offsets = BitRange::for_bitcount(range_args, release)?.bit_offsets(bytes.len());
+    Ok(Reply::Int(count_ones(bytes, offsets).into()))
 }
 
 /// Implements `BITPOS key bit [start [end [BYTE|BIT]]]`.
 pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
-    let (key, words, release) = (db.key(1), &db.args[3..], db.release);
+    let key = db.key(1);
+    let range_args = &db.args[3..];
+    let release = db.release;
     let wanted = match db.integer(2)? {
-        bit @ 0..=1 => bit == 1,
+        0 => false,
+        1 => true,
         _ => return Err(CommandError::fixed("ERR The bit argument must be 1 or 0.")),
     };
+
+    // Newer releases reject an invalid range even if the key is missing.
     if CHECKS_RANGE_FIRST.is_in(release) {
-        BitRange::parse(words, release, true)?;
+        BitRange::for_bitpos(range_args, release)?;
     }
-    let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(if wanted { -1 } else { 0 })) };
-    let range = BitRange::parse(words, release, true)?;
+    let Some(bytes) = read(db, key)? else {
+        // A missing key counts as an endless string of zeros.
+        return Ok(Reply::Int(if wanted { -1 } else { 0 }));
+    };
+
+    let range = BitRange::for_bitpos(range_args, release)?;
     let offsets = range.bit_offsets(bytes.len());
-    let skip_byte = if wanted { 0 } else { 0xff };
-    let mut at = offsets.start;
-    while at < offsets.end {
-        if at % 8 == 0 && bytes[at / 8] == skip_byte {
-            at += 8;
-        } else if bit(bytes, at) == wanted {
-            return Ok(Reply::Int(at as i64));
-        } else {
-            at += 1;
-        }
+    if let Some(offset) = find_bit(bytes, offsets.clone(), wanted) {
+        return Ok(Reply::Int(offset as i64));
     }
+
     // Without an explicit end, the string is treated as padded with zeros on the right.
     let is_zero_padded = !wanted && range.end.is_none() && !offsets.is_empty();
     Ok(Reply::Int(if is_zero_padded { offsets.end as i64 } else { -1 }))
@@ -236,9 +291,13 @@ impl BitOperation {
             BitOperation::Diff1 => !first & others.fold(0, |all, byte| all | byte),
             BitOperation::AndOr => first & others.fold(0, |all, byte| all | byte),
             BitOperation::One => {
-                let (once, more) = others
-                    .fold((first, 0), |(once, more), byte| (once | byte, more | (once & byte)));
-                once & !more
+                let mut seen = first;
+                let mut repeated = 0;
+                for byte in others {
+                    repeated |= seen & byte;
+                    seen |= byte;
+                }
+                seen & !repeated
             }
         }
     }
@@ -247,31 +306,43 @@ impl BitOperation {
 /// Implements `BITOP operation destination key [key …]`.
 pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     let operation = BitOperation::parse(db.arg(1), db.release)?;
-    let (target, keys) = (db.key(2), &db.args[3..]);
+    let target = db.key(2);
+    let keys = &db.args[3..];
+
     if operation == BitOperation::Not && keys.len() > 1 {
         return Err(CommandError::fixed("ERR BITOP NOT must be called with a single source key."));
     }
-    let needs_two = [BitOperation::Diff, BitOperation::Diff1, BitOperation::AndOr];
-    if needs_two.contains(&operation) && keys.len() < 2 {
+    let needs_two =
+        matches!(operation, BitOperation::Diff | BitOperation::Diff1 | BitOperation::AndOr);
+    if needs_two && keys.len() < 2 {
         return Err(CommandError::err(format_args!(
             "BITOP {} must be called with at least two source keys.",
             String::from_utf8_lossy(db.arg(1)).to_uppercase()
         )));
     }
-    let mut strings = Vec::new();
+
+    let mut sources = Vec::new();
     for key in keys {
-        strings.push(read(db, key.into())?.cloned().unwrap_or_default());
+        sources.push(read(db, key.into())?.cloned().unwrap_or_default());
     }
-    let len = strings.iter().map(Vec::len).max().unwrap_or(0);
+    let len = sources.iter().map(Vec::len).max().unwrap_or(0);
     if len == 0 {
         db.delete(target);
         return Ok(Reply::Int(0));
     }
-    let byte = |string: &Vec<u8>, at: usize| string.get(at).copied().unwrap_or(0);
-    let result = (0..len).map(|at| {
-        operation.apply(byte(&strings[0], at), strings[1..].iter().map(|string| byte(string, at)))
-    });
+
     db.reserve_string(&target, len)?;
-    db.put_string(target, &result.collect::<Vec<u8>>());
+    let mut result = vec![0; len];
+    for (index, byte) in result.iter_mut().enumerate() {
+        let first = byte_or_zero(&sources[0], index);
+        let others = sources[1..].iter().map(|source| byte_or_zero(source, index));
+        *byte = operation.apply(first, others);
+    }
+
+    db.put_string(target, &result);
     Ok(Reply::Int(len as i64))
+}
+
+fn byte_or_zero(bytes: &[u8], index: usize) -> u8 {
+    bytes.get(index).copied().unwrap_or(0)
 }

@@ -9,6 +9,7 @@ use crate::commands::{CommandError, Db, error};
 use crate::keys::stream::StreamId;
 use crate::resp3::Reply;
 use crate::rules::Since;
+use crate::rules::version::Release;
 use crate::text::long_double::LongDouble;
 use crate::text::{float, number};
 use crate::time::Millis;
@@ -106,28 +107,37 @@ fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
     }
 }
 
+/// Parses a possibly fractional number of seconds, and converts it to milliseconds.
+fn parse_seconds(word: &[u8], release: Release) -> Option<i64> {
+    // The text must be a valid long double, although the value is computed as an `f64`.
+    LongDouble::parse(word)?;
+    let seconds = float::parse_lax(word).or_else(|| float::parse_hexadecimal(word))?;
+
+    // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.
+    if let Some(millis) = number::millis_of_seconds(word)
+        && millis as f64 / 1_000.0 == seconds
+    {
+        return Some(millis);
+    }
+
+    let millis = seconds * 1_000.0;
+    Some(if ROUNDS_TIMEOUT_UP.is_in(release) { millis.ceil() as i64 } else { millis as i64 })
+}
+
 impl Db<'_> {
-    /// Parses the argument at index `at` as a timeout in seconds, and returns the deadline.
-    pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
-        let (word, release) = (self.arg(at), self.release);
-        let seconds = LongDouble::parse(word)
-            .and_then(|_| float::parse_lax(word).or_else(|| float::parse_hexadecimal(word)));
-        let seconds =
-            seconds.ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
-        // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.
-        let millis = match number::millis_of_seconds(word) {
-            Some(millis) if millis as f64 / 1_000.0 == seconds => millis,
-            _ if ROUNDS_TIMEOUT_UP.is_in(release) => (seconds * 1_000.0).ceil() as i64,
-            _ => (seconds * 1_000.0) as i64,
-        };
-        match millis.checked_add(self.now.0) {
-            Some(_) => deadline(millis, self.now),
-            None if CHECKS_TIMEOUT_RANGE.is_in(release) => {
-                Err(CommandError::fixed("ERR timeout is out of range"))
+    /// Parses the argument at `index` as a timeout in seconds, and returns the deadline.
+    pub(super) fn deadline_in_seconds(&self, index: usize) -> Result<Option<Millis>, CommandError> {
+        let millis = parse_seconds(self.arg(index), self.release)
+            .ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
+
+        if millis.checked_add(self.now.0).is_none() {
+            if CHECKS_TIMEOUT_RANGE.is_in(self.release) {
+                return Err(CommandError::fixed("ERR timeout is out of range"));
             }
             // The conversion overflows in Redis, and gives a negative number.
-            None => deadline(i64::MIN, self.now),
+            return deadline(i64::MIN, self.now);
         }
+        deadline(millis, self.now)
     }
 
     /// Blocks the client, or replies with `nothing` if blocking is not allowed, such as inside a
@@ -146,18 +156,24 @@ impl Db<'_> {
         first: usize,
         parse_end: fn(&[u8]) -> Result<End, CommandError>,
     ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
-        let keys = error::counted(self.arg(first))?;
-        let at = keys.checked_add(first + 1).filter(|&at| at < self.args.len());
-        let at = at.ok_or(CommandError::SYNTAX)?;
-        let end = parse_end(self.arg(at))?;
-        let count = match &self.args[at + 1..] {
+        let key_count = error::numkeys(self.arg(first))?;
+        let Some((keys, [end, options @ ..])) = self.args[first + 1..].split_at_checked(key_count)
+        else {
+            return Err(CommandError::SYNTAX);
+        };
+        let end = parse_end(end)?;
+
+        let count = match options {
             [] => 1,
-            [keyword, count, extra @ ..] if keyword.eq_ignore_ascii_case(b"count") => {
-                let count = error::positive_count(count)?;
-                extra.is_empty().then_some(count).ok_or(CommandError::SYNTAX)?
+            [keyword, count, ..] if keyword.eq_ignore_ascii_case(b"count") => {
+                error::positive_count(count)?
             }
             _ => return Err(CommandError::SYNTAX),
         };
-        Ok((self.args[first + 1..at].to_vec(), end, count))
+        // An invalid count is reported before any trailing arguments.
+        if options.len() > 2 {
+            return Err(CommandError::SYNTAX);
+        }
+        Ok((keys.to_vec(), end, count))
     }
 }

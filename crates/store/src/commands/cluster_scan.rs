@@ -9,6 +9,7 @@ use crate::commands::error::{CommandResult, text};
 use crate::commands::scan::{self, ScanOptions, ScanTarget};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::KeyCursor;
+use crate::resp3::Reply;
 use crate::slot::Slot;
 
 /// Identifies the hash function that a position refers to. A cursor with another fingerprint
@@ -23,7 +24,8 @@ static TAGS: LazyLock<Vec<[u8; 3]>> = LazyLock::new(|| {
         for mut number in 0..digits.len().pow(len as u32) {
             let mut tag = [b' '; 3];
             for byte in tag[..len].iter_mut().rev() {
-                (*byte, number) = (digits[number % digits.len()], number / digits.len());
+                *byte = digits[number % digits.len()];
+                number /= digits.len();
             }
             let known = &mut tags[Slot::of_key(&tag[..len]).index()];
             if known[0] == b' ' {
@@ -41,7 +43,8 @@ fn format_cursor(KeyCursor { slot, hash }: KeyCursor) -> String {
 
 fn parse_cursor(db: &Db<'_>) -> Option<KeyCursor> {
     let mut parts = db.arg(1).splitn(3, |&byte| byte == b'-');
-    let (fingerprint, tag) = (parts.next()?, parts.next()?);
+    let fingerprint = parts.next()?;
+    let tag = parts.next()?;
     let position = scan::cursor(parts.next()?, db.release).ok()?;
     let hash = if fingerprint == FINGERPRINT.as_bytes() { position as u32 } else { 0 };
     Some(KeyCursor { slot: Slot::of_key(tag), hash })
@@ -51,32 +54,61 @@ fn parse_cursor(db: &Db<'_>) -> Option<KeyCursor> {
 /// `range_end` is the last of the consecutive slots that have the same owner as the cursor's slot.
 pub fn clusterscan(db: &mut Db<'_>, range_end: Slot) -> CommandResult {
     let options = ScanOptions::parse(&db.args[2..], ScanTarget::Cluster, db.release)?;
-    let start_of = |slot| KeyCursor { slot, hash: 0 };
-    let reply = |next: Option<KeyCursor>, keys| {
-        scan::reply(next.map_or_else(|| "0".to_owned(), format_cursor), keys)
-    };
-    let from = match db.arg(1) {
+    let cursor = match db.arg(1) {
         b"0" => None,
         _ => Some(parse_cursor(db).ok_or(CommandError::fixed("ERR Invalid cursor"))?),
     };
-    if from.zip(options.slot).is_some_and(|(from, slot)| from.slot != slot) {
-        return Err(CommandError::fixed("ERR Cursor slot mismatch with SLOT argument"));
+
+    // Both the SLOT option and the pattern can restrict the scan to a single slot.
+    let pattern_slot = options.pattern_slot();
+    if let Some(slot) = options.slot {
+        if cursor.is_some_and(|cursor| cursor.slot != slot) {
+            return Err(CommandError::fixed("ERR Cursor slot mismatch with SLOT argument"));
+        }
+        if pattern_slot.is_some_and(|pattern_slot| pattern_slot != slot) {
+            return Ok(page_reply(None, Vec::new()));
+        }
     }
-    let only = match (options.slot, options.pattern_slot()) {
-        (Some(slot), Some(matching)) if slot != matching => return Ok(reply(None, Vec::new())),
-        (slot, matching) => slot.or(matching),
-    };
-    // This node may not own the slot to scan, so only return a cursor that leads there.
-    let Some(from) = from else {
-        return Ok(reply(only.or(Slot::new(0)).map(start_of), Vec::new()));
-    };
-    if let Some(only) = only.filter(|&only| only != from.slot) {
-        return Ok(reply((only > from.slot).then(|| start_of(only)), Vec::new()));
+    if let Some(slot) = options.slot.or(pattern_slot) {
+        return Ok(scan_single_slot(db, &options, cursor, slot));
     }
-    let last = only.unwrap_or(range_end.max(from.slot));
-    let (next, keys) = scan::scan_keys(db, &options, from, last);
-    let following = Slot::new(last.number() + 1).filter(|_| only.is_none());
-    Ok(reply(next.or(following.map(start_of)), keys))
+
+    // This node may not own the first slot, so only return a cursor that leads there.
+    let Some(cursor) = cursor else {
+        return Ok(page_reply(Slot::new(0).map(start_of), Vec::new()));
+    };
+
+    let last_slot = range_end.max(cursor.slot);
+    let (next, keys) = scan::scan_keys(db, &options, cursor, last_slot);
+    let next_range = Slot::new(last_slot.number() + 1).map(start_of);
+    Ok(page_reply(next.or(next_range), keys))
+}
+
+/// Continues a scan that is restricted to `slot`.
+fn scan_single_slot(
+    db: &mut Db<'_>,
+    options: &ScanOptions<'_>,
+    cursor: Option<KeyCursor>,
+    slot: Slot,
+) -> Reply {
+    match cursor {
+        Some(cursor) if cursor.slot == slot => {
+            let (next, keys) = scan::scan_keys(db, options, cursor, slot);
+            page_reply(next, keys)
+        }
+        Some(cursor) if cursor.slot > slot => page_reply(None, Vec::new()),
+        // This node may not own the slot, so only return a cursor that leads there.
+        _ => page_reply(Some(start_of(slot)), Vec::new()),
+    }
+}
+
+fn start_of(slot: Slot) -> KeyCursor {
+    KeyCursor { slot, hash: 0 }
+}
+
+/// Builds the reply. `next` is `None` if the scan is complete.
+fn page_reply(next: Option<KeyCursor>, keys: Vec<Reply>) -> Reply {
+    scan::reply(next.map_or_else(|| "0".to_owned(), format_cursor), keys)
 }
 
 #[cfg(test)]

@@ -120,33 +120,34 @@ pub struct Db<'a> {
 }
 
 impl<'a> Db<'a> {
-    /// Returns the argument at index `at`. Panics if the index is out of bounds.
-    pub(super) fn arg(&self, at: usize) -> &'a [u8] {
-        &self.args[at]
+    /// Returns the argument at `index`. Panics if the index is out of bounds.
+    pub(super) fn arg(&self, index: usize) -> &'a [u8] {
+        &self.args[index]
     }
 
-    /// Returns the argument at index `at` as a key.
-    pub(super) fn key(&self, at: usize) -> Key<'a> {
-        let bytes = self.arg(at);
+    /// Returns the argument at `index` as a key.
+    pub(super) fn key(&self, index: usize) -> Key<'a> {
+        let bytes = self.arg(index);
         self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
     }
 
-    /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
-    pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
-        error::is_keyword(&self.args[at], keyword)
+    /// Returns true if the argument at `index` equals `keyword`, ignoring case.
+    pub(super) fn is(&self, index: usize, keyword: &str) -> bool {
+        error::is_keyword(&self.args[index], keyword)
     }
 
-    pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.arg(at))
+    pub(super) fn integer(&self, index: usize) -> Result<i64, CommandError> {
+        error::integer(self.arg(index))
     }
 
     /// Returns the error for a TTL that is out of range.
     pub(super) fn invalid_expire_time(&self) -> CommandError {
         let name = self.name;
-        CommandError::err(match QUOTES_COMMAND_NAME.is_in(self.release) {
-            true => format!("invalid expire time in '{name}' command"),
-            false => format!("invalid expire time in {name}"),
-        })
+        if QUOTES_COMMAND_NAME.is_in(self.release) {
+            CommandError::err(format_args!("invalid expire time in '{name}' command"))
+        } else {
+            CommandError::err(format_args!("invalid expire time in {name}"))
+        }
     }
 
     pub(super) fn keys(&self) -> &Keyspace {
@@ -218,7 +219,8 @@ impl<'a> Db<'a> {
     /// Deletes a key and recreates it with `entry`, as RENAME, COPY and RESTORE do. `events` are
     /// the generic events to report, with their keys.
     pub fn recreate(&mut self, key: Key<'_>, entry: StoredValue, events: &[(&str, &[u8])]) {
-        let (old, new) = (self.type_at(key), entry.value.type_name());
+        let old = self.type_at(key);
+        let new = entry.value.type_name();
         self.keys_mut().remove(key);
         self.keys_mut().insert_entry(&key, entry);
         self.created(&key);
@@ -234,20 +236,22 @@ impl<'a> Db<'a> {
     pub(super) fn store(&mut self, key: Key<'_>, len: usize, value: Value) -> CommandResult {
         if len == 0 {
             self.delete(key);
-        } else {
-            let class = match value {
-                Value::List(_) => EventClass::LIST,
-                Value::Set(_) => EventClass::SET,
-                _ => EventClass::SORTED_SET,
-            };
-            let event = match self.name {
-                "sort" => "sortstore",
-                "georadius" | "georadiusbymember" => "georadiusstore",
-                name => name,
-            };
-            self.put(key, value)?;
-            self.notify(class, event, &key);
+            return Ok(Reply::Int(0));
         }
+
+        let class = match value {
+            Value::List(_) => EventClass::LIST,
+            Value::Set(_) => EventClass::SET,
+            _ => EventClass::SORTED_SET,
+        };
+        let event = match self.name {
+            "sort" => "sortstore",
+            "georadius" | "georadiusbymember" => "georadiusstore",
+            name => name,
+        };
+
+        self.put(key, value)?;
+        self.notify(class, event, &key);
         Ok(Reply::Int(len as i64))
     }
 
@@ -307,9 +311,11 @@ impl<'a> Db<'a> {
         if self.remove(key).is_none() {
             return;
         }
-        match PAST_DEADLINE_EXPIRES.is_in(self.release) {
-            true => self.notify(EventClass::EXPIRED, "expired", &key),
-            false => self.notify(EventClass::GENERIC, "del", &key),
+
+        if PAST_DEADLINE_EXPIRES.is_in(self.release) {
+            self.notify(EventClass::EXPIRED, "expired", &key);
+        } else {
+            self.notify(EventClass::GENERIC, "del", &key);
         }
         self.touched(&key);
         self.propagate_instead([b"DEL", key.bytes]);

@@ -22,8 +22,14 @@ pub struct CommandError(ErrorText);
 enum ErrorText {
     Fixed(&'static str),
     Owned(String),
-    /// The message, and the name of the feature that is not modelled. Boxed to keep results small.
-    NotModelled(Box<(String, String)>),
+    /// Boxed to keep results small.
+    NotModelled(Box<NotModelledError>),
+}
+
+#[derive(Debug, Clone)]
+struct NotModelledError {
+    text: String,
+    feature: String,
 }
 
 impl PartialEq for CommandError {
@@ -103,17 +109,20 @@ impl CommandError {
     /// A handler must return this as `Err`, so that the request is counted.
     pub fn not_modelled(feature: &str) -> CommandError {
         const NAME_MAX: usize = 100;
-        let printable = |character: char| if character.is_control() { ' ' } else { character };
-        let feature: String = feature.chars().take(NAME_MAX).map(printable).collect();
+        let feature: String = feature
+            .chars()
+            .take(NAME_MAX)
+            .map(|character| if character.is_control() { ' ' } else { character })
+            .collect();
         let text = format!("ERR '{feature}' is not modelled here");
-        CommandError(ErrorText::NotModelled(Box::new((text, feature))))
+        CommandError(ErrorText::NotModelled(Box::new(NotModelledError { text, feature })))
     }
 
     /// Returns the name of the feature if this error comes from
     /// [`not_modelled`](Self::not_modelled).
     pub fn unmodelled_feature(&self) -> Option<&str> {
         match &self.0 {
-            ErrorText::NotModelled(parts) => Some(&parts.1),
+            ErrorText::NotModelled(error) => Some(&error.feature),
             ErrorText::Fixed(_) | ErrorText::Owned(_) => None,
         }
     }
@@ -137,7 +146,7 @@ impl CommandError {
         match &self.0 {
             ErrorText::Fixed(text) => text,
             ErrorText::Owned(text) => text,
-            ErrorText::NotModelled(parts) => &parts.0,
+            ErrorText::NotModelled(error) => &error.text,
         }
     }
 }
@@ -176,10 +185,18 @@ pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
 }
 
 /// Parses a `numkeys` argument.
-pub(super) fn counted(argument: &[u8]) -> Result<usize, CommandError> {
-    let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
-    let wrong = CommandError::fixed("ERR numkeys should be greater than 0");
-    number.filter(|&number| number > 0).ok_or(wrong)
+pub(super) fn numkeys(argument: &[u8]) -> Result<usize, CommandError> {
+    positive_count(argument)
+        .map_err(|_| CommandError::fixed("ERR numkeys should be greater than 0"))
+}
+
+/// Parses the LIMIT of a command such as SINTERCARD, where 0 means no limit.
+pub(super) fn cardinality_limit(argument: &[u8]) -> Result<usize, CommandError> {
+    match count(argument) {
+        Ok(0) => Ok(usize::MAX),
+        Ok(limit) => Ok(limit),
+        Err(_) => Err(CommandError::fixed("ERR LIMIT can't be negative")),
+    }
 }
 
 /// Parses a count. As in Redis, text that is not a number is also reported as out of range.

@@ -95,22 +95,37 @@ impl EventClass {
     /// Parses the value of the setting. Returns `None` if `release` does not know a letter.
     #[must_use]
     pub fn parse(text: &str, release: Release) -> Option<EventClass> {
-        let bits = |letter| match letter {
-            'A' => Some(Self::all(release)),
-            _ => Self::flags(release).find(|(known, _)| *known == letter).map(|(_, bit)| bit),
-        };
-        text.chars().try_fold(0, |all, letter| Some(all | bits(letter)?)).map(EventClass)
+        let mut bits = 0;
+        for letter in text.chars() {
+            if letter == 'A' {
+                bits |= Self::all(release);
+            } else {
+                let (_, bit) = Self::flags(release).find(|(known, _)| *known == letter)?;
+                bits |= bit;
+            }
+        }
+        Some(EventClass(bits))
     }
 
     /// Formats the flags as CONFIG GET does. Real servers omit `n`, `o` and `c` after `A`, although
     /// `A` does not include them.
     #[must_use]
     pub fn letters(self, release: Release) -> String {
+        let mut letters = String::new();
+        let mut remaining = self.0;
+
         let all = Self::all(release);
-        let has_all = self.0 & all == all;
-        let shown = if has_all { self.0 & !(all | Self::REPLACEMENTS.0) } else { self.0 };
-        let letters = Self::flags(release).filter(|(_, bit)| shown & bit != 0);
-        has_all.then_some('A').into_iter().chain(letters.map(|(letter, _)| letter)).collect()
+        if remaining & all == all {
+            letters.push('A');
+            remaining &= !(all | Self::REPLACEMENTS.0);
+        }
+
+        for (letter, bit) in Self::flags(release) {
+            if remaining & bit != 0 {
+                letters.push(letter);
+            }
+        }
+        letters
     }
 
     /// Returns true if any of the flags in `other` is set.

@@ -24,7 +24,9 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
         Some(_) => return Err(CommandError::WRONG_TYPE),
     };
     let before = before.ok_or(CommandError::NOT_A_FLOAT)?;
-    let after = sum(before, LongDouble::parse(db.arg(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
+    let step = LongDouble::parse(db.arg(2)).ok_or(CommandError::NOT_A_FLOAT)?;
+
+    let after = sum(before, step)?;
     db.update_string(key, after.as_bytes());
     db.modified(&key, EventClass::STRING, "incrbyfloat");
     // Propagate as SET so that differences in float precision cannot make replicas diverge.
@@ -34,16 +36,21 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HINCRBYFLOAT key field increment`.
 pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     let step = LongDouble::parse(db.arg(3)).ok_or(CommandError::NOT_A_FLOAT)?;
     if step == LongDoubleText::Infinite {
         return Err(CommandError::fixed("ERR value is NaN or Infinity"));
     }
-    let before = hash::write(db, key)?.and_then(|hash| hash.fields.get(field));
-    let before = LongDouble::parse(before.map_or(b"0", Vec::as_slice));
-    let after = sum(before.ok_or(CommandError::fixed("ERR hash value is not a float"))?, step)?;
+
+    let stored = hash::write(db, key)?.and_then(|hash| hash.fields.get(field));
+    let before = LongDouble::parse(stored.map_or(b"0", Vec::as_slice))
+        .ok_or(CommandError::fixed("ERR hash value is not a float"))?;
+    let after = sum(before, step)?;
     hash::replace(db, key, field, after.clone())?;
     db.notify_fields("hincrbyfloat", &key, &db.args[2..3]);
+
+    // Replicas receive the result. HSET clears the field's TTL, so a second command restores it.
     db.propagate_instead([b"HSET", key.bytes, field, after.as_bytes()]);
     if let Some(deadline) = hash::read(db, key)?.and_then(|hash| hash.deadline(field)) {
         let deadline = deadline.0.to_string();

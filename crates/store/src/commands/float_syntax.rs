@@ -49,20 +49,32 @@ impl FloatSyntax {
         FloatSyntax(SORT_WEIGHTS.get(release))
     }
 
-    pub(super) fn parse(self, text: &[u8]) -> Option<f64> {
-        let allows = |spelling: u8| self.0 & spelling != 0;
-        let end = text.iter().position(|&byte| byte == 0).filter(|_| allows(C_STRING));
-        let text = &text[..end.unwrap_or(text.len())];
-        if text.is_empty() {
-            return allows(EMPTY).then_some(0.0);
+    fn allows(self, spelling: u8) -> bool {
+        self.0 & spelling != 0
+    }
+
+    /// Parses a double. Returns `None` if this syntax does not allow its spelling.
+    pub(super) fn parse(self, mut text: &[u8]) -> Option<f64> {
+        if self.allows(C_STRING)
+            && let Some(nul) = text.iter().position(|&byte| byte == 0)
+        {
+            text = &text[..nul];
         }
-        let text = if allows(LEADING_SPACE) { text.trim_ascii_start() } else { text };
+        if text.is_empty() {
+            return if self.allows(EMPTY) { Some(0.0) } else { None };
+        }
+        if self.allows(LEADING_SPACE) {
+            text = text.trim_ascii_start();
+        }
+
         let decimal =
-            if allows(OUT_OF_RANGE) { float::parse_lax(text) } else { float::parse(text) };
-        decimal.or_else(|| {
-            let is_valid = |number: &f64| number.is_finite() || allows(OUT_OF_RANGE);
-            float::parse_hexadecimal(text).filter(|number| allows(HEXADECIMAL) && is_valid(number))
-        })
+            if self.allows(OUT_OF_RANGE) { float::parse_lax(text) } else { float::parse(text) };
+        if decimal.is_some() || !self.allows(HEXADECIMAL) {
+            return decimal;
+        }
+
+        float::parse_hexadecimal(text)
+            .filter(|number| number.is_finite() || self.allows(OUT_OF_RANGE))
     }
 }
 

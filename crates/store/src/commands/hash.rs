@@ -18,7 +18,9 @@ pub(super) fn replace(
 ) -> Result<(), CommandError> {
     let deadline = write(db, key)?.and_then(|hash| hash.deadline(field));
     put(db, key, &[field.to_vec(), value.into_bytes()])?;
-    if let (Some(hash), Some(_)) = (write(db, key)?, deadline) {
+    if let Some(hash) = write(db, key)?
+        && deadline.is_some()
+    {
         hash.set_deadline(field, deadline);
     }
     Ok(())
@@ -27,16 +29,32 @@ pub(super) fn replace(
 /// Sets fields, creating the hash if needed. Returns the number of new fields.
 pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
     let hash = write_or_create(db, key)?;
-    let new = pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count();
+    let mut added = 0;
+    for pair in pairs.chunks_exact(2) {
+        added += usize::from(hash.insert(&pair[0], &pair[1]));
+    }
+
     db.server.touch(&key, pairs.len() / 2);
-    Ok(new)
+    Ok(added)
+}
+
+/// Removes fields from a hash, and returns the ones that existed.
+pub(super) fn remove_fields<'f>(hash: &mut Hash, fields: &'f [Vec<u8>]) -> Vec<&'f Vec<u8>> {
+    let mut removed = Vec::new();
+    for field in fields {
+        if hash.remove(field) {
+            removed.push(field);
+        }
+    }
+    removed
 }
 
 fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
     if !db.args.len().is_multiple_of(2) {
         return Err(CommandError::arity(db.name));
     }
-    let (key, pairs) = (db.key(1), &db.args[2..]);
+    let key = db.key(1);
+    let pairs = &db.args[2..];
     let new = put(db, key, pairs)?;
     db.notify_fields("hset", &key, pairs.iter().step_by(2));
     Ok(new)
@@ -55,7 +73,8 @@ pub fn hmset(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSETNX key field value`.
 pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
         return Ok(Reply::Int(0));
     }
@@ -65,7 +84,8 @@ pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HGET key field`.
 pub fn hget(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     Ok(field_of(read(db, key)?, field))
 }
 
@@ -88,10 +108,14 @@ pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
 
 /// Implements `HDEL key field [field …]`.
 pub fn hdel(db: &mut Db<'_>) -> CommandResult {
-    let (key, fields) = (db.key(1), &db.args[2..]);
+    let key = db.key(1);
+    let fields = &db.args[2..];
     let Some(hash) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let deleted: Vec<&Vec<u8>> = fields.iter().filter(|field| hash.remove(field)).collect();
-    let (count, is_empty) = (deleted.len(), hash.fields.is_empty());
+
+    let deleted = remove_fields(hash, fields);
+    let count = deleted.len();
+    let is_empty = hash.fields.is_empty();
+
     if count > 0 {
         db.notify_fields("hdel", &key, deleted);
     }
@@ -110,44 +134,45 @@ pub fn hlen(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSTRLEN key field`.
 pub fn hstrlen(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     let value = read(db, key)?.and_then(|hash| hash.fields.get(field));
     Ok(Reply::Int(value.map_or(0, Vec::len) as i64))
 }
 
 /// Implements `HEXISTS key field`.
 pub fn hexists(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     let found = read(db, key)?.is_some_and(|hash| hash.fields.contains_key(field));
     Ok(Reply::Int(i64::from(found)))
 }
 
-fn all(db: &mut Db<'_>, fields: bool, values: bool) -> CommandResult {
-    let key = db.key(1);
-    let hash = read(db, key)?;
-    let pairs = hash.into_iter().flat_map(|hash| hash.fields.iter());
-    let shown = pairs.flat_map(|(field, value)| {
-        let field = fields.then(|| Reply::bulk(field));
-        field.into_iter().chain(values.then(|| Reply::bulk(value)))
-    });
-    Ok(if fields && values { Reply::Map(shown.collect()) } else { Reply::Array(shown.collect()) })
+/// Returns the fields and values of the hash at the command's key, which may be missing.
+fn entries<'d>(
+    db: &'d mut Db<'_>,
+) -> Result<impl Iterator<Item = (&'d [u8], &'d [u8])>, CommandError> {
+    let hash = read(db, db.key(1))?;
+    Ok(hash.into_iter().flat_map(|hash| hash.fields.iter()))
 }
 
 pub fn hkeys(db: &mut Db<'_>) -> CommandResult {
-    all(db, true, false)
+    Ok(Reply::Array(entries(db)?.map(|(field, _)| Reply::bulk(field)).collect()))
 }
 
 pub fn hvals(db: &mut Db<'_>) -> CommandResult {
-    all(db, false, true)
+    Ok(Reply::Array(entries(db)?.map(|(_, value)| Reply::bulk(value)).collect()))
 }
 
 pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
-    all(db, true, true)
+    let items = entries(db)?.flat_map(|(field, value)| [Reply::bulk(field), Reply::bulk(value)]);
+    Ok(Reply::Map(items.collect()))
 }
 
 /// Implements `HINCRBY key field increment`.
 pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let field = db.arg(2);
     let step = db.integer(3)?;
     let before = match write(db, key)?.and_then(|hash| hash.fields.get(field)) {
         None => 0,
@@ -168,21 +193,23 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let options = SampleArgs::parse(db, "withvalues")?;
     let len = read(db, key)?.map_or(0, |hash| hash.fields.len());
-    let drawn = db.sample_indices(len, options)?;
+    let indices = db.sample_indices(len, options)?;
+
     let hash = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::Hash(hash)) if len > 0 => hash,
-        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.empty_reply()),
     };
-    let pairs = drawn.into_iter().filter_map(|at| hash.fields.get_index(at));
-    let mut shown = pairs.map(|(field, value)| match options.in_pairs {
-        true => Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]),
-        false => Reply::bulk(field),
-    });
-    Ok(match options.count {
-        None => shown.next().unwrap_or(Reply::Nil),
-        Some(_) if options.in_pairs => Reply::Pairs(shown.collect()),
-        Some(_) => Reply::Array(shown.collect()),
-    })
+    let mut entries = indices.into_iter().filter_map(|index| hash.fields.get_index(index));
+
+    if options.count.is_none() {
+        return Ok(entries.next().map_or(Reply::Nil, |(field, _)| Reply::bulk(field)));
+    }
+    if options.in_pairs {
+        let pairs = entries
+            .map(|(field, value)| Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]));
+        return Ok(Reply::Pairs(pairs.collect()));
+    }
+    Ok(Reply::Array(entries.map(|(field, _)| Reply::bulk(field)).collect()))
 }
 
 /// Checks that a reply containing the values of `fields` fits in the memory budget. The same field

@@ -19,49 +19,65 @@ fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
 
 /// Implements `PFADD key [element …]`.
 pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
-    let (key, elements) = (db.key(1), &db.args[2..]);
-    let found = write(db, key)?.map(|bytes| parse(bytes)).transpose()?;
-    let is_new = found.is_none();
-    let mut all = found.unwrap_or_default();
-    let raised = elements.iter().filter(|element| all.add(element)).count();
-    let changes = raised + usize::from(is_new);
-    if changes > 0 {
-        all.invalidate_cache();
-        db.update_string(key, &all.write());
-        db.keys_mut().make_raw(key);
-        db.server.touch(&key, changes);
-        db.notify(EventClass::STRING, "pfadd", &key);
+    let key = db.key(1);
+    let existing = write(db, key)?.map(|bytes| parse(bytes)).transpose()?;
+
+    // Creating the key counts as a change, and so does each element that raises a register.
+    let mut changes = usize::from(existing.is_none());
+    let mut sketch = existing.unwrap_or_default();
+    for element in &db.args[2..] {
+        changes += usize::from(sketch.add(element));
     }
-    Ok(Reply::Int(i64::from(changes > 0)))
+    if changes == 0 {
+        return Ok(Reply::Int(0));
+    }
+
+    sketch.invalidate_cache();
+    db.update_string(key, &sketch.write());
+    db.keys_mut().make_raw(key);
+    db.server.touch(&key, changes);
+    db.notify(EventClass::STRING, "pfadd", &key);
+    Ok(Reply::Int(1))
+}
+
+fn dense_union(sketches: &[HyperLogLog]) -> HyperLogLog {
+    let mut union = HyperLogLog::default();
+    union.make_dense();
+    for sketch in sketches {
+        union.merge(sketch);
+    }
+    union
 }
 
 /// Implements `PFCOUNT key [key …]`.
 pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
-    let mut all = Vec::new();
-    for key in &db.args[1..] {
-        // With a single key, PFCOUNT stores the cardinality in it.
-        match db.source(key.into(), db.args.len() == 2) {
+    let keys = &db.args[1..];
+    // With a single key, PFCOUNT caches the cardinality in it.
+    let caches_result = keys.len() == 1;
+
+    let mut sketches = Vec::new();
+    for key in keys {
+        match db.source(key.into(), caches_result) {
             None => {}
-            Some(Value::String(bytes)) => all.push(parse(bytes)?),
+            Some(Value::String(bytes)) => sketches.push(parse(bytes)?),
             Some(_) => return Err(CommandError::WRONG_TYPE),
         }
     }
-    if db.args.len() > 2 {
-        let mut sum = HyperLogLog::default();
-        sum.make_dense();
-        all.iter().for_each(|one| sum.merge(one));
-        return Ok(Reply::Int(sum.count() as i64));
+    if keys.len() > 1 {
+        return Ok(Reply::Int(dense_union(&sketches).count() as i64));
     }
-    let Some(mut one) = all.pop() else { return Ok(Reply::Int(0)) };
-    if let Some(count) = one.cached_count() {
+
+    let Some(mut sketch) = sketches.pop() else { return Ok(Reply::Int(0)) };
+    if let Some(count) = sketch.cached_count() {
         return Ok(Reply::Int(count as i64));
     }
-    let count = one.count();
+    let count = sketch.count();
+
     // A replica only updates the cached cardinality when its master does.
     if !db.server.is_replica() || db.server.is_from_master() {
-        one.set_cached_count(count);
+        sketch.set_cached_count(count);
         let key = db.key(1);
-        db.keys_mut().insert_string(key, &one.write());
+        db.keys_mut().insert_string(key, &sketch.write());
         db.keys_mut().make_raw(key);
         db.touched(&key);
     }
@@ -70,26 +86,29 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `PFMERGE destination [source …]`.
 pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
-    let key = db.key(1);
-    let mut sum = HyperLogLog::default();
-    let mut all = Vec::new();
-    for source in &db.args[1..] {
-        all.extend(read(db, source.into())?.map(|bytes| parse(bytes)).transpose()?);
+    // The destination is also one of the sources.
+    let mut sources = Vec::new();
+    for key in &db.args[1..] {
+        if let Some(bytes) = read(db, key.into())? {
+            sources.push(parse(bytes)?);
+        }
     }
-    if let Some(bytes) = write(db, key)? {
-        sum = parse(bytes)?;
+
+    let target = db.key(1);
+    let mut merged = match write(db, target)? {
+        Some(bytes) => parse(bytes)?,
+        None => HyperLogLog::default(),
+    };
+    if sources.iter().any(HyperLogLog::is_dense) {
+        merged.make_dense();
     }
-    if all.iter().any(HyperLogLog::is_dense) {
-        sum.make_dense();
-    }
+
     // Merge register by register so that the sparse encoding matches a real server's.
-    let mut greatest = HyperLogLog::default();
-    greatest.make_dense();
-    all.iter().for_each(|one| greatest.merge(one));
-    sum.merge(&greatest);
-    sum.invalidate_cache();
-    db.update_string(key, &sum.write());
-    db.keys_mut().make_raw(key);
-    db.modified(&key, EventClass::STRING, "pfadd");
+    merged.merge(&dense_union(&sources));
+    merged.invalidate_cache();
+
+    db.update_string(target, &merged.write());
+    db.keys_mut().make_raw(target);
+    db.modified(&target, EventClass::STRING, "pfadd");
     Ok(Reply::ok())
 }

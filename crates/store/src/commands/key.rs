@@ -34,11 +34,11 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
     let pattern = db.arg(1);
     let now = db.now;
     let hidden = db.server.hidden_slots();
-    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+
     let matching = db.keys().iter().filter(|(key, entry)| {
         glob::matches(pattern, key)
             && entry.expires.is_none_or(|expires| now <= expires)
-            && is_visible(key)
+            && (hidden.is_empty() || !hidden.contains(Slot::of_key(key)))
     });
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
 }
@@ -48,10 +48,15 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     const MAX_ATTEMPTS: u32 = 100;
     let mut attempts = 0;
     while let Some(key) = random_visible_key(db) {
-        if !db.expire_if_needed(&key) {
+        let has_expired = db.expire_if_needed(&key);
+        if !has_expired {
             return Ok(Reply::Bulk(key));
         }
-        attempts += u32::from(db.keys().get(&key).is_some());
+
+        // An expired key that was not deleted could be picked forever.
+        if db.keys().get(&key).is_some() {
+            attempts += 1;
+        }
         if attempts == MAX_ATTEMPTS {
             return Ok(Reply::Bulk(key));
         }
@@ -59,26 +64,31 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Nil)
 }
 
+/// Picks a random key outside the hidden slots.
 fn random_visible_key(db: &mut Db<'_>) -> Option<Vec<u8>> {
-    let draw = |db: &mut Db<'_>, len: usize| {
-        let len = u32::try_from(len).ok().filter(|&len| len > 0)?;
-        Some(db.server.rng().below(len) as usize)
-    };
-    let at = draw(db, db.keys().len())?;
-    let key = db.keys().key_at(at)?;
+    let index = random_index(db, db.keys().len())?;
+    let key = db.keys().key_at(index)?;
     if !db.server.is_hidden(Slot::of_key(key)) {
         return Some(key.to_vec());
     }
+
     // Hidden keys are rare, so only now is it worth visiting every slot.
-    let mut at = draw(db, count_visible(db))?;
-    let (keys, hidden) = (db.keys(), db.server.hidden_slots());
+    let mut index = random_index(db, count_visible(db))?;
+    let keys = db.keys();
+    let hidden = db.server.hidden_slots();
     for slot in keys.slots().filter(|&slot| !hidden.contains(slot)) {
-        match at.checked_sub(keys.count_in_slot(slot)) {
-            Some(rest) => at = rest,
-            None => return keys.key_in_slot(slot, at).map(Vec::from),
+        let count = keys.count_in_slot(slot);
+        if index < count {
+            return keys.key_in_slot(slot, index).map(Vec::from);
         }
+        index -= count;
     }
     None
+}
+
+fn random_index(db: &mut Db<'_>, len: usize) -> Option<usize> {
+    let len = u32::try_from(len).ok().filter(|&len| len > 0)?;
+    Some(db.server.rng().below(len) as usize)
 }
 
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
@@ -121,6 +131,7 @@ impl ExpireOptions {
                 }
             }
         }
+
         if options.absent && (options.present || options.later || options.earlier) {
             return Err(CommandError::fixed(
                 "ERR NX and XX, GT or LT options at the same time are not compatible",
@@ -134,11 +145,12 @@ impl ExpireOptions {
         Ok(options)
     }
 
-    pub(super) fn allow(self, before: Option<Millis>, deadline: Millis) -> bool {
-        !(self.absent && before.is_some()
-            || self.present && before.is_none()
-            || self.later && before.is_none_or(|before| deadline <= before)
-            || self.earlier && before.is_some_and(|before| deadline >= before))
+    /// Returns true if the conditions allow the `old` deadline to be replaced with `new`.
+    pub(super) fn allow(self, old: Option<Millis>, new: Millis) -> bool {
+        let Some(old) = old else { return !self.present && !self.later };
+        let fails_gt = self.later && new <= old;
+        let fails_lt = self.earlier && new >= old;
+        !self.absent && !fails_gt && !fails_lt
     }
 }
 
@@ -147,20 +159,19 @@ pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.key(1);
     let options = ExpireOptions::parse(&db.args[3..])?;
     let deadline = unit.deadline(db.integer(2)?, db.now).ok_or_else(|| db.invalid_expire_time())?;
-    if !db.exists(key) {
-        return Ok(Reply::Int(0));
-    }
-    if !options.allow(db.deadline_of(key), deadline) {
+
+    if !db.exists(key) || !options.allow(db.deadline_of(key), deadline) {
         return Ok(Reply::Int(0));
     }
     if db.has_passed(deadline) {
         db.expire_now(key);
-    } else {
-        db.expire_at(key, deadline);
-        db.touched(&key);
-        if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
-            db.propagate_instead([b"PEXPIREAT", key.bytes, deadline.to_string().as_bytes()]);
-        }
+        return Ok(Reply::Int(1));
+    }
+
+    db.expire_at(key, deadline);
+    db.touched(&key);
+    if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
+        db.propagate_instead([b"PEXPIREAT", key.bytes, deadline.to_string().as_bytes()]);
     }
     Ok(Reply::Int(1))
 }
@@ -177,20 +188,25 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
         Some(deadline) if unit.is_absolute => deadline.0,
         Some(deadline) => (deadline - db.now).0.max(0),
     };
-    Ok(Reply::Int(if millis < 0 {
-        millis
-    } else {
-        millis.saturating_add(unit.millis / 2) / unit.millis
-    }))
+    if millis < 0 {
+        return Ok(Reply::Int(millis));
+    }
+
+    let rounded = millis.saturating_add(unit.millis / 2) / unit.millis;
+    Ok(Reply::Int(rounded))
 }
 
 pub fn persist(db: &mut Db<'_>) -> CommandResult {
     let key = db.arg(1);
-    let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
-    if persisted {
+    if !db.exists(key) {
+        return Ok(Reply::Int(0));
+    }
+
+    let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
+    if had_ttl {
         db.modified(key, EventClass::GENERIC, "persist");
     }
-    Ok(Reply::Int(i64::from(persisted)))
+    Ok(Reply::Int(i64::from(had_ttl)))
 }
 
 pub fn type_of(db: &mut Db<'_>) -> CommandResult {
@@ -212,7 +228,8 @@ pub fn renamenx(db: &mut Db<'_>) -> CommandResult {
 /// Renames a key and returns true on success. An existing destination is only replaced if
 /// `overwrite` is set.
 fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
-    let (from, to) = (db.arg(1), db.arg(2));
+    let from = db.arg(1);
+    let to = db.arg(2);
     if !db.exists(from) {
         return Err(CommandError::NO_SUCH_KEY);
     }
@@ -226,46 +243,61 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     Ok(true)
 }
 
+/// The options of COPY.
+struct KeyCopyOptions {
+    target_db: u32,
+    replace: bool,
+}
+
+impl KeyCopyOptions {
+    fn parse(db: &Db<'_>) -> Result<KeyCopyOptions, CommandError> {
+        let mut options = KeyCopyOptions { target_db: db.keys().selected(), replace: false };
+        let mut words = db.args[3..].iter();
+        while let Some(word) = words.next() {
+            if error::is_keyword(word, "replace") {
+                options.replace = true;
+            } else if error::is_keyword(word, "db") {
+                let number = words.next().ok_or(CommandError::SYNTAX)?;
+                options.target_db = db.server.check_database(error::database(number)?)?;
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+        }
+        Ok(options)
+    }
+}
+
 /// Implements `COPY source destination [DB number] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (db.arg(1), db.arg(2));
-    let mut replace = false;
-    let source = db.keys().selected();
-    let mut target = source;
-    let mut at = 3;
-    while at < db.args.len() {
-        if db.is(at, "replace") {
-            replace = true;
-        } else if db.is(at, "db") && at + 1 < db.args.len() {
-            at += 1;
-            target = db.server.check_database(error::database(db.arg(at))?)?;
-        } else {
-            return Err(CommandError::SYNTAX);
-        }
-        at += 1;
-    }
-    if target != 0 && db.server.is_sharded() && !CLUSTER_HAS_DATABASES.is_in(db.release) {
+    let source = db.arg(1);
+    let target = db.arg(2);
+    let source_db = db.keys().selected();
+    let KeyCopyOptions { target_db, replace } = KeyCopyOptions::parse(db)?;
+
+    if target_db != 0 && db.server.is_sharded() && !CLUSTER_HAS_DATABASES.is_in(db.release) {
         return Err(CommandError::fixed(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
     }
-    if from == to && source == target {
+    if source == target && source_db == target_db {
         return Err(CommandError::SAME_OBJECT);
     }
-    if db.source(from.into(), true).is_none() {
+    if db.source(source.into(), true).is_none() {
         return Ok(Reply::Int(0));
     }
-    db.server.select(target);
-    let is_taken = db.exists(to) && !replace;
-    db.server.select(source);
-    if is_taken {
+
+    db.server.select(target_db);
+    let target_exists = db.exists(target);
+    db.server.select(source_db);
+    if target_exists && !replace {
         return Ok(Reply::Int(0));
     }
-    db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
-    if let Some(entry) = db.keys().get(from).cloned() {
-        db.server.select(target);
-        db.recreate(to.into(), entry, &[("copy_to", to)]);
-        db.server.select(source);
+
+    db.server.reserve(db.keys().get(source).map_or(0, Footprint::footprint))?;
+    if let Some(entry) = db.keys().get(source).cloned() {
+        db.server.select(target_db);
+        db.recreate(target.into(), entry, &[("copy_to", target)]);
+        db.server.select(source_db);
     }
     Ok(Reply::Int(1))
 }
@@ -279,13 +311,17 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     if db.args.len() != 3 || !known.iter().any(|name| db.is(1, name)) {
         return Err(db.server.unknown_subcommand());
     }
-    let key = db.arg(2);
-    let release = db.release;
+
     // OBJECT does not count as a keyspace hit or miss.
-    let expired = db.expire_if_needed(key);
-    let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
-    match text(db.arg(1)).to_ascii_lowercase().as_str() {
-        "encoding" => Ok(Reply::bulk(entry.encoding_in(release))),
+    let key = db.arg(2);
+    let has_expired = db.expire_if_needed(key);
+    if has_expired {
+        return Ok(Reply::Nil);
+    }
+    let Some(entry) = db.keys().get(key) else { return Ok(Reply::Nil) };
+
+    match error::keyword(db.arg(1)).as_str() {
+        "encoding" => Ok(Reply::bulk(entry.encoding_in(db.release))),
         "freq" if db.server.has_lfu_policy() => Err(CommandError::not_modelled("object freq")),
         "freq" => Err(CommandError::fixed(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \

@@ -84,6 +84,11 @@ impl ListEnd {
             ListEnd::Tail => list.pop_back(),
         }
     }
+
+    /// Pops up to `count` elements, as the iterator is consumed.
+    pub(super) fn drain(self, list: &mut List, count: usize) -> impl Iterator<Item = Vec<u8>> {
+        std::iter::from_fn(move || self.pop(list)).take(count)
+    }
 }
 
 accessors!(List, List);
@@ -116,20 +121,26 @@ pub fn push_existing(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
 
 /// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub fn linsert(db: &mut Db<'_>) -> CommandResult {
-    let after = match (db.is(2, "after"), db.is(2, "before")) {
-        (false, false) => return Err(CommandError::SYNTAX),
-        (after, _) => usize::from(after),
-    };
-    let (key, pivot, element) = (db.key(1), db.arg(3), db.arg(4));
+    let is_after = db.is(2, "after");
+    if !is_after && !db.is(2, "before") {
+        return Err(CommandError::SYNTAX);
+    }
+    let key = db.key(1);
+    let pivot = db.arg(3);
+    let element = db.arg(4);
+
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let Some(at) = list.iter().position(|other| other == pivot) else {
+    let Some(pivot_index) = list.iter().position(|other| other == pivot) else {
         let visited = list.len();
         note_search(db, visited, pivot);
         return Ok(Reply::Int(-1));
     };
-    list.insert(at + after, element.to_vec());
+
+    let index = if is_after { pivot_index + 1 } else { pivot_index };
+    list.insert(index, element.to_vec());
     let len = list.len();
-    note_search(db, at, pivot);
+
+    note_search(db, pivot_index, pivot);
     changed(db, key, "linsert", 1);
     Ok(Reply::Int(len as i64))
 }
@@ -160,21 +171,29 @@ pub(super) fn resolve_range(start: i64, end: i64, len: usize) -> std::ops::Range
 
 /// Implements `LINDEX key index`.
 pub fn lindex(db: &mut Db<'_>) -> CommandResult {
-    let (key, index) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let index = db.arg(2);
     let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
-    let at = resolve_index(integer(index)?, list.len());
-    Ok(at.and_then(|at| list.get(at)).map_or(Reply::Nil, Reply::bulk))
+    let Some(position) = resolve_index(integer(index)?, list.len()) else { return Ok(Reply::Nil) };
+    Ok(list.get(position).map_or(Reply::Nil, Reply::bulk))
 }
 
 /// Implements `LSET key index element`.
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
-    let (key, index, element) = (db.key(1), db.arg(2), db.arg(3));
+    let key = db.key(1);
+    let index = db.arg(2);
+    let element = db.arg(3);
     let truncates = TRUNCATES_LSET_INDEX.get(db.release);
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    let index = integer(index)?;
-    let at = resolve_index(if truncates { i64::from(index as i32) } else { index }, list.len())
-        .ok_or(CommandError::fixed("ERR index out of range"))?;
-    list.set(at, element.to_vec());
+
+    let mut index = integer(index)?;
+    if truncates {
+        index = i64::from(index as i32);
+    }
+    let position =
+        resolve_index(index, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+
+    list.set(position, element.to_vec());
     changed(db, key, "lset", 1);
     Ok(Reply::ok())
 }
@@ -187,6 +206,8 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
         [_, _, count] => Some(error::count(count)?),
         _ => return Err(CommandError::arity(db.name)),
     };
+
+    // Releases differ in their replies to a count of 0, and to a count with a missing key.
     let returns_array = count.is_some() && COUNTED_POP_RETURNS_ARRAY.is_in(db.release);
     if count == Some(0) && !returns_array {
         return Ok(Reply::NilArray);
@@ -197,9 +218,9 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     if count == Some(0) {
         return Ok(Reply::Array(Vec::new()));
     }
-    let take = count.unwrap_or(1).min(list.len());
-    let mut popped: Vec<Reply> = (0..take).filter_map(|_| end.pop(list)).map(Reply::Bulk).collect();
-    changed(db, key, end.pop_event(), take);
+
+    let mut popped: Vec<Reply> = end.drain(list, count.unwrap_or(1)).map(Reply::Bulk).collect();
+    changed(db, key, end.pop_event(), popped.len());
     Ok(match count {
         Some(_) => Reply::Array(popped),
         None => popped.pop().unwrap_or(Reply::Nil),
@@ -209,7 +230,8 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
 /// Implements `LRANGE key start stop`.
 pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let (start, end) = (db.integer(2)?, db.integer(3)?);
+    let start = db.integer(2)?;
+    let end = db.integer(3)?;
     let Some(list) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
     let range = resolve_range(start, end, list.len());
     Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
@@ -218,7 +240,8 @@ pub fn lrange(db: &mut Db<'_>) -> CommandResult {
 /// Implements `LTRIM key start stop`.
 pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let (start, end) = (db.integer(2)?, db.integer(3)?);
+    let start = db.integer(2)?;
+    let end = db.integer(3)?;
     let Some(list) = write(db, key)? else { return Ok(Reply::ok()) };
     let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
@@ -234,113 +257,147 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
 struct LposOptions {
     rank: i64,
     count: Option<usize>,
-    limit: usize,
+    /// The maximum number of elements to compare.
+    max_len: usize,
 }
 
-fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
-    let mut search = LposOptions { rank: 1, count: None, limit: usize::MAX };
-    let mut at = 3;
-    while at < db.args.len() {
-        let (name, value) = (at, at + 1);
-        if value >= db.args.len() {
-            return Err(CommandError::SYNTAX);
-        }
-        let positive = |refusal| {
-            let number = db.integer(value).map_err(|_| CommandError::fixed(refusal))?;
-            usize::try_from(number).map_err(|_| CommandError::fixed(refusal))
-        };
-        if db.is(name, "rank") {
-            search.rank = db.integer(value)?;
-            if search.rank == 0 {
-                return Err(CommandError::err(format_args!(
-                    "RANK can't be zero: use 1 to start from the first match, 2 from the second{}",
-                    ZERO_RANK_HINT.get(db.release)
-                )));
+impl LposOptions {
+    fn parse(db: &Db<'_>) -> Result<LposOptions, CommandError> {
+        let mut options = LposOptions { rank: 1, count: None, max_len: usize::MAX };
+        for option in db.args[3..].chunks(2) {
+            let [name, value] = option else { return Err(CommandError::SYNTAX) };
+
+            if error::is_keyword(name, "rank") {
+                options.rank = parse_rank(db, value)?;
+            } else if error::is_keyword(name, "count") {
+                let count = error::count(value)
+                    .map_err(|_| CommandError::fixed("ERR COUNT can't be negative"))?;
+                options.count = Some(count);
+            } else if error::is_keyword(name, "maxlen") {
+                let max_len = error::count(value)
+                    .map_err(|_| CommandError::fixed("ERR MAXLEN can't be negative"))?;
+                options.max_len = if max_len == 0 { usize::MAX } else { max_len };
+            } else {
+                return Err(CommandError::SYNTAX);
             }
-            if search.rank == i64::MIN && REJECTS_SMALLEST_INTEGER.is_in(db.release) {
-                return Err(CommandError::NOT_NEGATABLE);
-            }
-        } else if db.is(name, "count") {
-            search.count = Some(positive("ERR COUNT can't be negative")?);
-        } else if db.is(name, "maxlen") {
-            search.limit = match positive("ERR MAXLEN can't be negative")? {
-                0 => usize::MAX,
-                limit => limit,
-            };
-        } else {
-            return Err(CommandError::SYNTAX);
         }
-        at += 2;
+        Ok(options)
     }
-    Ok(search)
+}
+
+fn parse_rank(db: &Db<'_>, word: &[u8]) -> Result<i64, CommandError> {
+    match integer(word)? {
+        0 => Err(CommandError::err(format_args!(
+            "RANK can't be zero: use 1 to start from the first match, 2 from the second{}",
+            ZERO_RANK_HINT.get(db.release)
+        ))),
+        i64::MIN if REJECTS_SMALLEST_INTEGER.is_in(db.release) => Err(CommandError::NOT_NEGATABLE),
+        rank => Ok(rank),
+    }
 }
 
 /// Implements `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`.
 pub fn lpos(db: &mut Db<'_>) -> CommandResult {
-    let search = search(db)?;
-    let (key, element) = (db.key(1), db.arg(2));
-    let Some(list) = read(db, key)? else {
-        return Ok(search.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new())));
+    let options = LposOptions::parse(db)?;
+    let element = db.arg(2);
+    let Some(list) = read(db, db.key(1))? else {
+        return Ok(if options.count.is_some() { Reply::Array(Vec::new()) } else { Reply::Nil });
     };
-    let forward = search.rank > 0;
+
+    let max_results = match options.count {
+        None => 1,
+        Some(0) => usize::MAX,
+        Some(count) => count,
+    };
+    let max_visited = list.len().min(options.max_len);
+
+    // RANK n starts with the nth match, counting from the tail if n is negative.
+    let mut positions = Vec::new();
+    let mut matches = 0;
     let mut visited = 0;
-    let indices = (0..list.len().min(search.limit)).inspect(|_| visited += 1);
-    let indices = indices.map(|step| if forward { step } else { list.len() - 1 - step });
-    let skipped = usize::try_from(search.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-    let mut found = indices
-        .filter(|&at| list.get(at).is_some_and(|other| other == element))
-        .skip(skipped)
-        .map(|at| at as i64);
-    let reply = match search.count {
-        None => found.next().map_or(Reply::Nil, Reply::Int),
-        Some(0) => Reply::Array(found.map(Reply::Int).collect()),
-        Some(count) => Reply::Array(found.take(count).map(Reply::Int).collect()),
-    };
+    while visited < max_visited && positions.len() < max_results {
+        let index = if options.rank > 0 { visited } else { list.len() - 1 - visited };
+        visited += 1;
+        if list.get(index).is_some_and(|other| other == element) {
+            matches += 1;
+            if matches >= options.rank.unsigned_abs() {
+                positions.push(Reply::Int(index as i64));
+            }
+        }
+    }
     note_search(db, visited, element);
-    Ok(reply)
+
+    Ok(match options.count {
+        Some(_) => Reply::Array(positions),
+        None => positions.pop().unwrap_or(Reply::Nil),
+    })
 }
 
 /// Implements `LREM key count element`.
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
-    let (key, element) = (db.key(1), db.arg(3));
+    let key = db.key(1);
     let count = db.integer(2)?;
+    let element = db.arg(3);
     if count == i64::MIN && REJECTS_SMALLEST_INTEGER.is_in(db.release) {
         return Err(CommandError::NOT_NEGATABLE);
     }
+    let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    // A count of 0 removes every occurrence, and a negative count searches from the tail.
     let limit = match usize::try_from(count.unsigned_abs()) {
         Ok(0) | Err(_) => usize::MAX,
         Ok(limit) => limit,
     };
-    let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let mut visited = 0;
-    let hits = list
-        .iter()
-        .enumerate()
-        .inspect(|_| visited += 1)
-        .filter(|(_, other)| *other == element)
-        .map(|(at, _)| at);
-    let mut to_remove: Vec<usize> =
-        if count < 0 { hits.rev().take(limit).collect() } else { hits.take(limit).collect() };
-    to_remove.sort_unstable();
-    list.remove_all(&to_remove);
+    let (mut indices, visited) = if count < 0 {
+        find_occurrences(list.iter().enumerate().rev(), element, limit)
+    } else {
+        find_occurrences(list.iter().enumerate(), element, limit)
+    };
+    indices.sort_unstable();
+    list.remove_all(&indices);
+
     note_search(db, visited, element);
-    if !to_remove.is_empty() {
-        changed(db, key, "lrem", to_remove.len());
+    if !indices.is_empty() {
+        changed(db, key, "lrem", indices.len());
     }
-    Ok(Reply::Int(to_remove.len() as i64))
+    Ok(Reply::Int(indices.len() as i64))
+}
+
+/// Returns the indices of up to `limit` occurrences of `wanted`, and the number of elements visited.
+fn find_occurrences<'l>(
+    elements: impl Iterator<Item = (usize, &'l Vec<u8>)>,
+    wanted: &[u8],
+    limit: usize,
+) -> (Vec<usize>, usize) {
+    let mut indices = Vec::new();
+    let mut visited = 0;
+    for (index, element) in elements {
+        visited += 1;
+        if element == wanted {
+            indices.push(index);
+            if indices.len() == limit {
+                break;
+            }
+        }
+    }
+    (indices, visited)
 }
 
 /// Implements RPOPLPUSH and the core of LMOVE and BLMOVE.
 pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
-    let (source, target) = (db.key(1), db.key(2));
+    let source = db.key(1);
+    let target = db.key(2);
     if write(db, source)?.is_none() {
         return Ok(Reply::Nil);
     }
+
+    // Check the type of the destination before removing anything from the source.
     write_or_create(db, target)?;
     let element = write(db, source)?.and_then(|list| from.pop(list)).unwrap_or_default();
     if let Some(list) = write(db, target)? {
         to.push(list, element.clone());
     }
+
     db.touch(&target);
     db.notify(EventClass::LIST, to.push_event(), &target);
     changed(db, source, from.pop_event(), 1);
@@ -349,6 +406,7 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub fn lmove(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?);
+    let from = ListEnd::parse(db.arg(3))?;
+    let to = ListEnd::parse(db.arg(4))?;
     move_element(db, from, to)
 }

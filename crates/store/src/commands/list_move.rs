@@ -16,21 +16,26 @@ pub(super) struct MoveBatch {
 }
 
 impl MoveBatch {
-    /// Parses the options starting at index `at`.
-    fn parse(db: &Db<'_>, at: usize) -> Result<MoveBatch, CommandError> {
-        if db.args.len() == at {
+    /// Parses the options starting at `index`.
+    fn parse(db: &Db<'_>, index: usize) -> Result<MoveBatch, CommandError> {
+        if db.args.len() == index {
             return Ok(MoveBatch { count: 1, is_exact: false, keeps_order: false });
         }
-        if db.args.len() != at + 3 {
+        if db.args.len() != index + 3 {
             return Err(CommandError::SYNTAX);
         }
-        let choose = |at, yes, no| match db.is(at, yes) {
-            false if !db.is(at, no) => Err(CommandError::SYNTAX),
-            is_yes => Ok(is_yes),
-        };
-        let is_exact = choose(at, "exactly", "count")?;
-        let count = error::positive_count(db.arg(at + 1))?;
-        Ok(MoveBatch { count, is_exact, keeps_order: choose(at + 2, "bulk", "obo")? })
+
+        let is_exact = db.is(index, "exactly");
+        if !is_exact && !db.is(index, "count") {
+            return Err(CommandError::SYNTAX);
+        }
+        let count = error::positive_count(db.arg(index + 1))?;
+
+        let keeps_order = db.is(index + 2, "bulk");
+        if !keeps_order && !db.is(index + 2, "obo") {
+            return Err(CommandError::SYNTAX);
+        }
+        Ok(MoveBatch { count, is_exact, keeps_order })
     }
 }
 
@@ -42,18 +47,27 @@ pub(super) fn move_batch(
     (target, to): (&[u8], ListEnd),
     batch: MoveBatch,
 ) -> Result<Option<Reply>, CommandError> {
-    let count = list::write(db, source.into())?.map_or(0, |list| list.len()).min(batch.count);
-    if count == 0 || batch.is_exact && count < batch.count {
+    let available = list::write(db, source.into())?.map_or(0, |list| list.len());
+    let count = available.min(batch.count);
+    if count == 0 || (batch.is_exact && count < batch.count) {
         return Ok(None);
     }
+
+    // Check the type of the destination before removing anything from the source.
     list::write_or_create(db, target.into())?;
-    let Some(list) = list::write(db, source.into())? else { return Ok(None) };
-    let mut moved: Vec<Vec<u8>> = (0..count).filter_map(|_| from.pop(list)).collect();
+    let Some(source_list) = list::write(db, source.into())? else { return Ok(None) };
+    let mut moved: Vec<Vec<u8>> = from.drain(source_list, count).collect();
+
+    // Popping and pushing at the same end would reverse the elements.
     if batch.keeps_order && from == to {
         moved.reverse();
     }
-    let list = list::write_or_create(db, target.into())?;
-    moved.iter().for_each(|element| to.push(list, element.clone()));
+    let target_list = list::write_or_create(db, target.into())?;
+    for element in &moved {
+        to.push(target_list, element.clone());
+    }
+
+    // Report both events, but count each moved element as one change.
     if source == target {
         db.notify(EventClass::LIST, from.pop_event(), source);
         list::changed(db, target.into(), to.push_event(), count);
@@ -61,9 +75,13 @@ pub(super) fn move_batch(
         list::changed(db, target.into(), to.push_event(), 0);
         list::changed(db, source.into(), from.pop_event(), count);
     }
-    let (count, order) = (count.to_string(), if batch.keeps_order { "BULK" } else { "OBO" });
+
+    let count = count.to_string();
+    let order = if batch.keeps_order { "BULK" } else { "OBO" };
     let options = [from.word(), to.word(), "EXACTLY", &count, order].map(str::as_bytes);
     db.propagate_instead([b"LMOVEM", source, target].into_iter().chain(options));
+
+    // The reply lists the elements from head to tail.
     if to == ListEnd::Head {
         moved.reverse();
     }
@@ -72,20 +90,27 @@ pub(super) fn move_batch(
 
 /// Implements `LMOVEM source destination LEFT|RIGHT LEFT|RIGHT [COUNT|EXACTLY count OBO|BULK]`.
 pub fn lmovem(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?);
+    let from = ListEnd::parse(db.arg(3))?;
+    let to = ListEnd::parse(db.arg(4))?;
     let batch = MoveBatch::parse(db, 5)?;
     Ok(move_batch(db, (db.arg(1), from), (db.arg(2), to), batch)?.unwrap_or(Reply::NilArray))
 }
 
 /// Implements BLMOVEM, which has a timeout before the options of LMOVEM.
 pub fn blmovem(db: &mut Db<'_>) -> BlockingResult {
-    let (from, to) = (ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?);
-    let (until, batch) = (db.deadline_in_seconds(5)?, MoveBatch::parse(db, 6)?);
-    let (source, target) = (db.arg(1), db.arg(2));
+    let from = ListEnd::parse(db.arg(3))?;
+    let to = ListEnd::parse(db.arg(4))?;
+    let until = db.deadline_in_seconds(5)?;
+    let batch = MoveBatch::parse(db, 6)?;
+    let source = db.arg(1);
+    let target = db.arg(2);
+
     if let Some(reply) = move_batch(db, (source, from), (target, to), batch)? {
         return Ok(BlockingOutcome::Done(reply));
     }
-    let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
-    let popping = ListPop { until, keys, from, target, count: None, batch: Some(batch) };
-    Ok(db.block(KeyWait::List(popping), Reply::NilArray))
+
+    let keys = vec![source.to_vec()];
+    let target = Some((target.to_vec(), to));
+    let request = ListPop { until, keys, from, target, count: None, batch: Some(batch) };
+    Ok(db.block(KeyWait::List(request), Reply::NilArray))
 }

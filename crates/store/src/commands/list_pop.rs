@@ -13,44 +13,43 @@ use crate::time::Millis;
 const SERVED_POP_TOUCHES_KEY: Since = Since::redis(7, 0);
 
 /// Pops from a non-empty list. Returns the reply and the command to propagate.
-fn pop(list: &mut List, key: &[u8], popping: &ListPop) -> (Reply, Args) {
-    let mut words = args([popping.from.pop_command().as_bytes(), key]);
-    let popped = match popping.count.map(|count| count.min(list.len())) {
-        None => popping.from.pop(list).map_or(Reply::Nil, Reply::Bulk),
+fn pop(list: &mut List, key: &[u8], request: &ListPop) -> (Reply, Args) {
+    let mut words = args([request.from.pop_command().as_bytes(), key]);
+    let popped = match request.count.map(|count| count.min(list.len())) {
+        None => request.from.pop(list).map_or(Reply::Nil, Reply::Bulk),
         Some(count) => {
             words.push(count.to_string().into_bytes());
-            Reply::Array(
-                (0..count).filter_map(|_| popping.from.pop(list)).map(Reply::Bulk).collect(),
-            )
+            Reply::Array(request.from.drain(list, count).map(Reply::Bulk).collect())
         }
     };
     (Reply::Array(vec![Reply::bulk(key), popped]), words)
 }
 
-fn pop_first(db: &mut Db<'_>, popping: &ListPop) -> Result<Option<Reply>, CommandError> {
-    for key in &popping.keys {
+fn pop_first(db: &mut Db<'_>, request: &ListPop) -> Result<Option<Reply>, CommandError> {
+    for key in &request.keys {
         let Some(list) = list::write(db, key.into())? else { continue };
         let before = list.len();
-        let (reply, words) = pop(list, key, popping);
+        let (reply, words) = pop(list, key, request);
         let taken = before - list.len();
-        list::changed(db, key.into(), popping.from.pop_event(), taken);
+        list::changed(db, key.into(), request.from.pop_event(), taken);
         db.server.propagate_instead(words);
         return Ok(Some(reply));
     }
     Ok(None)
 }
 
-fn pop_or_block(db: &mut Db<'_>, popping: ListPop) -> BlockingResult {
-    Ok(match pop_first(db, &popping)? {
+fn pop_or_block(db: &mut Db<'_>, request: ListPop) -> BlockingResult {
+    Ok(match pop_first(db, &request)? {
         Some(reply) => BlockingOutcome::Done(reply),
-        None => db.block(KeyWait::List(popping), Reply::NilArray),
+        None => db.block(KeyWait::List(request), Reply::NilArray),
     })
 }
 
 /// Implements `BLPOP|BRPOP key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
-    let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
+    let until = db.deadline_in_seconds(last)?;
+    let keys = db.args[1..last].to_vec();
     pop_or_block(db, ListPop { until, keys, from, target: None, count: None, batch: None })
 }
 
@@ -61,24 +60,26 @@ fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<ListPop
 
 /// Implements `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`.
 pub fn lmpop(db: &mut Db<'_>) -> CommandResult {
-    let popping = multi_pop(db, 1, None)?;
-    Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
+    let request = multi_pop(db, 1, None)?;
+    Ok(pop_first(db, &request)?.unwrap_or(Reply::NilArray))
 }
 
 /// Implements `BLMPOP timeout numkeys key [key …] LEFT|RIGHT [COUNT count]`.
 pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
-    let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
-    pop_or_block(db, popping)
+    let request = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
+    pop_or_block(db, request)
 }
 
 /// Implements BRPOPLPUSH and the core of BLMOVE.
 pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
     let until = db.deadline_in_seconds(db.args.len() - 1)?;
-    let (source, target) = (db.arg(1), db.arg(2));
+    let source = db.arg(1);
+    let target = db.arg(2);
     if list::write(db, source.into())?.is_none() {
-        let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
-        let popping = ListPop { until, keys, from, target, count: None, batch: None };
-        return Ok(db.block(KeyWait::List(popping), Reply::Nil));
+        let keys = vec![source.to_vec()];
+        let target = Some((target.to_vec(), to));
+        let request = ListPop { until, keys, from, target, count: None, batch: None };
+        return Ok(db.block(KeyWait::List(request), Reply::Nil));
     }
     propagate_move(db, source, target, from, to);
     list::move_element(db, from, to).map(BlockingOutcome::Done)
@@ -106,33 +107,38 @@ pub fn blmove(db: &mut Db<'_>) -> BlockingResult {
 pub fn serve(
     db: &mut Db<'_>,
     key: &[u8],
-    popping: &ListPop,
+    request: &ListPop,
 ) -> Result<Option<Reply>, CommandError> {
     let Some(Value::List(list)) = db.write(key) else { return Ok(None) };
-    if let (Some(batch), Some((target, to))) = (popping.batch, &popping.target) {
-        return list_move::move_batch(db, (key, popping.from), (target, *to), batch);
+    if let Some(batch) = request.batch
+        && let Some((target, to)) = &request.target
+    {
+        return list_move::move_batch(db, (key, request.from), (target, *to), batch);
     }
-    let reply = match &popping.target {
+
+    let reply = match &request.target {
         None => {
-            let (reply, words) = pop(list, key, popping);
+            let (reply, words) = pop(list, key, request);
             db.server.propagate_instead(words);
             reply
         }
         Some((target, to)) => {
-            let Some(element) = popping.from.pop(list) else { return Ok(None) };
+            let Some(element) = request.from.pop(list) else { return Ok(None) };
             if let Err(error) = push(db, target, *to, &element) {
+                // The destination is not a list, so return the element to the source.
                 if let Some(Value::List(list)) = db.write(key) {
-                    popping.from.push(list, element);
+                    request.from.push(list, element);
                 }
                 return Err(error);
             }
-            propagate_move(db, key, target, popping.from, *to);
+            propagate_move(db, key, target, request.from, *to);
             Reply::Bulk(element)
         }
     };
-    db.notify(EventClass::LIST, popping.from.pop_event(), key);
+
+    db.notify(EventClass::LIST, request.from.pop_event(), key);
     db.remove_if_empty(key.into());
-    if popping.count.is_some() || SERVED_POP_TOUCHES_KEY.is_in(db.release) {
+    if request.count.is_some() || SERVED_POP_TOUCHES_KEY.is_in(db.release) {
         db.touch(key);
     }
     Ok(Some(reply))

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crate::commands::{CommandError, Db};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
+use crate::resp3::Reply;
+use crate::rng::Stream;
 use crate::text::number;
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.
@@ -26,6 +28,7 @@ impl SampleArgs {
         if count == i64::MIN {
             return Err(CommandError::NOT_NEGATABLE);
         }
+
         let in_pairs = db.args.len() == 4 && db.is(3, keyword);
         if db.args.len() > 3 && !in_pairs {
             return Err(CommandError::SYNTAX);
@@ -34,6 +37,40 @@ impl SampleArgs {
             return Err(CommandError::fixed("ERR value is out of range"));
         }
         Ok(SampleArgs { count: Some(count), in_pairs })
+    }
+
+    /// Returns the reply for a missing key.
+    pub(super) fn empty_reply(self) -> Reply {
+        if self.count.is_some() { Reply::Array(Vec::new()) } else { Reply::Nil }
+    }
+}
+
+/// Picks `count` distinct indices below `len`, with a partial Fisher-Yates shuffle that only stores
+/// the swapped indices.
+fn distinct_indices(rng: &mut Stream, len: usize, count: usize) -> Vec<usize> {
+    let mut indices = Vec::with_capacity(count);
+    let mut swapped = BTreeMap::new();
+    for position in 0..count {
+        let other = position + rng.below((len - position) as u32) as usize;
+        let picked = *swapped.get(&other).unwrap_or(&other);
+        let displaced = *swapped.get(&position).unwrap_or(&position);
+        swapped.insert(other, displaced);
+        indices.push(picked);
+    }
+    indices
+}
+
+/// Returns the memory that the element at `index` takes in a reply.
+fn element_footprint(collection: &Value, index: usize, in_pairs: bool) -> u64 {
+    match collection {
+        Value::Hash(hash) => hash.fields.get_index(index).map_or(0, |(field, value)| {
+            field.footprint() + if in_pairs { value.footprint() } else { 0 }
+        }),
+        Value::SortedSet(set) => set.get(index).map_or(0, |scored| {
+            scored.member.footprint() + if in_pairs { ELEMENT_BYTES } else { 0 }
+        }),
+        Value::Set(set) => set.get_index(index).map_or(0, |member| member.footprint()),
+        _ => 0,
     }
 }
 
@@ -45,42 +82,30 @@ impl Db<'_> {
         len: usize,
         options: SampleArgs,
     ) -> Result<Vec<usize>, CommandError> {
-        let count = options.count.unwrap_or(1);
-        let draws = self.server.rng();
         if len == 0 {
             return Ok(Vec::new());
         }
+
+        let count = options.count.unwrap_or(1);
         if count >= 0 {
             let count = usize::try_from(count).unwrap_or(usize::MAX).min(len);
-            // A partial Fisher-Yates shuffle that only stores the swapped indices.
-            let mut exchanged = BTreeMap::new();
-            let index_at =
-                |exchanged: &BTreeMap<usize, usize>, at| *exchanged.get(&at).unwrap_or(&at);
-            return Ok((0..count)
-                .map(|at| {
-                    let other = at + draws.below((len - at) as u32) as usize;
-                    let drawn = index_at(&exchanged, other);
-                    exchanged.insert(other, index_at(&exchanged, at));
-                    drawn
-                })
-                .collect());
+            return Ok(distinct_indices(self.server.rng(), len, count));
         }
+
+        // With duplicates, the sample can be far larger than the collection, so both the indices
+        // and the reply are checked against the memory budget.
         let count = count.unsigned_abs();
-        // Each index takes eight bytes.
         self.check_elements(count, size_of::<u64>())?;
-        let draws = self.server.rng();
-        let drawn: Vec<usize> = (0..count).map(|_| draws.below(len as u32) as usize).collect();
-        let size = |at: &usize| match self.keys().get(self.key(1)).map(|entry| &entry.value) {
-            Some(Value::Hash(hash)) => hash.fields.get_index(*at).map_or(0, |(field, value)| {
-                field.footprint() + if options.in_pairs { value.footprint() } else { 0 }
-            }),
-            Some(Value::SortedSet(set)) => set.get(*at).map_or(0, |scored| {
-                scored.member.footprint() + u64::from(options.in_pairs) * ELEMENT_BYTES
-            }),
-            Some(Value::Set(set)) => set.get_index(*at).map_or(0, |member| member.footprint()),
-            _ => 0,
-        };
-        self.server.check_buffer(drawn.iter().map(size).sum())?;
-        Ok(drawn)
+        let rng = self.server.rng();
+        let indices: Vec<usize> = (0..count).map(|_| rng.below(len as u32) as usize).collect();
+
+        let mut reply_bytes = 0;
+        if let Some(entry) = self.keys().get(self.key(1)) {
+            for &index in &indices {
+                reply_bytes += element_footprint(&entry.value, index, options.in_pairs);
+            }
+        }
+        self.server.check_buffer(reply_bytes)?;
+        Ok(indices)
     }
 }

@@ -82,26 +82,27 @@ impl<'a> ScanOptions<'a> {
             slot: None,
             with_values: true,
         };
+
         let mut words = args.iter();
         while let Some(name) = words.next() {
-            let mut value = || words.next().ok_or(CommandError::SYNTAX);
             match name.to_ascii_lowercase().as_slice() {
                 b"count" => {
-                    let count = Some(integer(value()?)?).filter(|&count| count > 0);
-                    let count = count.ok_or(CommandError::SYNTAX)?;
+                    let count = integer(next_value(&mut words)?)?;
+                    if count <= 0 {
+                        return Err(CommandError::SYNTAX);
+                    }
                     options.count = usize::try_from(count).unwrap_or(usize::MAX);
                 }
-                b"match" => options.pattern = Some(value()?),
+                b"match" => options.pattern = Some(next_value(&mut words)?),
                 b"type" if matches!(target, ScanTarget::Keys | ScanTarget::Cluster) => {
-                    options.type_name = Some(type_name(value()?, release)?);
+                    options.type_name = Some(type_name(next_value(&mut words)?, release)?);
                 }
                 b"slot" if target == ScanTarget::Cluster => {
-                    let slot = number::parse(value()?).and_then(|slot| u16::try_from(slot).ok());
+                    let slot = next_value(&mut words)?;
                     if options.slot.is_some() {
                         return Err(CommandError::err("SLOT option can only be specified once"));
                     }
-                    let invalid = CommandError::fixed("ERR Invalid or out of range slot");
-                    options.slot = Some(slot.and_then(Slot::new).ok_or(invalid)?);
+                    options.slot = Some(parse_slot(slot)?);
                 }
                 b"novalues" if HAS_NOVALUES.is_in(release) => {
                     if target != ScanTarget::Hash {
@@ -126,6 +127,11 @@ impl<'a> ScanOptions<'a> {
         self.pattern.is_none_or(|pattern| pattern == b"*" || glob::matches(pattern, name))
     }
 
+    fn matches_type(&self, entry: &StoredValue) -> bool {
+        self.type_name
+            .is_none_or(|name| name.eq_ignore_ascii_case(entry.value.type_name().as_bytes()))
+    }
+
     /// Returns the only slot whose keys can match the pattern, if there is one (`patternHashSlot`).
     pub(super) fn pattern_slot(&self) -> Option<Slot> {
         let pattern = self.pattern?;
@@ -139,6 +145,15 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
+fn next_value<'a>(words: &mut std::slice::Iter<'a, Vec<u8>>) -> Result<&'a [u8], CommandError> {
+    words.next().map(Vec::as_slice).ok_or(CommandError::SYNTAX)
+}
+
+fn parse_slot(word: &[u8]) -> Result<Slot, CommandError> {
+    let number = number::parse(word).and_then(|number| u16::try_from(number).ok());
+    number.and_then(Slot::new).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
+}
+
 fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
     let is_known = TYPE_NAMES.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()));
     if !is_known && REJECTS_UNKNOWN_TYPES.is_in(release) {
@@ -148,14 +163,18 @@ fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
 }
 
 /// Parses a cursor. As with `strtoul`, a sign is allowed and negative values wrap around.
-pub(super) fn cursor(word: &[u8], release: Release) -> Result<u64, CommandError> {
+pub(super) fn cursor(mut word: &[u8], release: Release) -> Result<u64, CommandError> {
     const INVALID: CommandError = CommandError::fixed("ERR invalid cursor");
-    let word = match REJECTS_NEGATIVE_CURSORS.is_in(release) {
-        true if number::parse(word).is_some_and(|number| number < 0) => return Err(INVALID),
-        true => word.trim_ascii_start(),
-        false if word.is_empty() => return Ok(0),
-        false => word,
-    };
+
+    if REJECTS_NEGATIVE_CURSORS.is_in(release) {
+        if number::parse(word).is_some_and(|number| number < 0) {
+            return Err(INVALID);
+        }
+        word = word.trim_ascii_start();
+    } else if word.is_empty() {
+        return Ok(0);
+    }
+
     let (digits, is_negative) = match word {
         [b'-', b'+', ..] => return Err(INVALID),
         [b'-', digits @ ..] => (digits, true),
@@ -173,18 +192,37 @@ pub(super) fn reply(cursor: impl ToString, elements: Vec<Reply>) -> Reply {
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
     let cursor = cursor(db.arg(1), db.release)?;
     let options = ScanOptions::parse(&db.args[2..], ScanTarget::Keys, db.release)?;
-    let Some(slot) = u16::try_from(cursor >> 32).ok().and_then(Slot::new) else {
-        return Ok(reply(0, Vec::new()));
-    };
-    let mut from = KeyCursor { slot, hash: cursor as u32 };
-    let narrows = NARROWS_TO_PATTERN_SLOT.is_in(db.release) && db.server.is_sharded();
-    let only = options.pattern_slot().filter(|_| narrows);
-    if let Some(slot) = only.filter(|&only| only > from.slot) {
-        from = KeyCursor { slot, hash: 0 };
+    let Some(mut from) = decode_cursor(cursor) else { return Ok(reply(0, Vec::new())) };
+
+    // If only the keys of one slot can match the pattern, skip all other slots.
+    let mut last_slot = Slot::LAST;
+    let may_narrow = NARROWS_TO_PATTERN_SLOT.is_in(db.release) && db.server.is_sharded();
+    if may_narrow && let Some(slot) = options.pattern_slot() {
+        last_slot = slot;
+        if from.slot < slot {
+            from = KeyCursor { slot, hash: 0 };
+        }
     }
-    let (next, keys) = scan_keys(db, &options, from, only.unwrap_or(Slot::LAST));
-    let next = next.map_or(0, |next| (u64::from(next.slot.number()) << 32) | u64::from(next.hash));
-    Ok(reply(next, keys))
+
+    let (next, keys) = scan_keys(db, &options, from, last_slot);
+    Ok(reply(next.map_or(0, encode_cursor), keys))
+}
+
+fn encode_cursor(cursor: KeyCursor) -> u64 {
+    (u64::from(cursor.slot.number()) << 32) | u64::from(cursor.hash)
+}
+
+/// Returns `None` for a cursor beyond the last slot.
+fn decode_cursor(cursor: u64) -> Option<KeyCursor> {
+    let slot = Slot::new(u16::try_from(cursor >> 32).ok()?)?;
+    Some(KeyCursor { slot, hash: cursor as u32 })
+}
+
+/// A key that a scan has to check for expiry.
+struct ScannedKey {
+    slot: Slot,
+    bytes: Vec<u8>,
+    passes_filters: bool,
 }
 
 /// Scans one page of keys. Returns the next cursor, and the keys that pass the filters and have not
@@ -195,31 +233,53 @@ pub(super) fn scan_keys(
     from: KeyCursor,
     last: Slot,
 ) -> (Option<KeyCursor>, Vec<Reply>) {
-    let (mut keys, mut work, expires) = (Vec::new(), 0, EXPIRES.get(db.release));
-    let mut visit = |key: Key<'_>, entry: &StoredValue| {
-        work += key.footprint();
-        let has_type = |name: &[u8]| name.eq_ignore_ascii_case(entry.value.type_name().as_bytes());
-        let is_match = options.matches(&key);
-        let is_wanted = is_match && options.type_name.is_none_or(has_type);
-        let is_checked = match expires {
-            ScanExpiry::Visited => true,
-            ScanExpiry::Matching => is_match,
-            ScanExpiry::Returned => false,
-        };
-        if is_wanted || is_checked && entry.expires.is_some() {
-            keys.push((key.slot, key.to_vec(), is_wanted));
+    let (next, candidates) = collect_candidates(db, options, from, last);
+
+    // In older releases, the TYPE filter looks up each key, which counts a hit or a miss.
+    let counts_lookups = options.type_name.is_some() && !TYPE_FILTER_IS_SILENT.is_in(db.release);
+    let mut keys = Vec::with_capacity(candidates.len());
+    for candidate in candidates {
+        let key = Key { bytes: &candidate.bytes, slot: candidate.slot };
+        let has_expired =
+            if counts_lookups { db.read(key).is_none() } else { db.expire_if_needed(key) };
+        if candidate.passes_filters && !has_expired {
+            keys.push(Reply::Bulk(candidate.bytes));
         }
-    };
+    }
+    (next, keys)
+}
+
+/// Visits one page of keys without modifying any. Returns the next cursor, and the keys that the
+/// scan may have to return or expire.
+fn collect_candidates(
+    db: &mut Db<'_>,
+    options: &ScanOptions<'_>,
+    from: KeyCursor,
+    last: Slot,
+) -> (Option<KeyCursor>, Vec<ScannedKey>) {
+    let expiry_rule = EXPIRES.get(db.release);
+    let mut candidates = Vec::new();
+    let mut work = 0;
+
     let is_hidden = |slot| db.server.is_hidden(slot);
-    let next = db.keys().scan(from, last, options.count, &is_hidden, &mut visit);
-    db.server.note_work(work);
-    let reads = options.type_name.is_some() && !TYPE_FILTER_IS_SILENT.is_in(db.release);
-    keys.retain(|(slot, bytes, is_wanted)| {
-        let key = Key { bytes, slot: *slot };
-        let is_live = if reads { db.read(key).is_some() } else { !db.expire_if_needed(key) };
-        is_live && *is_wanted
+    let next = db.keys().scan(from, last, options.count, &is_hidden, &mut |key, entry| {
+        work += key.footprint();
+        let matches_pattern = options.matches(&key);
+        let passes_filters = matches_pattern && options.matches_type(entry);
+
+        // Some releases also expire keys that the filters exclude from the reply.
+        let checks_expiry = match expiry_rule {
+            ScanExpiry::Visited => true,
+            ScanExpiry::Matching => matches_pattern,
+            ScanExpiry::Returned => passes_filters,
+        };
+        if passes_filters || (checks_expiry && entry.expires.is_some()) {
+            candidates.push(ScannedKey { slot: key.slot, bytes: key.to_vec(), passes_filters });
+        }
     });
-    (next, keys.into_iter().map(|(_, key, _)| Reply::Bulk(key)).collect())
+
+    db.server.note_work(work);
+    (next, candidates)
 }
 
 /// Parses the cursor of SSCAN, HSCAN or ZSCAN. Like Redis, this ignores the bits that a table does
@@ -239,20 +299,29 @@ fn element_reply(
     options: &ScanOptions<'_>,
     page: ScanPage<(Vec<u8>, Option<Reply>)>,
 ) -> Reply {
-    let size = |(name, value): &(Vec<u8>, Option<Reply>)| {
-        name.footprint() + value.as_ref().map_or(ELEMENT_BYTES, Footprint::footprint)
-    };
-    db.server.note_work(page.items.iter().map(size).sum());
-    let matching = page.items.into_iter().filter(|(name, _)| options.matches(name));
-    let elements = matching.flat_map(|(name, value)| [Some(Reply::Bulk(name)), value]).flatten();
-    reply(page.next.map_or(0, u64::from), elements.collect())
+    let mut elements = Vec::new();
+    let mut work = 0;
+    for (name, value) in page.items {
+        work += name.footprint() + value.as_ref().map_or(ELEMENT_BYTES, Footprint::footprint);
+        if options.matches(&name) {
+            elements.push(Reply::Bulk(name));
+            elements.extend(value);
+        }
+    }
+
+    db.server.note_work(work);
+    reply(page.next.map_or(0, u64::from), elements)
 }
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn sscan(db: &mut Db<'_>) -> CommandResult {
-    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
+    let cursor = element_cursor(db)?;
+    let key = db.key(1);
+    let args = db.args;
+    let release = db.release;
     let Some(set) = set::read(db, key)? else { return Ok(reply(0, Vec::new())) };
     let options = ScanOptions::parse(&args[3..], ScanTarget::Set, release)?;
+
     let page = match set {
         Set::Members(members) if !members.is_listpack(release) => {
             members.page(cursor, options.count).map(Vec::from)
@@ -264,12 +333,17 @@ pub fn sscan(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub fn hscan(db: &mut Db<'_>) -> CommandResult {
-    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
+    let cursor = element_cursor(db)?;
+    let key = db.key(1);
+    let args = db.args;
+    let release = db.release;
     let Some(hash) = hash::read(db, key)? else { return Ok(reply(0, Vec::new())) };
     let options = ScanOptions::parse(&args[3..], ScanTarget::Hash, release)?;
-    let page = match hash.table {
-        true => hash.fields.page(cursor, options.count),
-        false => whole(hash.fields.iter()),
+
+    let page = if hash.table {
+        hash.fields.page(cursor, options.count)
+    } else {
+        whole(hash.fields.iter())
     };
     let page = page
         .map(|(field, value)| (field.to_vec(), options.with_values.then(|| Reply::bulk(value))));
@@ -278,26 +352,34 @@ pub fn hscan(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub fn zscan(db: &mut Db<'_>) -> CommandResult {
-    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
-    let Some(set) = sorted_set::read(db, key)? else { return Ok(reply(0, Vec::new())) };
+    let Db { args, release, .. } = *db;
+    let cursor = element_cursor(db)?;
+    let Some(set) = sorted_set::read(db, db.key(1))? else { return Ok(reply(0, Vec::new())) };
     let options = ScanOptions::parse(&args[3..], ScanTarget::SortedSet, release)?;
-    let page = match set.is_large {
-        true => set.page(cursor, options.count),
-        false => whole(set.iter().map(|it| (&*it.member, it.score))),
+
+    let page = if set.is_large {
+        set.page(cursor, options.count)
+    } else {
+        whole(set.iter().map(|entry| (&*entry.member, entry.score)))
     };
-    // A small set returns the text that it stores, and a skiplist always prints 17 digits.
-    let shown = |score: f64| match set.is_large {
-        true => float::general(score),
-        false
-            if score.fract() == 0.0
-                && score.abs() <= float::WHOLE
-                && STORES_INTEGRAL_SCORES.is_in(release) =>
-        {
-            float::shortest(score)
-        }
-        false => format_score(score, release),
-    };
-    let value = |score| options.with_values.then(|| Reply::bulk(shown(score)));
-    let page = page.map(|(member, score)| (member.to_vec(), value(score)));
+    let page = page.map(|(member, score)| {
+        let score = options.with_values.then(|| scanned_score(score, set.is_large, release));
+        (member.to_vec(), score)
+    });
     Ok(element_reply(db, &options, page))
+}
+
+/// Formats a score for ZSCAN. A small set returns the text that it stores, and a skiplist always
+/// prints 17 digits.
+fn scanned_score(score: f64, is_skiplist: bool, release: Release) -> Reply {
+    if is_skiplist {
+        return Reply::bulk(float::general(score));
+    }
+
+    let is_integral = score.fract() == 0.0 && score.abs() <= float::WHOLE;
+    if is_integral && STORES_INTEGRAL_SCORES.is_in(release) {
+        Reply::bulk(float::shortest(score))
+    } else {
+        Reply::bulk(format_score(score, release))
+    }
 }

@@ -21,18 +21,28 @@ accessors!(Set, Set);
 
 /// Implements `SADD key member [member …]`.
 pub fn sadd(db: &mut Db<'_>) -> CommandResult {
-    let (key, members) = (db.key(1), &db.args[2..]);
+    let key = db.key(1);
+    let members = &db.args[2..];
     let set = write_or_create(db, key)?;
-    let added = members.iter().filter(|member| set.insert(member)).count();
+
+    let mut added = 0;
+    for member in members {
+        added += usize::from(set.insert(member));
+    }
     db.edited(key, EventClass::SET, "sadd", added);
     Ok(Reply::Int(added as i64))
 }
 
 /// Implements `SREM key member [member …]`.
 pub fn srem(db: &mut Db<'_>) -> CommandResult {
-    let (key, members) = (db.key(1), &db.args[2..]);
-    let set = write(db, key)?;
-    let removed = set.map_or(0, |set| members.iter().filter(|member| set.remove(member)).count());
+    let key = db.key(1);
+    let members = &db.args[2..];
+    let Some(set) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    let mut removed = 0;
+    for member in members {
+        removed += usize::from(set.remove(member));
+    }
     db.edited(key, EventClass::SET, "srem", removed);
     Ok(Reply::Int(removed as i64))
 }
@@ -42,21 +52,28 @@ const SMOVE_SKIPS_UNCHANGED_TARGET: Since = Since::redis(7, 0).and_redis_6_2(5);
 
 /// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
-    let (source, target, member) = (db.key(1), db.key(2), db.arg(3));
+    let source = db.key(1);
+    let target = db.key(2);
+    let member = db.arg(3);
+
     db.expire_if_needed(source);
     db.expire_if_needed(target);
     if !db.exists(source) {
         return Ok(Reply::Int(0));
     }
+
+    // Both keys are checked for their type, even if there is nothing to move.
     let found = write(db, source)?.is_some_and(|set| set.contains(member));
     write(db, target)?;
     if *source == *target || !found {
         return Ok(Reply::Int(i64::from(found)));
     }
+
     if let Some(set) = write(db, source)? {
         set.remove(member);
     }
     db.edited(source, EventClass::SET, "srem", 1);
+
     let added = write_or_create(db, target)?.insert(member);
     db.edited(target, EventClass::SET, "sadd", usize::from(added));
     if !SMOVE_SKIPS_UNCHANGED_TARGET.is_in(db.release) {
@@ -67,16 +84,22 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `SISMEMBER key member`.
 pub fn sismember(db: &mut Db<'_>) -> CommandResult {
-    let (key, member) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let member = db.arg(2);
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|set| set.contains(member)))))
 }
 
 /// Implements `SMISMEMBER key member [member …]`.
 pub fn smismember(db: &mut Db<'_>) -> CommandResult {
-    let (key, members) = (db.key(1), &db.args[2..]);
+    let key = db.key(1);
+    let members = &db.args[2..];
     let set = read(db, key)?;
-    let found = |member: &Vec<u8>| set.is_some_and(|set| set.contains(member));
-    Ok(Reply::Array(members.iter().map(|member| Reply::Int(i64::from(found(member)))).collect()))
+
+    let replies = members.iter().map(|member| {
+        let is_member = set.is_some_and(|set| set.contains(member));
+        Reply::Int(i64::from(is_member))
+    });
+    Ok(Reply::Array(replies.collect()))
 }
 
 pub fn scard(db: &mut Db<'_>) -> CommandResult {
@@ -85,7 +108,8 @@ pub fn scard(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn smembers(db: &mut Db<'_>) -> CommandResult {
-    let (key, release) = (db.key(1), db.release);
+    let key = db.key(1);
+    let release = db.release;
     Ok(Reply::Set(bulks(read(db, key)?.map(|set| set.members_in(release)).unwrap_or_default())))
 }
 
@@ -105,11 +129,13 @@ fn stored<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
 fn sample(db: &mut Db<'_>, count: i64) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = db.key(1);
     let len = stored(db, key).map_or(0, Set::len);
-    let drawn = db.sample_indices(len, SampleArgs { count: Some(count), in_pairs: false })?;
-    let member = |db: &Db<'_>, at| stored(db, key)?.get_index(at).map(|it| it.into_owned());
-    let (mut members, mut bytes) = (Vec::new(), 0);
-    for at in drawn {
-        let Some(member) = member(db, at) else { break };
+    let indices = db.sample_indices(len, SampleArgs { count: Some(count), in_pairs: false })?;
+
+    let mut members = Vec::new();
+    let mut bytes = 0;
+    for index in indices {
+        let Some(member) = stored(db, key).and_then(|set| set.get_index(index)) else { break };
+        let member = member.into_owned();
         bytes += member.footprint();
         db.server.check_buffer(bytes)?;
         members.push(member);
@@ -125,9 +151,12 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
         [_, _, count] => Some(error::count(count)?),
         _ => return Err(CommandError::SYNTAX),
     };
-    let wanted = write(db, key)?.map_or(0, |set| set.len()).min(count.unwrap_or(1));
+
+    let len = write(db, key)?.map_or(0, |set| set.len());
+    let wanted = count.unwrap_or(1).min(len);
     // Each member is propagated as an SREM with its own copy of the key.
     db.check_elements(wanted as u64, key.len())?;
+
     let mut popped = sample(db, wanted as i64)?;
     if let Some(set) = write(db, key)? {
         for member in &popped {
@@ -135,11 +164,16 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
         }
     }
     db.edited(key, EventClass::SET, "spop", popped.len());
+
+    // A replica would pick other members, so propagate the effect instead of the command.
     if count.is_some() && db.keys().get(key).is_none() {
         db.propagate_instead([b"DEL", key.bytes]);
     } else {
-        popped.iter().for_each(|member| db.propagate_instead([b"SREM", key.bytes, member]));
+        for member in &popped {
+            db.propagate_instead([b"SREM", key.bytes, member]);
+        }
     }
+
     Ok(match count {
         Some(_) => Reply::Set(bulks(popped)),
         None => popped.pop().map_or(Reply::Nil, Reply::Bulk),
@@ -157,11 +191,14 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     if count == Some(i64::MIN) && CHECKS_SAMPLE_COUNT.is_in(db.release) {
         return Err(CommandError::NOT_NEGATABLE);
     }
-    let exists = read(db, key)?.is_some();
+
+    if read(db, key)?.is_none() {
+        return Ok(if count.is_some() { Reply::Array(Vec::new()) } else { Reply::Nil });
+    }
+
     Ok(match count {
-        None if !exists => Reply::Nil,
         None => sample(db, 1)?.pop().map_or(Reply::Nil, Reply::Bulk),
-        Some(_) if !exists => Reply::Array(Vec::new()),
+        // Releases without the check above crash, because this count cannot be negated.
         Some(i64::MIN) => {
             db.server.fail_assertion("length >= 0", "networking.c:739");
             Reply::Nil
@@ -186,24 +223,26 @@ fn inputs<'k>(
     keys: &'k [Vec<u8>],
     operation: SetOperation,
 ) -> Result<Vec<&'k Vec<u8>>, CommandError> {
-    let stores = db.name.ends_with("store");
-    let (mut present, mut is_empty) = (Vec::new(), false);
-    for (at, key) in keys.iter().enumerate() {
-        if let Some(value) = db.source(key.into(), stores) {
-            if !matches!(value, Value::Set(_)) {
-                return Err(CommandError::WRONG_TYPE);
+    let stores_result = db.name.ends_with("store");
+    let mut existing = Vec::new();
+    let mut is_result_empty = false;
+
+    for (index, key) in keys.iter().enumerate() {
+        match db.source(key.into(), stores_result) {
+            Some(Value::Set(_)) => existing.push(key),
+            Some(_) => return Err(CommandError::WRONG_TYPE),
+            None if operation == SetOperation::Intersection => {
+                is_result_empty = true;
+                if !INTERSECTION_CHECKS_ALL_TYPES.is_in(db.release) {
+                    break;
+                }
             }
-            present.push(key);
-        } else if operation == SetOperation::Intersection {
-            is_empty = true;
-            if !INTERSECTION_CHECKS_ALL_TYPES.is_in(db.release) {
-                break;
-            }
-        } else {
-            is_empty |= operation == SetOperation::Difference && at == 0;
+            None if operation == SetOperation::Difference && index == 0 => is_result_empty = true,
+            None => {}
         }
     }
-    Ok(if is_empty { Vec::new() } else { present })
+
+    Ok(if is_result_empty { Vec::new() } else { existing })
 }
 
 /// Applies a set operation to the sets stored at `keys`. An intersection only visits the members of
@@ -215,32 +254,44 @@ fn combine(
 ) -> Result<Set, CommandError> {
     /// The number of copies of a member that exist at once: in a list, the result and the reply.
     const COPIES: u64 = 3;
+
+    // Each member of the visited sets is looked up in the probed sets.
     let mut keys = inputs(db, keys, operation)?;
     if operation == SetOperation::Intersection {
         move_smallest_to_front(db, &mut keys);
     }
-    let visited = if operation == SetOperation::Union { keys.len() } else { keys.len().min(1) };
-    let (visited, others) = keys.split_at(visited);
-    let size = |key: &&Vec<u8>| db.keys().get(*key).map_or(0, Footprint::footprint);
-    let bytes = COPIES * visited.iter().map(size).sum::<u64>();
+    let visited_count =
+        if operation == SetOperation::Union { keys.len() } else { keys.len().min(1) };
+    let (visited, probed) = keys.split_at(visited_count);
+
+    // Charge for the memory and the lookups before doing the work.
+    let mut bytes = 0;
+    for key in visited {
+        bytes += COPIES * db.keys().get(*key).map_or(0, Footprint::footprint);
+    }
     db.server.check_buffer(bytes)?;
-    db.server.note_work(bytes.saturating_mul(LOOKUP_COST + others.len() as u64));
-    let others: Vec<&Set> = others.iter().filter_map(|key| stored(db, *key)).collect();
-    let is_wanted = |member: &Vec<u8>| {
-        others.iter().all(|set| set.contains(member) == (operation == SetOperation::Intersection))
-    };
+    db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
+
+    let probed: Vec<&Set> = probed.iter().filter_map(|key| stored(db, *key)).collect();
     let mut result = Set::default();
     for set in visited.iter().filter_map(|key| stored(db, *key)) {
-        for member in set.members_in(db.release).into_iter().filter(is_wanted) {
-            result.insert(&member);
+        for member in set.members_in(db.release) {
+            let is_in_result = match operation {
+                SetOperation::Union => true,
+                SetOperation::Intersection => probed.iter().all(|other| other.contains(&member)),
+                SetOperation::Difference => !probed.iter().any(|other| other.contains(&member)),
+            };
+            if is_in_result {
+                result.insert(&member);
+            }
         }
     }
     Ok(result)
 }
 
 fn move_smallest_to_front(db: &Db<'_>, keys: &mut [&Vec<u8>]) {
-    let len = |at: &usize| stored(db, keys[*at]).map_or(0, Set::len);
-    if let Some(smallest) = (0..keys.len()).min_by_key(len) {
+    let smallest = (0..keys.len()).min_by_key(|&index| stored(db, keys[index]).map_or(0, Set::len));
+    if let Some(smallest) = smallest {
         keys.swap(0, smallest);
     }
 }
@@ -257,33 +308,44 @@ pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandRes
     db.store(target, set.len(), Value::Set(set))
 }
 
+/// Parses `numkeys key [key …]` at the start of the arguments, and returns the keys.
+pub(super) fn counted_keys<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
+    let count = error::numkeys(db.arg(1))?;
+    db.args[2..]
+        .get(..count)
+        .ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))
+}
+
 /// Implements `SINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
-    let keys = error::counted(db.arg(1))?;
-    let end = keys.checked_add(2).filter(|&end| end <= db.args.len());
-    let end =
-        end.ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))?;
+    let keys = counted_keys(db)?;
     let mut limit = usize::MAX;
-    for option in db.args[end..].chunks(2) {
-        let [keyword, number] = option else { return Err(CommandError::SYNTAX) };
-        if !keyword.eq_ignore_ascii_case(b"limit") {
-            return Err(CommandError::SYNTAX);
-        }
-        let number = integer(number).ok().and_then(|number| usize::try_from(number).ok());
-        limit = match number.ok_or(CommandError::fixed("ERR LIMIT can't be negative"))? {
-            0 => usize::MAX,
-            number => number,
+    for option in db.args[2 + keys.len()..].chunks(2) {
+        limit = match option {
+            [name, value] if name.eq_ignore_ascii_case(b"limit") => {
+                error::cardinality_limit(value)?
+            }
+            _ => return Err(CommandError::SYNTAX),
         };
     }
-    let mut keys = inputs(db, &db.args[2..end], SetOperation::Intersection)?;
+
+    let mut keys = inputs(db, keys, SetOperation::Intersection)?;
     move_smallest_to_front(db, &mut keys);
     let sets: Vec<&Set> = keys.iter().filter_map(|key| stored(db, *key)).collect();
     let Some((smallest, others)) = sets.split_first() else { return Ok(Reply::Int(0)) };
-    let mut work = 0;
-    let members = (0..smallest.len()).filter_map(|at| smallest.get_index(at));
-    let members = members.inspect(|member| work += member.footprint());
-    let common = members.filter(|member| others.iter().all(|set| set.contains(member)));
-    let len = common.take(limit).count();
-    db.server.note_work(work.saturating_mul(LOOKUP_COST * keys.len() as u64));
-    Ok(Reply::Int(len as i64))
+
+    let mut cardinality = 0;
+    let mut visited_bytes = 0;
+    for member in (0..smallest.len()).filter_map(|index| smallest.get_index(index)) {
+        visited_bytes += member.footprint();
+        if others.iter().all(|set| set.contains(&member)) {
+            cardinality += 1;
+            if cardinality == limit {
+                break;
+            }
+        }
+    }
+
+    db.server.note_work(visited_bytes.saturating_mul(LOOKUP_COST * keys.len() as u64));
+    Ok(Reply::Int(cardinality as i64))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::set::{SetOperation, read};
+use crate::commands::set::{SetOperation, counted_keys, read};
 use crate::commands::{CommandError, CommandResult, Db, error};
 use crate::keys::hyperloglog::HyperLogLog;
 use crate::resp3::Reply;
@@ -10,24 +10,24 @@ use crate::resp3::Reply;
 /// Implements `SUNIONCARD|SDIFFCARD numkeys key [key …] [APPROX] [LIMIT limit]`. Only a union can
 /// be approximate.
 pub fn count(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
-    let end = error::counted(db.arg(1))?.checked_add(2).filter(|&end| end <= db.args.len());
-    let end =
-        end.ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))?;
-    let (mut limit, mut is_approximate, mut at) = (0, false, end);
-    while at < db.args.len() {
-        if operation == SetOperation::Union && db.is(at, "approx") {
+    let keys = counted_keys(db)?;
+
+    let mut limit = usize::MAX;
+    let mut is_approximate = false;
+    let mut options = db.args[2 + keys.len()..].iter();
+    while let Some(option) = options.next() {
+        if operation == SetOperation::Union && error::is_keyword(option, "approx") {
             is_approximate = true;
-        } else if db.is(at, "limit") && at + 1 < db.args.len() {
-            at += 1;
-            let negative = CommandError::fixed("ERR LIMIT can't be negative");
-            limit = error::count(db.arg(at)).map_err(|_| negative)?;
+        } else if error::is_keyword(option, "limit") {
+            let value = options.next().ok_or(CommandError::SYNTAX)?;
+            limit = error::cardinality_limit(value)?;
         } else {
             return Err(CommandError::SYNTAX);
         }
-        at += 1;
     }
+
     let mut result = BTreeSet::new();
-    for (index, key) in db.args[2..end].iter().enumerate() {
+    for (index, key) in keys.iter().enumerate() {
         let Some(set) = read(db, key.into())? else { continue };
         if index == 0 || operation == SetOperation::Union {
             result.extend(set.members());
@@ -35,12 +35,16 @@ pub fn count(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
             result.retain(|member| !set.contains(member));
         }
     }
-    let mut count = result.len();
-    if is_approximate {
-        let mut sketch = HyperLogLog::default();
-        sketch.make_dense();
-        result.iter().for_each(|member| _ = sketch.add(member));
-        count = sketch.count() as usize;
+
+    let count = if is_approximate { estimate_cardinality(&result) } else { result.len() };
+    Ok(Reply::Int(count.min(limit) as i64))
+}
+
+fn estimate_cardinality(members: &BTreeSet<Vec<u8>>) -> usize {
+    let mut sketch = HyperLogLog::default();
+    sketch.make_dense();
+    for member in members {
+        sketch.add(member);
     }
-    Ok(Reply::Int(if limit == 0 { count } else { count.min(limit) } as i64))
+    sketch.count() as usize
 }

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use crate::commands::error::{integer, keyword};
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::footprint::Footprint;
@@ -37,39 +38,39 @@ enum SortWeight {
 impl<'a> SortOptions<'a> {
     fn parse(db: &Db<'a>) -> Result<SortOptions<'a>, CommandError> {
         let mut options = SortOptions::default();
-        let stores = db.name == "sort";
-        let mut at = 2;
-        while at < db.args.len() {
-            let left = db.args.len() - at - 1;
-            if db.is(at, "asc") {
-                options.descending = false;
-            } else if db.is(at, "desc") {
-                options.descending = true;
-            } else if db.is(at, "alpha") {
-                options.alpha = true;
-            } else if db.is(at, "limit") && left >= 2 {
-                options.limit = Some((db.integer(at + 1)?, db.integer(at + 2)?));
-                at += 2;
-            } else if stores && db.is(at, "store") && left >= 1 {
-                options.target = Some(db.arg(at + 1));
-                at += 1;
-            } else if db.is(at, "by") && left >= 1 {
-                let pattern = db.arg(at + 1);
-                if pattern.contains(&b'*') {
-                    check_slot(db, "BY", pattern)?;
-                    check_permission(db, "BY")?;
+        let is_read_only = db.name != "sort";
+
+        let mut words = db.args[2..].iter();
+        while let Some(word) = words.next() {
+            match keyword(word).as_str() {
+                "asc" => options.descending = false,
+                "desc" => options.descending = true,
+                "alpha" => options.alpha = true,
+                "limit" => {
+                    let offset = words.next().ok_or(CommandError::SYNTAX)?;
+                    let count = words.next().ok_or(CommandError::SYNTAX)?;
+                    options.limit = Some((integer(offset)?, integer(count)?));
                 }
-                options.by = Some(pattern);
-                at += 1;
-            } else if db.is(at, "get") && left >= 1 {
-                check_slot(db, "GET", db.arg(at + 1))?;
-                check_permission(db, "GET")?;
-                options.get.push(db.arg(at + 1));
-                at += 1;
-            } else {
-                return Err(CommandError::SYNTAX);
+                "store" if !is_read_only => {
+                    options.target = Some(words.next().ok_or(CommandError::SYNTAX)?);
+                }
+                "by" => {
+                    let pattern = words.next().ok_or(CommandError::SYNTAX)?;
+                    // A pattern without `*` only disables sorting, and reads no other keys.
+                    if pattern.contains(&b'*') {
+                        check_slot(db, "BY", pattern)?;
+                        check_permission(db, "BY")?;
+                    }
+                    options.by = Some(pattern);
+                }
+                "get" => {
+                    let pattern = words.next().ok_or(CommandError::SYNTAX)?;
+                    check_slot(db, "GET", pattern)?;
+                    check_permission(db, "GET")?;
+                    options.get.push(pattern);
+                }
+                _ => return Err(CommandError::SYNTAX),
             }
-            at += 1;
         }
         Ok(options)
     }
@@ -137,29 +138,43 @@ fn look_up(
     if pattern == b"#" {
         return Some(element.to_vec());
     }
+
     let star = pattern.iter().position(|byte| *byte == b'*')?;
-    let (before, after) = (&pattern[..star], &pattern[star + 1..]);
-    let arrow = after.windows(2).position(|two| two == b"->").filter(|at| at + 2 < after.len());
-    let key = [before, element, &after[..arrow.unwrap_or(after.len())]].concat();
-    match (db.source(Key::from(&key), options.target.is_some())?, arrow) {
+    let prefix = &pattern[..star];
+    let (suffix, field) = split_hash_field(&pattern[star + 1..]);
+    let key = [prefix, element, suffix].concat();
+
+    let value = db.source(Key::from(&key), options.target.is_some())?;
+    match (value, field) {
         (Value::String(bytes), None) => Some(bytes.clone()),
-        (Value::Hash(hash), Some(arrow)) => hash.fields.get(&after[arrow + 2..]).cloned(),
+        (Value::Hash(hash), Some(field)) => hash.fields.get(field).cloned(),
         _ => None,
+    }
+}
+
+/// Splits `key->field` at the first arrow. An arrow at the very end is part of the key.
+fn split_hash_field(pattern: &[u8]) -> (&[u8], Option<&[u8]>) {
+    match pattern.windows(2).position(|pair| pair == b"->") {
+        Some(arrow) if arrow + 2 < pattern.len() => {
+            (&pattern[..arrow], Some(&pattern[arrow + 2..]))
+        }
+        _ => (pattern, None),
     }
 }
 
 /// Returns the elements of a list, set or sorted set in their stored order.
 fn elements(db: &mut Db<'_>, options: &SortOptions<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
-    let (key, descending) = (db.key(1), options.keeps_order() && options.descending);
+    let key = db.key(1);
+    let descending = options.keeps_order() && options.descending;
     Ok(match db.source(key, options.target.is_some()) {
         None => Vec::new(),
         Some(Value::List(list)) if descending => list.iter().rev().cloned().collect(),
         Some(Value::List(list)) => list.iter().cloned().collect(),
         Some(Value::Set(set)) => set.members(),
         Some(Value::SortedSet(set)) if descending => {
-            set.iter().rev().map(|it| it.member.to_vec()).collect()
+            set.iter().rev().map(|entry| entry.member.to_vec()).collect()
         }
-        Some(Value::SortedSet(set)) => set.iter().map(|it| it.member.to_vec()).collect(),
+        Some(Value::SortedSet(set)) => set.iter().map(|entry| entry.member.to_vec()).collect(),
         Some(_) => return Err(CommandError::WRONG_TYPE),
     })
 }
@@ -177,41 +192,47 @@ fn weight(db: &mut Db<'_>, options: &SortOptions<'_>, element: &[u8]) -> Option<
     number.map(SortWeight::Number)
 }
 
+/// Sorts elements by their own values, or by the values that the BY pattern selects.
 fn sorted(
     db: &mut Db<'_>,
     options: &SortOptions<'_>,
     elements: Vec<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
-    let (mut bytes, mut is_valid) = (0, true);
-    let weigh = |element: Vec<u8>| {
-        // Like Redis, look up the remaining weights before reporting an invalid one.
-        let weight = weight(db, options, &element);
-        is_valid &= weight.is_some();
-        let weight = weight.unwrap_or(SortWeight::Number(0.0));
+    let mut weighted = Vec::with_capacity(elements.len());
+    let mut weight_bytes = 0;
+    let mut has_invalid_weight = false;
+    for element in elements {
+        let Some(weight) = weight(db, options, &element) else {
+            // Like Redis, look up the remaining weights before reporting an invalid one.
+            has_invalid_weight = true;
+            continue;
+        };
         if let SortWeight::Text(Some(text)) = &weight {
-            bytes += text.footprint();
-            db.server.check_buffer(bytes)?;
+            weight_bytes += text.footprint();
+            db.server.check_buffer(weight_bytes)?;
         }
-        Ok((weight, element))
-    };
-    let mut weighed: Vec<(SortWeight, Vec<u8>)> =
-        elements.into_iter().map(weigh).collect::<Result<_, CommandError>>()?;
-    if !is_valid {
+        weighted.push((weight, element));
+    }
+    if has_invalid_weight {
         return Err(CommandError::fixed("ERR One or more scores can't be converted into double"));
     }
-    weighed.sort_by(|(one, first), (other, second)| {
-        let order = one.partial_cmp(other).unwrap_or(Ordering::Equal);
+
+    weighted.sort_by(|(left_weight, left), (right_weight, right)| {
+        let mut order = left_weight.partial_cmp(right_weight).unwrap_or(Ordering::Equal);
         // Break numeric ties by comparing the elements themselves.
-        let order = if options.alpha { order } else { order.then_with(|| first.cmp(second)) };
+        if order == Ordering::Equal && !options.alpha {
+            order = left.cmp(right);
+        }
         if options.descending { order.reverse() } else { order }
     });
-    Ok(weighed.into_iter().map(|(_, element)| element).collect())
+    Ok(weighted.into_iter().map(|(_, element)| element).collect())
 }
 
 /// Redis converts a sorted set before sorting it, which shows in OBJECT ENCODING and ZSCAN.
 fn convert_to_skiplist(db: &mut Db<'_>) {
     let key = db.key(1);
-    let is_small = matches!(db.keys().get(key).map(|it| &it.value), Some(Value::SortedSet(set)) if !set.is_large);
+    let value = db.keys().get(key).map(|entry| &entry.value);
+    let is_small = matches!(value, Some(Value::SortedSet(set)) if !set.is_large);
     if is_small && let Some(Value::SortedSet(set)) = db.keys_mut().value_mut(key) {
         set.is_large = true;
     }
@@ -220,33 +241,52 @@ fn convert_to_skiplist(db: &mut Db<'_>) {
 /// Implements SORT.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut options = SortOptions::parse(db)?;
-    let mut found = elements(db, &options)?;
-    let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
+    let mut elements = elements(db, &options)?;
     convert_to_skiplist(db);
-    if options.keeps_order() && is_set && (options.target.is_some() || !db.server.may_block()) {
-        // Set order is unspecified, so force a sort to make stored lists and scripts deterministic.
-        (options.by, options.alpha) = (None, true);
+
+    // Set order is unspecified, so force a sort to make stored lists and scripts deterministic.
+    let is_set = db.type_at(db.key(1)) == Some("set");
+    let must_be_deterministic = options.target.is_some() || !db.server.may_block();
+    if options.keeps_order() && is_set && must_be_deterministic {
+        options.by = None;
+        options.alpha = true;
     }
     if !options.keeps_order() {
-        found = sorted(db, &options, found)?;
+        elements = sorted(db, &options, elements)?;
     }
-    let (mut shown, mut bytes) = (Vec::new(), 0);
-    for element in &found[options.limit_range(found.len())] {
-        if options.get.is_empty() {
-            shown.push(Some(element.clone()));
-        }
+
+    let selected = &elements[options.limit_range(elements.len())];
+    let values = output_values(db, &options, selected)?;
+
+    // A missing value is stored as an empty string, but returned as nil.
+    if let Some(target) = options.target {
+        let len = values.len();
+        let list = values.into_iter().map(Option::unwrap_or_default).collect();
+        return db.store(target.into(), len, Value::List(list));
+    }
+    let replies = values.into_iter().map(|value| value.map_or(Reply::Nil, Reply::Bulk));
+    Ok(Reply::Array(replies.collect()))
+}
+
+/// Returns the value of each GET pattern for each element, or the elements if there is no pattern.
+fn output_values(
+    db: &mut Db<'_>,
+    options: &SortOptions<'_>,
+    elements: &[Vec<u8>],
+) -> Result<Vec<Option<Vec<u8>>>, CommandError> {
+    if options.get.is_empty() {
+        return Ok(elements.iter().cloned().map(Some).collect());
+    }
+
+    let mut values = Vec::new();
+    let mut bytes = 0;
+    for element in elements {
         for pattern in &options.get {
-            let found = look_up(db, &options, pattern, element);
-            bytes += found.as_deref().unwrap_or_default().footprint();
+            let value = look_up(db, options, pattern, element);
+            bytes += value.as_deref().unwrap_or_default().footprint();
             db.server.check_buffer(bytes)?;
-            shown.push(found);
+            values.push(value);
         }
     }
-    let Some(target) = options.target else {
-        let shown = shown.into_iter().map(|it| it.map_or(Reply::Nil, Reply::Bulk));
-        return Ok(Reply::Array(shown.collect()));
-    };
-    let len = shown.len();
-    let list = shown.into_iter().map(Option::unwrap_or_default).collect();
-    db.store(target.into(), len, Value::List(list))
+    Ok(values)
 }

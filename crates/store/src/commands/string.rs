@@ -43,45 +43,58 @@ pub fn getdel(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `SETRANGE key offset value`.
 pub fn setrange(db: &mut Db<'_>) -> CommandResult {
-    let (key, piece) = (db.key(1), db.arg(3));
+    let key = db.key(1);
     let offset = db.integer(2)?;
+    let value = db.arg(3);
     if offset < 0 {
         return Err(CommandError::fixed("ERR offset is out of range"));
     }
-    let length = write(db, key)?.map(|bytes| bytes.len());
-    if piece.is_empty() {
-        return Ok(Reply::Int(length.unwrap_or(0) as i64));
+
+    // An empty value neither creates nor pads the string.
+    let old_len = write(db, key)?.map_or(0, |bytes| bytes.len());
+    if value.is_empty() {
+        return Ok(Reply::Int(old_len as i64));
     }
-    if offset.saturating_add(piece.len() as i64) > MAX_BYTES {
+
+    if offset.saturating_add(value.len() as i64) > MAX_BYTES {
         return Err(CommandError::fixed(
             "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
         ));
     }
-    db.reserve_string(&key, offset as usize + piece.len())?;
-    // The cast cannot overflow because the size was checked above.
-    let offset = offset as usize;
+    let start = offset as usize;
+    let end = start + value.len();
+    db.reserve_string(&key, end)?;
+
     let bytes = write_or_create(db, key)?;
-    if bytes.len() < offset + piece.len() {
-        footprint::zero_extend(bytes, offset + piece.len());
+    if bytes.len() < end {
+        footprint::zero_extend(bytes, end);
     }
-    bytes[offset..offset + piece.len()].copy_from_slice(piece);
-    let length = bytes.len();
+    bytes[start..end].copy_from_slice(value);
+    let new_len = bytes.len();
+
     db.keys_mut().make_raw(key);
     db.modified(&key, EventClass::STRING, "setrange");
-    Ok(Reply::Int(length as i64))
+    Ok(Reply::Int(new_len as i64))
+}
+
+/// Counts a negative offset from the end of a string, but no further than to its start.
+pub(super) fn resolve_offset(offset: i64, len: i64) -> i64 {
+    if offset < 0 { (len + offset).max(0) } else { offset }
 }
 
 /// Implements GETRANGE and its old name, SUBSTR.
 pub fn getrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let (start, end) = (db.integer(2)?, db.integer(3)?);
+    let start = db.integer(2)?;
+    let end = db.integer(3)?;
     let Some(bytes) = read(db, key)? else { return Ok(Reply::bulk("")) };
     if start < 0 && end < 0 && start > end {
         return Ok(Reply::bulk(""));
     }
+
     let len = bytes.len() as i64;
-    let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
-    let (start, end) = (from_end(start), from_end(end).min(len - 1));
+    let start = resolve_offset(start, len);
+    let end = resolve_offset(end, len).min(len - 1);
     if start > end || len == 0 {
         return Ok(Reply::bulk(""));
     }
@@ -102,27 +115,28 @@ pub fn mget(db: &mut Db<'_>) -> CommandResult {
 pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     let key = db.key(1);
     db.expire_if_needed(key);
-    let plus = |before: i64| {
-        let overflow = CommandError::fixed("ERR increment or decrement would overflow");
-        before.checked_add(step).ok_or(overflow)
-    };
-    let after = match db.keys_mut().entry_mut(key) {
+
+    let sum = match db.keys_mut().entry_mut(key) {
         Some(StoredValue { value: Value::String(bytes), raw, .. }) => {
-            let after = plus(number::parse(bytes).ok_or(CommandError::NOT_AN_INTEGER)?)?;
+            let old = number::parse(bytes).ok_or(CommandError::NOT_AN_INTEGER)?;
+            let Some(sum) = old.checked_add(step) else {
+                return Err(CommandError::fixed("ERR increment or decrement would overflow"));
+            };
+            // Reuse the buffer. The result has the integer encoding, even if the string was raw.
             bytes.clear();
-            number::write(after, bytes);
+            number::write(sum, bytes);
             *raw = false;
-            after
+            sum
         }
         Some(_) => return Err(CommandError::WRONG_TYPE),
         None => {
-            let after = plus(0)?;
-            db.update_string(key, after.to_string().as_bytes());
-            after
+            db.update_string(key, step.to_string().as_bytes());
+            step
         }
     };
+
     db.modified(&key, EventClass::STRING, "incrby");
-    Ok(Reply::Int(after))
+    Ok(Reply::Int(sum))
 }
 
 /// Implements `INCRBY key increment`.
@@ -142,7 +156,8 @@ pub fn decrby(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `APPEND key value`.
 pub fn append(db: &mut Db<'_>) -> CommandResult {
-    let (key, tail) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let tail = db.arg(2);
     let length = match write(db, key)? {
         Some(bytes) => {
             footprint::make_room(bytes, bytes.len() + tail.len());

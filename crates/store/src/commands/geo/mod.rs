@@ -23,8 +23,11 @@ const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 
 /// Parses and validates a longitude and a latitude.
 fn point(longitude: &[u8], latitude: &[u8], release: Release) -> Result<GeoPoint, CommandError> {
-    let number = |text| FloatSyntax::number(release).parse(text).ok_or(CommandError::NOT_A_FLOAT);
-    let point = GeoPoint { longitude: number(longitude)?, latitude: number(latitude)? };
+    let syntax = FloatSyntax::number(release);
+    let longitude = syntax.parse(longitude).ok_or(CommandError::NOT_A_FLOAT)?;
+    let latitude = syntax.parse(latitude).ok_or(CommandError::NOT_A_FLOAT)?;
+
+    let point = GeoPoint { longitude, latitude };
     if !point.is_valid() {
         return Err(CommandError::err(format_args!(
             "invalid longitude,latitude pair {:.6},{:.6}",
@@ -53,9 +56,14 @@ fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
 /// Returns the sorted set at a key that the command has already looked up.
 fn searched<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
     let entry = db.keys().get(key)?;
+
+    // A replica keeps an expired key, but does not show it to its clients.
+    let has_expired = entry.expires.is_some_and(|deadline| deadline < db.now);
+    if has_expired && !db.server.is_from_master() {
+        return None;
+    }
+
     match &entry.value {
-        // A replica keeps an expired key, but does not show it to its clients.
-        _ if entry.expires.is_some_and(|at| at < db.now) && !db.server.is_from_master() => None,
         Value::SortedSet(set) => Some(set),
         _ => None,
     }
@@ -67,33 +75,46 @@ fn position_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
 
 /// Formats a longitude and latitude as the given release would.
 fn coordinates(point: GeoPoint, release: Release) -> Reply {
-    let has_short = PRINTS_SHORTEST_COORDINATES.is_in(release);
-    let shown = |number: f64| match has_short {
-        true => float::shortest(number),
-        false => float::without_zeros(&format!("{number:.17}")).to_owned(),
-    };
-    Reply::Array([point.longitude, point.latitude].map(|it| Reply::Double(shown(it))).to_vec())
+    Reply::Array(vec![coordinate(point.longitude, release), coordinate(point.latitude, release)])
+}
+
+fn coordinate(degrees: f64, release: Release) -> Reply {
+    if PRINTS_SHORTEST_COORDINATES.is_in(release) {
+        Reply::Double(float::shortest(degrees))
+    } else {
+        Reply::Double(float::without_zeros(&format!("{degrees:.17}")).to_owned())
+    }
 }
 
 /// Implements `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member …]`.
 pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
-    let is_option = |word: &&Vec<u8>| {
-        [&b"nx"[..], b"xx", b"ch"].contains(&word.to_ascii_lowercase().as_slice())
-    };
-    let options = db.args[2..].iter().take_while(is_option).count();
-    let (options, places) = db.args[2..].split_at(options);
-    let has = |name: &[u8]| options.iter().any(|word| word.eq_ignore_ascii_case(name));
-    if !places.len().is_multiple_of(3) || (has(b"nx") && has(b"xx")) {
+    let mut has_nx = false;
+    let mut has_xx = false;
+    let mut option_count = 0;
+    for word in &db.args[2..] {
+        match word.to_ascii_lowercase().as_slice() {
+            b"nx" => has_nx = true,
+            b"xx" => has_xx = true,
+            b"ch" => {}
+            _ => break,
+        }
+        option_count += 1;
+    }
+
+    let (options, locations) = db.args[2..].split_at(option_count);
+    let (locations, leftover) = locations.as_chunks::<3>();
+    if !leftover.is_empty() || (has_nx && has_xx) {
         return Err(CommandError::SYNTAX);
     }
+
     // Like Redis, execute and replicate this as a ZADD.
-    let mut words = args([b"ZADD", db.arg(1)]);
-    words.extend_from_slice(options);
-    for triple in places.chunks_exact(3) {
-        let score = point(&triple[0], &triple[1], db.release)?.score();
-        words.extend([score.to_string().into_bytes(), triple[2].clone()]);
+    let mut command = args([b"ZADD", db.arg(1)]);
+    command.extend_from_slice(options);
+    for [longitude, latitude, member] in locations {
+        let score = point(longitude, latitude, db.release)?.score();
+        command.extend([score.to_string().into_bytes(), member.clone()]);
     }
-    db.execute_as(words, zadd)
+    db.execute_as(command, zadd)
 }
 
 /// Implements `GEODIST key member member [M|KM|FT|MI]`.
@@ -103,7 +124,9 @@ pub fn geodist(db: &mut Db<'_>) -> CommandResult {
         [_, _, _, _, word] => unit(word, db.release)?,
         _ => return Err(CommandError::SYNTAX),
     };
-    let (key, from, to) = (db.key(1), db.arg(2), db.arg(3));
+    let key = db.key(1);
+    let from = db.arg(2);
+    let to = db.arg(3);
     let set = read(db, key)?;
     Ok(match (position_of(set, from), position_of(set, to)) {
         (Some(from), Some(to)) => Reply::bulk(format!("{:.4}", from.distance(to) / metres)),
@@ -113,20 +136,25 @@ pub fn geodist(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `GEOHASH key [member …]`.
 pub fn geohash(db: &mut Db<'_>) -> CommandResult {
-    let (key, members) = (db.key(1), &db.args[2..]);
-    let set = read(db, key)?;
-    let name = |member: &Vec<u8>| {
-        position_of(set, member).map_or(Reply::Nil, |it| Reply::bulk(it.to_geohash_string()))
-    };
-    Ok(Reply::Array(members.iter().map(name).collect()))
+    let members = &db.args[2..];
+    let set = read(db, db.key(1))?;
+
+    let hashes = members.iter().map(|member| match position_of(set, member) {
+        Some(point) => Reply::bulk(point.to_geohash_string()),
+        None => Reply::Nil,
+    });
+    Ok(Reply::Array(hashes.collect()))
 }
 
 /// Implements `GEOPOS key [member …]`.
 pub fn geopos(db: &mut Db<'_>) -> CommandResult {
-    let (key, members, release) = (db.key(1), &db.args[2..], db.release);
-    let set = read(db, key)?;
-    let shown = |member: &Vec<u8>| {
-        position_of(set, member).map_or(Reply::NilArray, |point| coordinates(point, release))
-    };
-    Ok(Reply::Array(members.iter().map(shown).collect()))
+    let members = &db.args[2..];
+    let release = db.release;
+    let set = read(db, db.key(1))?;
+
+    let positions = members.iter().map(|member| match position_of(set, member) {
+        Some(point) => coordinates(point, release),
+        None => Reply::NilArray,
+    });
+    Ok(Reply::Array(positions.collect()))
 }

@@ -28,12 +28,19 @@ pub enum GeoForm {
     SearchStore,
 }
 
+impl GeoForm {
+    /// Returns true for GEOSEARCH and GEOSEARCHSTORE, which take the area as options.
+    fn is_geosearch(self) -> bool {
+        matches!(self, GeoForm::Search | GeoForm::SearchStore)
+    }
+}
+
 /// A parsed geospatial search.
 #[derive(Debug, Default)]
 pub(super) struct GeoQuery<'a> {
     /// The centre of the search. This is `None` if the centre was specified as a member and the key
     /// does not exist.
-    pub(super) from: Option<GeoPoint>,
+    pub(super) centre: Option<GeoPoint>,
     /// The names of the options that gave the centre and the shape.
     centre_option: Option<Vec<u8>>,
     shape_option: Option<Vec<u8>>,
@@ -80,28 +87,52 @@ fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), Com
 
 /// Parses `count longitude latitude …`, and ignores any later arguments.
 fn polygon(count: &[u8], words: &[Vec<u8>], release: Release) -> Result<GeoPolygon, CommandError> {
-    let count = number::parse(count).and_then(|count| i32::try_from(count).ok());
-    let count = count.ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
-    let count = usize::try_from(count).ok().filter(|count| (3..=words.len() / 2).contains(count));
-    let count = count
-        .ok_or(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
-    let vertices = words.chunks_exact(2).take(count).map(|pair| point(&pair[0], &pair[1], release));
-    vertices.collect::<Result<_, _>>().map(GeoPolygon)
+    let count = number::parse(count)
+        .and_then(|count| i32::try_from(count).ok())
+        .ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
+    let (pairs, _) = words.as_chunks::<2>();
+    if count < 3 || count as usize > pairs.len() {
+        return Err(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"));
+    }
+
+    let mut vertices = Vec::new();
+    for [longitude, latitude] in &pairs[..count as usize] {
+        vertices.push(point(longitude, latitude, release)?);
+    }
+    Ok(GeoPolygon(vertices))
 }
 
 /// Returns a member's position, or `None` if the key does not exist.
-fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoint>, CommandError> {
-    let (key, member, release) = (db.key(source), db.arg(member), db.release);
-    let Some(set) = searched(db, key) else { return Ok(None) };
-    position_of(Some(set), member).map(Some).ok_or_else(|| {
-        match NAMES_MISSING_MEMBER.is_in(release) {
-            true => CommandError::err(format_args!(
-                "member {} does not exist",
-                String::from_utf8_lossy(member)
-            )),
-            false => CommandError::fixed("ERR could not decode requested zset member"),
-        }
-    })
+fn member_position(
+    db: &Db<'_>,
+    source: usize,
+    member: &[u8],
+) -> Result<Option<GeoPoint>, CommandError> {
+    let Some(set) = searched(db, db.key(source)) else { return Ok(None) };
+    if let Some(position) = position_of(Some(set), member) {
+        return Ok(Some(position));
+    }
+
+    if NAMES_MISSING_MEMBER.is_in(db.release) {
+        let member = String::from_utf8_lossy(member);
+        Err(CommandError::err(format_args!("member {member} does not exist")))
+    } else {
+        Err(CommandError::fixed("ERR could not decode requested zset member"))
+    }
+}
+
+/// Returns the error for storing the result of a search that has a WITH* option.
+fn store_conflict(form: GeoForm, release: Release) -> CommandError {
+    let is_reworded = NAMES_STORE_COMMAND.is_in(release);
+    let subject = if is_reworded && form == GeoForm::SearchStore {
+        "GEOSEARCHSTORE"
+    } else {
+        "STORE option in GEORADIUS"
+    };
+    let option = if is_reworded { "WITHCOORD" } else { "WITHCOORDS" };
+    CommandError::err(format_args!(
+        "{subject} is not compatible with WITHDIST, WITHHASH and {option} options"
+    ))
 }
 
 impl<'a> GeoQuery<'a> {
@@ -111,49 +142,53 @@ impl<'a> GeoQuery<'a> {
         form: GeoForm,
         source: usize,
     ) -> Result<GeoQuery<'a>, CommandError> {
-        let (mut query, release) = (GeoQuery::default(), db.release);
+        // A key of the wrong type is reported before any invalid argument.
         read(db, db.key(source))?;
-        let mut at = source + 1;
+
+        // The positional arguments depend on the command.
+        let mut query = GeoQuery::default();
+        let mut next_arg = source + 1;
         match form {
             GeoForm::Radius => {
-                query.from = Some(point(db.arg(2), db.arg(3), release)?);
-                query.shape = Some(circle(db.arg(4), db.arg(5), release)?);
-                at = 6;
+                // key longitude latitude radius unit
+                query.centre = Some(point(db.arg(2), db.arg(3), db.release)?);
+                query.shape = Some(circle(db.arg(4), db.arg(5), db.release)?);
+                next_arg = 6;
             }
             GeoForm::RadiusByMember => {
-                query.from = member(db, 1, 2)?;
+                // key member radius unit
+                query.centre = member_position(db, source, db.arg(2))?;
                 // The radius is not even parsed if the key does not exist.
-                let shape = query.from.map(|_| circle(db.arg(3), db.arg(4), release));
-                query.shape = shape.transpose()?;
-                at = 5;
+                if query.centre.is_some() {
+                    query.shape = Some(circle(db.arg(3), db.arg(4), db.release)?);
+                }
+                next_arg = 5;
             }
             GeoForm::Search => {}
             GeoForm::SearchStore => query.target = Some(db.arg(1)),
         }
-        while at < db.args.len() {
-            at += 1 + query.option(db, form, source, at)?;
+
+        while next_arg < db.args.len() {
+            let value_count = query.parse_option(db, form, source, next_arg)?;
+            next_arg += 1 + value_count;
         }
+
         query.check(db, form)?;
         Ok(query)
     }
 
-    /// Parses the option at index `at` and returns the number of values it consumed.
-    fn option(
+    /// Parses the option at `index` and returns the number of values it consumed.
+    fn parse_option(
         &mut self,
-        db: &mut Db<'a>,
+        db: &Db<'a>,
         form: GeoForm,
         source: usize,
-        at: usize,
+        index: usize,
     ) -> Result<usize, CommandError> {
-        let left = db.args.len() - at - 1;
-        let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
-        // The `_RO` variants do not accept STORE.
-        let stores = !searches && !db.name.ends_with("_ro");
-        let name = db.arg(at).to_ascii_lowercase();
-        // An option may be repeated, but not combined with its alternatives.
-        let fits =
-            |chosen: &Option<Vec<u8>>| searches && chosen.as_ref().is_none_or(|it| *it == name);
-        let (is_centre, is_shape) = (fits(&self.centre_option), fits(&self.shape_option));
+        let name = db.arg(index).to_ascii_lowercase();
+        let values = &db.args[index + 1..];
+        let accepts_store = !form.is_geosearch() && !db.name.ends_with("_ro");
+
         match name.as_slice() {
             b"withdist" => self.with_distance = true,
             b"withhash" => self.with_hash = true,
@@ -162,75 +197,93 @@ impl<'a> GeoQuery<'a> {
             b"asc" => self.nearest_first = Some(true),
             b"desc" => self.nearest_first = Some(false),
             b"storedist" if form == GeoForm::SearchStore => self.stores_distances = true,
-            b"count" if left >= 1 => {
-                let count = usize::try_from(db.integer(at + 1)?).ok().filter(|count| *count > 0);
-                self.count = Some(count.ok_or(CommandError::fixed("ERR COUNT must be > 0"))?);
+            b"count" if !values.is_empty() => {
+                let Ok(count @ 1..) = usize::try_from(db.integer(index + 1)?) else {
+                    return Err(CommandError::fixed("ERR COUNT must be > 0"));
+                };
+                self.count = Some(count);
                 return Ok(1);
             }
-            b"store" | b"storedist" if stores && left >= 1 => {
-                self.target = Some(db.arg(at + 1));
+            b"store" | b"storedist" if accepts_store && !values.is_empty() => {
+                self.target = Some(db.arg(index + 1));
                 self.stores_distances = name == b"storedist";
                 return Ok(1);
             }
-            b"frommember" if is_centre && left >= 1 => {
-                (self.from, self.centre_option) = (member(db, source, at + 1)?, Some(name));
-                return Ok(1);
-            }
-            b"fromlonlat" if is_centre && left >= 2 => {
-                self.from = Some(point(db.arg(at + 1), db.arg(at + 2), db.release)?);
-                self.centre_option = Some(name);
-                return Ok(2);
-            }
-            b"byradius" if is_shape && left >= 2 => {
-                self.shape_option = Some(name);
-                self.shape = Some(circle(db.arg(at + 1), db.arg(at + 2), db.release)?);
-                return Ok(2);
-            }
-            b"bybox" if is_shape && left >= 3 => {
-                self.shape_option = Some(name);
-                self.shape = Some(rectangle(&db.args[at + 1..at + 4], db.release)?);
-                return Ok(3);
-            }
-            b"bypolygon"
-                if is_centre && is_shape && left >= 2 && HAS_POLYGONS.is_in(db.release) =>
-            {
-                (self.centre_option, self.shape_option) = (Some(name.clone()), Some(name));
-                let polygon =
-                    self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..], db.release)?);
-                return Ok(1 + 2 * polygon.0.len());
-            }
+            _ if form.is_geosearch() => return self.parse_area_option(db, source, name, values),
             _ => return Err(CommandError::SYNTAX),
         }
         Ok(0)
     }
 
+    /// Parses an option of GEOSEARCH that sets the centre or the shape of the area. Returns the
+    /// number of values it consumed.
+    fn parse_area_option(
+        &mut self,
+        db: &Db<'_>,
+        source: usize,
+        name: Vec<u8>,
+        values: &[Vec<u8>],
+    ) -> Result<usize, CommandError> {
+        // An option may be repeated, but not combined with its alternatives.
+        let may_set_centre = self.centre_option.as_ref().is_none_or(|earlier| *earlier == name);
+        let may_set_shape = self.shape_option.as_ref().is_none_or(|earlier| *earlier == name);
+        let may_set_polygon = may_set_centre && may_set_shape && HAS_POLYGONS.is_in(db.release);
+
+        match (name.as_slice(), values) {
+            (b"frommember", [member, ..]) if may_set_centre => {
+                self.centre = member_position(db, source, member)?;
+                self.centre_option = Some(name);
+                Ok(1)
+            }
+            (b"fromlonlat", [longitude, latitude, ..]) if may_set_centre => {
+                self.centre = Some(point(longitude, latitude, db.release)?);
+                self.centre_option = Some(name);
+                Ok(2)
+            }
+            (b"byradius", [radius, unit, ..]) if may_set_shape => {
+                self.shape = Some(circle(radius, unit, db.release)?);
+                self.shape_option = Some(name);
+                Ok(2)
+            }
+            (b"bybox", _) if may_set_shape && values.len() >= 3 => {
+                self.shape = Some(rectangle(&values[..3], db.release)?);
+                self.shape_option = Some(name);
+                Ok(3)
+            }
+            (b"bypolygon", [count, coordinates @ ..])
+                if may_set_polygon && !coordinates.is_empty() =>
+            {
+                let polygon = polygon(count, coordinates, db.release)?;
+                let vertex_count = polygon.0.len();
+                self.polygon = Some(polygon);
+                self.centre_option = Some(name.clone());
+                self.shape_option = Some(name);
+                Ok(1 + 2 * vertex_count)
+            }
+            _ => Err(CommandError::SYNTAX),
+        }
+    }
+
+    /// Rejects missing and conflicting options.
     fn check(&self, db: &Db<'_>, form: GeoForm) -> Result<(), CommandError> {
-        let (release, name) = (db.release, String::from_utf8_lossy(db.arg(0)));
-        if self.target.is_some() && (self.with_distance || self.with_hash || self.with_coordinates)
-        {
-            let (what, option) = match form {
-                _ if !NAMES_STORE_COMMAND.is_in(release) => {
-                    ("STORE option in GEORADIUS", "WITHCOORDS options")
-                }
-                GeoForm::SearchStore => ("GEOSEARCHSTORE", "WITHCOORD options"),
-                _ => ("STORE option in GEORADIUS", "WITHCOORD options"),
-            };
+        let wants_details = self.with_distance || self.with_hash || self.with_coordinates;
+        if self.target.is_some() && wants_details {
+            return Err(store_conflict(form, db.release));
+        }
+
+        let command = String::from_utf8_lossy(db.arg(0));
+        if form.is_geosearch() && self.centre_option.is_none() {
             return Err(CommandError::err(format_args!(
-                "{what} is not compatible with WITHDIST, WITHHASH and {option}"
+                "exactly one of FROMMEMBER or FROMLONLAT can be specified for {command}"
             )));
         }
-        let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
-        if searches && self.centre_option.is_none() {
+        if form.is_geosearch() && self.shape_option.is_none() {
+            let shapes = SHAPES.get(db.release);
             return Err(CommandError::err(format_args!(
-                "exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}"
+                "exactly one of {shapes} can be specified for {command}"
             )));
         }
-        if searches && self.shape_option.is_none() {
-            let shapes = SHAPES.get(release);
-            return Err(CommandError::err(format_args!(
-                "exactly one of {shapes} can be specified for {name}"
-            )));
-        }
+
         if self.any && self.count.is_none() {
             return Err(CommandError::fixed("ERR the ANY argument requires COUNT argument"));
         }

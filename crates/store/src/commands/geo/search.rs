@@ -33,69 +33,81 @@ fn find(
         let ends = [RangeBound::With(scores.start), RangeBound::Without(scores.end)];
         set.range(set.with_scores(ends))
     });
-    let near = members.filter_map(|it| {
-        let distance = distance(GeoPoint::of_score(it.score))?;
-        Some(GeoMatch { distance, score: it.score, member: Arc::clone(&it.member) })
+    let near = members.filter_map(|entry| {
+        let distance = distance(GeoPoint::of_score(entry.score))?;
+        Some(GeoMatch { distance, score: entry.score, member: Arc::clone(&entry.member) })
     });
     near.take(limit).collect()
 }
 
-/// Returns the maximum number of matches to collect. The search only stops early with ANY.
-fn limit(query: &GeoQuery<'_>) -> usize {
-    query.count.filter(|_| query.any).unwrap_or(usize::MAX)
+/// Returns the members within the query's area, in geohash cell order.
+fn find_matches(set: &SortedSet, query: &GeoQuery<'_>) -> Vec<GeoMatch> {
+    // The search only stops early with ANY.
+    let limit = match query.count {
+        Some(count) if query.any => count,
+        _ => usize::MAX,
+    };
+
+    if let Some(centre) = query.centre
+        && let Some((shape, _)) = query.shape
+    {
+        let distance = |point| centre.distance_within(shape, point);
+        find(set, centre.scores_around(shape), &distance, limit)
+    } else if let Some(polygon) = &query.polygon {
+        let centre = polygon.centre();
+        let distance = |point| polygon.contains(point).then(|| centre.distance(point));
+        find(set, polygon.scores(), &distance, limit)
+    } else {
+        Vec::new()
+    }
 }
 
-fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, metres: f64, release: Release) -> Reply {
-    let member = Reply::bulk(&hit.member);
-    let mut all = vec![member];
+fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, unit_metres: f64, release: Release) -> Reply {
+    let mut parts = vec![Reply::bulk(&hit.member)];
     if query.with_distance {
-        all.push(Reply::bulk(format!("{:.4}", hit.distance / metres)));
+        parts.push(Reply::bulk(format!("{:.4}", hit.distance / unit_metres)));
     }
     if query.with_hash {
-        all.push(Reply::Int(hit.score as i64));
+        parts.push(Reply::Int(hit.score as i64));
     }
     if query.with_coordinates {
-        all.push(coordinates(GeoPoint::of_score(hit.score), release));
+        parts.push(coordinates(GeoPoint::of_score(hit.score), release));
     }
-    match all.len() {
-        1 => all.remove(0),
-        _ => Reply::Array(all),
-    }
+
+    // A member without details is not wrapped in an array.
+    if parts.len() == 1 { parts.remove(0) } else { Reply::Array(parts) }
 }
 
 /// Implements GEORADIUS, GEORADIUSBYMEMBER, their `_RO` variants, GEOSEARCH and GEOSEARCHSTORE.
 pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
-    let source = if form == GeoForm::SearchStore { 2 } else { 1 };
-    let query = GeoQuery::parse(db, form, source)?;
-    let (key, release) = (db.key(source), db.release);
-    let set = searched(db, key);
-    let (mut found, mut metres) = (Vec::new(), 1.0);
-    if let (Some(set), Some(from), Some((shape, unit))) = (set, query.from, query.shape) {
-        let distance = |point| from.distance_within(shape, point);
-        found = find(set, from.scores_around(shape), &distance, limit(&query));
-        metres = unit;
-    } else if let (Some(set), Some(polygon)) = (set, &query.polygon) {
-        let centre = polygon.centre();
-        let distance = |point| polygon.contains(point).then(|| centre.distance(point));
-        found = find(set, polygon.scores(), &distance, limit(&query));
-    }
-    // COUNT without ANY implies ASC, so that the nearest members are returned.
-    let order = query.nearest_first.or((query.count.is_some() && !query.any).then_some(true));
-    if let Some(nearest_first) = order {
-        found.sort_by(|one, other| {
-            let order = one.distance.total_cmp(&other.distance);
-            if nearest_first { order } else { order.reverse() }
-        });
-    }
-    found.truncate(query.count.unwrap_or(usize::MAX));
-    let Some(target) = query.target else {
-        let shown = found.into_iter().map(|hit| format_match(hit, &query, metres, release));
-        return Ok(Reply::Array(shown.collect()));
+    let source_index = if form == GeoForm::SearchStore { 2 } else { 1 };
+    let query = GeoQuery::parse(db, form, source_index)?;
+    let mut matches = match searched(db, db.key(source_index)) {
+        Some(set) => find_matches(set, &query),
+        None => Vec::new(),
     };
-    let members = found.into_iter().map(|place| ScoredMember {
-        score: if query.stores_distances { place.distance / metres } else { place.score },
-        member: place.member,
-    });
-    let set = members.collect();
-    store(db, Key::from(target), set)
+
+    // COUNT without ANY implies ASC, so that the nearest members are returned.
+    let implies_ascending = query.count.is_some() && !query.any;
+    if query.nearest_first == Some(false) {
+        matches.sort_by(|a, b| b.distance.total_cmp(&a.distance));
+    } else if query.nearest_first == Some(true) || implies_ascending {
+        matches.sort_by(|a, b| a.distance.total_cmp(&b.distance));
+    }
+    if let Some(count) = query.count {
+        matches.truncate(count);
+    }
+
+    // Distances use the unit of the shape. A polygon has none, so it uses metres.
+    let unit_metres = query.shape.map_or(1.0, |(_, unit_metres)| unit_metres);
+    if let Some(target) = query.target {
+        let members = matches.into_iter().map(|hit| ScoredMember {
+            score: if query.stores_distances { hit.distance / unit_metres } else { hit.score },
+            member: hit.member,
+        });
+        return store(db, Key::from(target), members.collect());
+    }
+
+    let replies = matches.into_iter().map(|hit| format_match(hit, &query, unit_metres, db.release));
+    Ok(Reply::Array(replies.collect()))
 }

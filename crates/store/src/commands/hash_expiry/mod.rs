@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 
 use crate::commands::key::ExpireOptions;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit, hash};
+use crate::keys::value::Hash;
 use crate::resp::args;
 use crate::resp3::Reply;
 use crate::rules::version::Release;
 use crate::rules::{ByRelease, Since};
 use crate::time::Millis;
-use parse::{Existence, FieldTtl, SetOptions};
+use parse::FieldTtl;
 
 /// Valkey treats a deadline in the past as an expiry, while Redis treats it as a deletion.
 const PAST_DEADLINE_EXPIRES_FIELDS: Since = Since::VALKEY;
@@ -33,24 +34,21 @@ const DELETED: i64 = 2;
 /// Returns the class of the `hexpired` event.
 #[must_use]
 pub fn expiry_class(release: Release) -> EventClass {
-    match PAST_DEADLINE_EXPIRES_FIELDS.is_in(release) {
-        true => EventClass::EXPIRED,
-        false => EventClass::HASH,
-    }
+    if PAST_DEADLINE_EXPIRES_FIELDS.is_in(release) { EventClass::EXPIRED } else { EventClass::HASH }
 }
 
 /// Fails if the release reports a wrong type before invalid arguments, and the key is not a hash.
 fn check_type(db: &mut Db<'_>) -> Result<(), CommandError> {
-    match CHECKS_TYPE_FIRST.is_in(db.release) {
-        true => hash::write(db, db.key(1)).map(drop),
-        false => Ok(()),
+    if CHECKS_TYPE_FIRST.is_in(db.release) {
+        hash::write(db, db.key(1))?;
     }
+    Ok(())
 }
 
 /// Returns true if fields with this TTL have to be deleted at once. A replica waits for the
 /// master's HDEL instead.
-fn is_over(db: &Db<'_>, lifetime: FieldTtl) -> bool {
-    matches!(lifetime, FieldTtl::Until(at) if at <= db.now && !db.server.is_from_master())
+fn expires_at_once(db: &Db<'_>, lifetime: FieldTtl) -> bool {
+    lifetime.deadline().is_some_and(|deadline| deadline <= db.now) && !db.server.is_from_master()
 }
 
 /// Implements `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`.
@@ -69,76 +67,115 @@ fn set_lifetime(
     lifetime: FieldTtl,
     condition: ExpireOptions,
 ) -> Result<Vec<i64>, CommandError> {
-    let (key, is_over) = (db.key(1), is_over(db, lifetime));
+    let key = db.key(1);
+    let new_deadline = lifetime.deadline();
+    let is_expired = expires_at_once(db, lifetime);
     let Some(hash) = hash::write(db, key)? else { return Ok(vec![MISSING_FIELD; fields.len()]) };
-    let deadline = lifetime.deadline();
-    let change = |field: &Vec<u8>| match (hash.deadline(field), deadline) {
-        _ if !hash.fields.contains_key(field) => MISSING_FIELD,
-        (None, None) => NO_TTL,
-        (before, Some(at)) if !condition.allow(before, at) => CONDITION_FAILED,
-        _ if is_over => {
+
+    let mut results = Vec::with_capacity(fields.len());
+    let mut changed = Vec::new();
+    for field in fields {
+        let old_deadline = hash.deadline(field);
+        let result = if !hash.fields.contains_key(field) {
+            MISSING_FIELD
+        } else if old_deadline.is_none() && new_deadline.is_none() {
+            NO_TTL
+        } else if new_deadline.is_some_and(|deadline| !condition.allow(old_deadline, deadline)) {
+            CONDITION_FAILED
+        } else if is_expired {
             hash.remove(field);
+            changed.push(field);
             DELETED
-        }
-        _ => {
-            hash.set_deadline(field, deadline);
+        } else {
+            hash.set_deadline(field, new_deadline);
+            changed.push(field);
             UPDATED
-        }
-    };
-    let results: Vec<i64> = fields.iter().map(change).collect();
-    let changed = fields.iter().zip(&results).filter(|(_, result)| **result >= UPDATED);
-    let changed: Vec<&Vec<u8>> = changed.map(|(field, _)| field).collect();
-    if is_over {
+        };
+        results.push(result);
+    }
+
+    if is_expired {
         report_deletion(db, &changed, PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release));
     } else if !changed.is_empty() {
         db.keys_mut().note_field_deadline(key);
-        db.changed(&key, changed.len());
-        let (event, mut words) = match deadline {
-            Some(at) => ("hexpire", args([b"HPEXPIREAT", key.bytes, at.0.to_string().as_bytes()])),
-            None => ("hpersist", args([b"HPERSIST", key.bytes])),
-        };
-        db.notify_fields(event, &key, changed.iter().copied());
-        words.extend(args(["FIELDS", &changed.len().to_string()]));
-        db.propagate_instead(words.iter().chain(changed));
+        report_ttl_change(db, &changed, new_deadline);
     }
     Ok(results)
 }
 
+/// Reports and propagates the new deadline of fields, or the removal of their TTL.
+fn report_ttl_change(db: &mut Db<'_>, fields: &[&Vec<u8>], deadline: Option<Millis>) {
+    let key = db.key(1);
+    let event = if deadline.is_some() { "hexpire" } else { "hpersist" };
+    db.changed(&key, fields.len());
+    db.notify_fields(event, &key, fields.iter().copied());
+
+    let mut command = match deadline {
+        Some(deadline) => args([b"HPEXPIREAT", key.bytes, deadline.0.to_string().as_bytes()]),
+        None => args([b"HPERSIST", key.bytes]),
+    };
+    command.extend(args(["FIELDS", &fields.len().to_string()]));
+    db.propagate_instead(command.iter().chain(fields.iter().copied()));
+}
+
 /// Reports and propagates the deletion of fields, and deletes the key if the hash is now empty.
 fn report_deletion(db: &mut Db<'_>, fields: &[&Vec<u8>], have_expired: bool) {
-    let key = db.key(1);
     if fields.is_empty() {
         return;
     }
-    match have_expired {
-        true => db.notify(expiry_class(db.release), "hexpired", &key),
-        false => db.notify_fields("hdel", &key, fields.iter().copied()),
+
+    let key = db.key(1);
+    if have_expired {
+        db.notify(expiry_class(db.release), "hexpired", &key);
+    } else {
+        db.notify_fields("hdel", &key, fields.iter().copied());
     }
-    if hash::write(db, key).is_ok_and(|hash| hash.is_some_and(|hash| hash.fields.is_empty())) {
+
+    if let Ok(Some(hash)) = hash::write(db, key)
+        && hash.fields.is_empty()
+    {
         db.delete(key);
     }
+
     db.changed(&key, fields.len());
     db.propagate_instead(args([b"HDEL", key.bytes]).iter().chain(fields.iter().copied()));
 }
 
-fn of_each(fields: &[Vec<u8>], answer: impl Fn(&[u8]) -> i64) -> Reply {
-    Reply::Array(fields.iter().map(|field| Reply::Int(answer(field))).collect())
+fn has_field(hash: Option<&Hash>, field: &[u8]) -> bool {
+    hash.is_some_and(|hash| hash.fields.contains_key(field))
 }
 
 /// Implements `HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME key FIELDS count field …`.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
     let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
-    let time = |at: Millis| (at - origin).0.saturating_add(rounding) / unit.millis;
+
     let fields = match parse::fields(db, CommandError::SYNTAX) {
-        Err(error) if !CHECKS_TYPE_FIRST.is_in(db.release) => return Err(error),
-        fields => fields,
+        Ok(fields) => fields,
+        Err(error) => {
+            // In Redis, a wrong type takes precedence over invalid arguments.
+            if CHECKS_TYPE_FIRST.is_in(db.release) {
+                hash::read(db, db.key(1))?;
+            }
+            return Err(error);
+        }
     };
-    let (hash, fields) = (hash::read(db, db.key(1))?, fields?);
-    Ok(of_each(fields, |field| match hash.filter(|hash| hash.fields.contains_key(field)) {
-        None => MISSING_FIELD,
-        Some(hash) => hash.deadline(field).map_or(NO_TTL, time),
-    }))
+    let Some(hash) = hash::read(db, db.key(1))? else {
+        return Ok(Reply::Array(vec![Reply::Int(MISSING_FIELD); fields.len()]));
+    };
+
+    let mut replies = Vec::with_capacity(fields.len());
+    for field in fields {
+        let result = if !hash.fields.contains_key(field) {
+            MISSING_FIELD
+        } else if let Some(deadline) = hash.deadline(field) {
+            (deadline - origin).0.saturating_add(rounding) / unit.millis
+        } else {
+            NO_TTL
+        };
+        replies.push(Reply::Int(result));
+    }
+    Ok(Reply::Array(replies))
 }
 
 /// Implements `HPERSIST key FIELDS count field …`.
@@ -156,11 +193,16 @@ fn values(db: &mut Db<'_>, fields: &[Vec<u8>], deletes: bool) -> CommandResult {
     if !is_read && !db.exists(db.key(1)) {
         return Ok(Reply::Array(vec![Reply::Nil; fields.len()]));
     }
+
     let mut reply = hash::values(db, fields)?;
-    if let (Reply::Array(values), true) = (&mut reply, deletes) {
+    if deletes && let Reply::Array(values) = &mut reply {
         let mut seen = BTreeSet::new();
-        let repeated = values.iter_mut().zip(fields).filter(|(_, field)| !seen.insert(*field));
-        repeated.for_each(|(value, _)| *value = Reply::Nil);
+        for (field, value) in fields.iter().zip(values) {
+            let is_first = seen.insert(field);
+            if !is_first {
+                *value = Reply::Nil;
+            }
+        }
     }
     Ok(reply)
 }
@@ -171,7 +213,7 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
     let fields = parse::fields(db, parse::BAD_COUNT)?;
     let values = values(db, fields, true)?;
     if let Some(hash) = hash::write(db, db.key(1))? {
-        let removed: Vec<&Vec<u8>> = fields.iter().filter(|field| hash.remove(field)).collect();
+        let removed = hash::remove_fields(hash, fields);
         report_deletion(db, &removed, false);
     }
     Ok(values)
@@ -181,7 +223,7 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
 pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     check_type(db)?;
     let (lifetime, fields) = parse::get(db)?;
-    let values = values(db, fields, is_over(db, lifetime))?;
+    let values = values(db, fields, expires_at_once(db, lifetime))?;
     if lifetime != FieldTtl::Keep {
         set_lifetime(db, fields, lifetime, ExpireOptions::default())?;
     }
@@ -190,45 +232,93 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements HSETEX.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
-    let (SetOptions { of_key, of_fields, lifetime }, pairs) = parse::set(db)?;
-    let (key, names) = (db.key(1), pairs.iter().step_by(2));
+    let (options, pairs) = parse::set(db)?;
+    let key = db.key(1);
+    let fields = pairs.iter().step_by(2);
+    let is_expired = expires_at_once(db, options.lifetime);
     let hash = hash::write(db, key)?;
-    let has = |field: &Vec<u8>| hash.as_ref().is_some_and(|hash| hash.fields.contains_key(field));
-    let allows = |wanted: Option<Existence>, exists: bool| {
-        wanted.is_none_or(|wanted| exists == (wanted == Existence::All))
-    };
-    if !allows(of_key, hash.is_some()) || !names.clone().all(|name| allows(of_fields, has(name))) {
+    let hash = hash.as_deref();
+
+    // NX and XX apply to the key, and FNX and FXX to every field.
+    if let Some(condition) = options.key_condition
+        && !condition.allows(hash.is_some())
+    {
         return Ok(Reply::Int(0));
     }
-    let is_new = !names.clone().any(has);
-    let kept = |name| hash.as_ref()?.deadline(name).filter(|_| lifetime == FieldTtl::Keep);
-    let kept: Vec<Option<Millis>> = names.clone().map(|name| kept(name.as_slice())).collect();
-    let is_over = is_over(db, lifetime);
-    if is_over && is_new && PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
-        return report_unstored(db);
+    if let Some(condition) = options.field_condition
+        && !fields.clone().all(|field| condition.allows(has_field(hash, field)))
+    {
+        return Ok(Reply::Int(0));
     }
+
+    if is_expired {
+        let overwrites = fields.clone().any(|field| has_field(hash, field));
+        if !overwrites && PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
+            return report_unstored(db);
+        }
+        return set_expired_fields(db, pairs);
+    }
+
+    // Setting a field clears its TTL, so KEEPTTL has to read the deadlines first.
+    let deadlines = match (options.lifetime, hash) {
+        (FieldTtl::Keep, Some(hash)) => fields.clone().map(|field| hash.deadline(field)).collect(),
+        _ => vec![options.lifetime.deadline(); fields.len()],
+    };
+    set_fields(db, pairs, &deadlines)?;
+
+    if let Some(deadline) = options.lifetime.deadline() {
+        db.notify_fields("hexpire", &key, fields);
+        propagate_hsetex(db, pairs, deadline);
+    }
+    Ok(Reply::Int(1))
+}
+
+/// Sets fields, and gives each the corresponding deadline.
+fn set_fields(
+    db: &mut Db<'_>,
+    pairs: &[Vec<u8>],
+    deadlines: &[Option<Millis>],
+) -> Result<(), CommandError> {
+    let key = db.key(1);
+    let fields = pairs.iter().step_by(2);
     hash::put(db, key, pairs)?;
-    db.notify_fields("hset", &key, names.clone());
-    if let Some(hash) = hash::write(db, key)?.filter(|_| !is_over) {
-        let deadlines = names.clone().zip(kept);
-        deadlines.for_each(|(name, kept)| hash.set_deadline(name, kept.or(lifetime.deadline())));
+    db.notify_fields("hset", &key, fields.clone());
+
+    if let Some(hash) = hash::write(db, key)? {
+        for (field, deadline) in fields.zip(deadlines) {
+            hash.set_deadline(field, *deadline);
+        }
         db.keys_mut().note_field_deadline(key);
     }
-    let Some(deadline) = lifetime.deadline() else { return Ok(Reply::Int(1)) };
-    if !is_over || PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
-        db.notify_fields("hexpire", &key, names.clone());
+    Ok(())
+}
+
+/// Propagates HSETEX with an absolute deadline and without conditions.
+fn propagate_hsetex(db: &mut Db<'_>, pairs: &[Vec<u8>], deadline: Millis) {
+    let deadline = deadline.0.to_string();
+    let count = (pairs.len() / 2).to_string();
+    let prefix = [b"HSETEX", db.arg(1), b"PXAT", deadline.as_bytes(), b"FIELDS", count.as_bytes()];
+    db.propagate_instead(args(prefix).iter().chain(pairs));
+}
+
+/// Sets fields whose deadline has passed and deletes them again, so that both steps are reported.
+fn set_expired_fields(db: &mut Db<'_>, pairs: &[Vec<u8>]) -> CommandResult {
+    let key = db.key(1);
+    let fields: Vec<&Vec<u8>> = pairs.iter().step_by(2).collect();
+    let reports_expiry = PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release);
+
+    hash::put(db, key, pairs)?;
+    db.notify_fields("hset", &key, fields.iter().copied());
+    if reports_expiry {
+        db.notify_fields("hexpire", &key, fields.iter().copied());
     }
-    if is_over {
-        if let Some(hash) = hash::write(db, key)? {
-            names.clone().for_each(|name| _ = hash.remove(name));
+
+    if let Some(hash) = hash::write(db, key)? {
+        for field in &fields {
+            hash.remove(field);
         }
-        let have_expired = PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release);
-        report_deletion(db, &names.collect::<Vec<_>>(), have_expired);
-    } else {
-        let (at, count) = (deadline.0.to_string(), names.len().to_string());
-        let words = [b"HSETEX", key.bytes, b"PXAT", at.as_bytes(), b"FIELDS", count.as_bytes()];
-        db.propagate_instead(args(words).iter().chain(pairs));
     }
+    report_deletion(db, &fields, reports_expiry);
     Ok(Reply::Int(1))
 }
 

@@ -42,7 +42,7 @@ pub(super) enum FieldTtl {
 impl FieldTtl {
     pub(super) fn deadline(self) -> Option<Millis> {
         match self {
-            FieldTtl::Until(at) => Some(at),
+            FieldTtl::Until(deadline) => Some(deadline),
             FieldTtl::Keep | FieldTtl::Persist => None,
         }
     }
@@ -51,9 +51,9 @@ impl FieldTtl {
 /// The options of HSETEX.
 pub(super) struct SetOptions {
     /// Valkey's NX or XX.
-    pub(super) of_key: Option<Existence>,
+    pub(super) key_condition: Option<Existence>,
     /// FNX or FXX.
-    pub(super) of_fields: Option<Existence>,
+    pub(super) field_condition: Option<Existence>,
     pub(super) lifetime: FieldTtl,
 }
 
@@ -62,6 +62,39 @@ pub(super) struct SetOptions {
 pub(super) enum Existence {
     None,
     All,
+}
+
+impl Existence {
+    /// Returns true if a key or a field that `exists`, or does not, meets the condition.
+    pub(super) fn allows(self, exists: bool) -> bool {
+        match self {
+            Existence::None => !exists,
+            Existence::All => exists,
+        }
+    }
+}
+
+/// A command that takes options in addition to its fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FieldCommand {
+    /// HEXPIRE and its variants.
+    Expire,
+    GetEx,
+    SetEx,
+}
+
+impl FieldCommand {
+    fn args_per_field(self) -> usize {
+        if self == FieldCommand::SetEx { 2 } else { 1 }
+    }
+
+    /// Returns Redis's error for an invalid `numfields`.
+    fn invalid_count(self) -> CommandError {
+        CommandError::fixed(match self {
+            FieldCommand::Expire => "ERR Parameter `numFields` should be greater than 0",
+            FieldCommand::GetEx | FieldCommand::SetEx => "ERR invalid number of fields",
+        })
+    }
 }
 
 type ArgSlice<'a> = &'a [Vec<u8>];
@@ -77,28 +110,38 @@ fn deadline(db: &Db<'_>, unit: TimeUnit, word: &[u8]) -> Parsed<Millis> {
     if time < 0 && is_redis {
         return Err(CommandError::fixed("ERR invalid expire time, must be >= 0"));
     }
-    let at = unit.deadline(time, db.now).filter(|at| time >= 0 && (!is_redis || at.0 <= LATEST));
-    let name = db.name;
-    let wrong = || CommandError::err(format_args!("invalid expire time in '{name}' command"));
-    at.ok_or_else(wrong)
-}
 
-/// Parses `FIELDS count field …` after the key. On Valkey, a count mismatch returns the error
-/// `wrong`.
-pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<ArgSlice<'a>> {
-    match VALKEY_SYNTAX.is_in(db.release) {
-        true if !db.is(2, "fields") => Err(CommandError::SYNTAX),
-        true => counted(&db.args[3..], 1, wrong),
-        false => strict_fields(&db.args[2..], BAD_NUMBER),
+    let latest = if is_redis { LATEST } else { i64::MAX };
+    match unit.deadline(time, db.now) {
+        Some(deadline) if time >= 0 && deadline.0 <= latest => Ok(deadline),
+        _ => Err(CommandError::err(format_args!("invalid expire time in '{}' command", db.name))),
     }
 }
 
-/// Parses a count followed by exactly that many fields. `each` is the number of arguments per
-/// field.
-fn counted(words: &[Vec<u8>], each: usize, wrong: CommandError) -> Parsed<&[Vec<u8>]> {
-    let Some((count, fields)) = words.split_first() else { return Err(wrong) };
-    let count = usize::try_from(integer(count)?).ok().and_then(|count| count.checked_mul(each));
-    if count == Some(fields.len()) && !fields.is_empty() { Ok(fields) } else { Err(wrong) }
+/// Parses `FIELDS count field …` after the key. `mismatch` is Valkey's error for a wrong count.
+pub(super) fn fields<'a>(db: &Db<'a>, mismatch: CommandError) -> Parsed<ArgSlice<'a>> {
+    if !VALKEY_SYNTAX.is_in(db.release) {
+        return strict_fields(&db.args[2..], BAD_NUMBER);
+    }
+
+    if !db.is(2, "fields") {
+        return Err(CommandError::SYNTAX);
+    }
+    counted_fields(&db.args[3..], 1, mismatch)
+}
+
+/// Parses a count followed by exactly that many fields.
+fn counted_fields(
+    words: &[Vec<u8>],
+    args_per_field: usize,
+    mismatch: CommandError,
+) -> Parsed<&[Vec<u8>]> {
+    let Some((count, fields)) = words.split_first() else { return Err(mismatch) };
+    let expected_len = integer(count)?.checked_mul(args_per_field as i64);
+    if fields.is_empty() || expected_len != Some(fields.len() as i64) {
+        return Err(mismatch);
+    }
+    Ok(fields)
 }
 
 /// Parses `FIELDS count field …` with no trailing arguments. Returns `wrong` for an invalid count.
@@ -112,46 +155,60 @@ fn strict_fields(words: &[Vec<u8>], wrong: CommandError) -> Parsed<&[Vec<u8>]> {
 }
 
 /// Splits the arguments at the FIELDS keyword, as Valkey does.
-fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(ArgSlice<'a>, ArgSlice<'a>)> {
+fn split_at_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(ArgSlice<'a>, ArgSlice<'a>)> {
     let words = &db.args[first..];
-    let at = words[..words.len() - 1].iter().position(|word| is_keyword(word, "fields"));
-    let at = at.ok_or(BAD_COUNT)?;
-    Ok((&words[..at], &words[at + 1..]))
+    let all_but_last = &words[..words.len() - 1];
+    let keyword =
+        all_but_last.iter().position(|word| is_keyword(word, "fields")).ok_or(BAD_COUNT)?;
+    Ok((&words[..keyword], &words[keyword + 1..]))
 }
 
-/// Parses options and the FIELDS block in any order.
+/// Parses options and the FIELDS block in any order, and returns the arguments in that block.
 ///
-/// `option` parses one option and returns the number of arguments consumed. `each` is the number of
-/// arguments per field. `wrong` is the error for an invalid count, and `cut_off` for a missing one.
+/// `parse_option` parses one option and returns the number of arguments consumed.
 fn parse_any_order<'a>(
-    words: ArgSlice<'a>,
-    each: usize,
-    (wrong, cut_off): (&CommandError, CommandError),
-    mut option: impl FnMut(ArgSlice<'a>) -> Parsed<usize>,
-) -> Parsed<Option<ArgSlice<'a>>> {
-    let (mut fields, mut at) = (None, 0);
-    while at < words.len() {
-        if !is_keyword(&words[at], "fields") {
-            at += option(&words[at..])?;
+    db: &Db<'_>,
+    mut words: ArgSlice<'a>,
+    command: FieldCommand,
+    mut parse_option: impl FnMut(ArgSlice<'a>) -> Parsed<usize>,
+) -> Parsed<ArgSlice<'a>> {
+    let mut fields = None;
+    while let Some(word) = words.first() {
+        if !is_keyword(word, "fields") {
+            let consumed = parse_option(words)?;
+            words = &words[consumed..];
             continue;
         }
+
         if fields.is_some() {
             return Err(REPEATED);
         }
-        let [count, names @ ..] = &words[at + 1..] else { return Err(cut_off) };
-        // Only HEXPIRE and its variants check for a first field before they parse the count.
-        if names.is_empty() && cut_off == TOO_SHORT {
-            return Err(TOO_SHORT);
-        }
-        let count = integer(count).ok().filter(|count| (1..=i32::MAX.into()).contains(count));
-        let count = count.ok_or_else(|| wrong.clone())?;
-        let count = usize::try_from(count).ok().and_then(|count| count.checked_mul(each));
-        let named = count.and_then(|count| names.get(..count));
-        let named = named.ok_or(CommandError::fixed("ERR wrong number of arguments"))?;
-        fields = Some(named);
-        at += 2 + named.len();
+        let (block, rest) = split_field_block(db, &words[1..], command)?;
+        fields = Some(block);
+        words = rest;
     }
-    Ok(fields)
+    fields.ok_or(MISSING)
+}
+
+/// Parses `count field …`. Returns the fields, with any values, and the arguments after them.
+fn split_field_block<'a>(
+    db: &Db<'_>,
+    words: ArgSlice<'a>,
+    command: FieldCommand,
+) -> Parsed<(ArgSlice<'a>, ArgSlice<'a>)> {
+    // Only HEXPIRE and its variants check for a first field before they parse the count.
+    if command == FieldCommand::Expire && words.len() < 2 {
+        return Err(TOO_SHORT);
+    }
+
+    let [count, rest @ ..] = words else { return Err(CommandError::arity(db.name)) };
+    let count = match integer(count) {
+        Ok(count) if (1..=i32::MAX.into()).contains(&count) => count as usize,
+        _ => return Err(command.invalid_count()),
+    };
+
+    rest.split_at_checked(count * command.args_per_field())
+        .ok_or(CommandError::fixed("ERR wrong number of arguments"))
 }
 
 fn unknown(word: &[u8]) -> CommandError {
@@ -161,179 +218,265 @@ fn unknown(word: &[u8]) -> CommandError {
 /// Parses `time [NX | XX | GT | LT] FIELDS count field …`.
 pub(super) fn expire<'a>(
     db: &Db<'a>,
-    time: TimeUnit,
+    unit: TimeUnit,
 ) -> Parsed<(Millis, ExpireOptions, ArgSlice<'a>)> {
-    /// Redis's error for an invalid `numfields`.
-    const NO_COUNT: CommandError =
-        CommandError::fixed("ERR Parameter `numFields` should be greater than 0");
+    // Valkey checks the time last, while Redis checks it first.
     if VALKEY_SYNTAX.is_in(db.release) {
-        let (options, fields) = around_fields(db, 3)?;
+        let (options, fields) = split_at_fields(db, 3)?;
         let options = ExpireOptions::parse(options)?;
-        let fields = counted(fields, 1, BAD_COUNT)?;
-        return Ok((deadline(db, time, db.arg(2))?, options, fields));
+        let fields = counted_fields(fields, 1, BAD_COUNT)?;
+        return Ok((deadline(db, unit, db.arg(2))?, options, fields));
     }
-    let deadline = deadline(db, time, db.arg(2))?;
-    let is_condition =
-        |word: &[u8]| ["nx", "xx", "gt", "lt"].iter().any(|name| is_keyword(word, name));
+    let deadline = deadline(db, unit, db.arg(2))?;
     let words = &db.args[3..];
+
+    // Before Redis 8.4, the condition has to precede FIELDS.
     if !OPTIONS_IN_ANY_ORDER.is_in(db.release) {
-        let options = usize::from(is_condition(&words[0]));
-        let fields = strict_fields(&words[options..], NO_COUNT)?;
-        return Ok((deadline, ExpireOptions::parse(&words[..options])?, fields));
+        let condition_count = if is_expire_condition(&words[0]) { 1 } else { 0 };
+        let (conditions, rest) = words.split_at(condition_count);
+        let fields = strict_fields(rest, FieldCommand::Expire.invalid_count())?;
+        return Ok((deadline, ExpireOptions::parse(conditions)?, fields));
     }
+
     let mut conditions = Vec::new();
-    let fields = parse_any_order(words, 1, (&NO_COUNT, TOO_SHORT), |words| {
-        if !is_condition(&words[0]) {
+    let fields = parse_any_order(db, words, FieldCommand::Expire, |words| {
+        if !is_expire_condition(&words[0]) {
             return Err(unknown(&words[0]));
         }
         conditions.push(words[0].clone());
         Ok(1)
     })?;
-    let fields = fields.ok_or(MISSING)?;
     if conditions.len() > 1 {
         return Err(CommandError::fixed("ERR Multiple condition flags specified"));
     }
     Ok((deadline, ExpireOptions::parse(&conditions)?, fields))
 }
 
-/// Parses a TTL option and returns the number of arguments consumed. Returns `None` if the next
-/// argument is not a TTL option. `same` is the name of the TTL option that takes no value (PERSIST
-/// or KEEPTTL).
-fn lifetime(
-    db: &Db<'_>,
-    words: &[Vec<u8>],
-    (same, meaning): (&str, FieldTtl),
-    found: &mut Option<FieldTtl>,
-) -> Parsed<Option<usize>> {
-    let time = TimeUnit::named(&words[0]);
-    if time.is_none() && !is_keyword(&words[0], same) {
-        return Ok(None);
-    }
-    if found.is_some() {
-        let text = format!(
-            "Only one of EX, PX, EXAT, PXAT or {} arguments can be specified",
-            same.to_uppercase()
-        );
-        return Err(CommandError::err(text));
-    }
-    let Some(time) = time else {
-        *found = Some(meaning);
-        return Ok(Some(1));
-    };
-    let value = words.get(1).ok_or(CommandError::SYNTAX)?;
-    *found = Some(FieldTtl::Until(deadline(db, time, value)?));
-    Ok(Some(2))
+fn is_expire_condition(word: &[u8]) -> bool {
+    ["nx", "xx", "gt", "lt"].iter().any(|name| is_keyword(word, name))
 }
 
-/// Parses HGETEX or HSETEX as Valkey does. An option may be repeated, and the time is checked after
-/// the key.
-fn valkey_options<'a>(db: &mut Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'a>)> {
-    fn choose<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
-        match chosen.replace(value) {
-            Some(before) if Some(&before) != chosen.as_ref() => Err(CommandError::SYNTAX),
-            _ => Ok(()),
+/// The options of HGETEX or HSETEX in Redis, where none may be repeated.
+#[derive(Default)]
+struct RedisFieldOptions {
+    field_condition: Option<Existence>,
+    lifetime: Option<FieldTtl>,
+}
+
+impl RedisFieldOptions {
+    /// Parses the option at the start of `words`, and returns the number of arguments consumed.
+    fn parse_option(
+        &mut self,
+        db: &Db<'_>,
+        words: &[Vec<u8>],
+        command: FieldCommand,
+    ) -> Parsed<usize> {
+        if let Some(consumed) = self.parse_ttl(db, words, command)? {
+            return Ok(consumed);
+        }
+
+        let condition = match words[0].to_ascii_lowercase().as_slice() {
+            b"fnx" if command == FieldCommand::SetEx => Existence::None,
+            b"fxx" if command == FieldCommand::SetEx => Existence::All,
+            _ => return Err(unknown(&words[0])),
+        };
+        if self.field_condition.is_some() {
+            return Err(CommandError::fixed(
+                "ERR Only one of FXX or FNX arguments can be specified",
+            ));
+        }
+        self.field_condition = Some(condition);
+        Ok(1)
+    }
+
+    /// Parses a TTL option and returns the number of arguments consumed. Returns `None` if `words`
+    /// does not start with a TTL option.
+    fn parse_ttl(
+        &mut self,
+        db: &Db<'_>,
+        words: &[Vec<u8>],
+        command: FieldCommand,
+    ) -> Parsed<Option<usize>> {
+        // Each command has one TTL option that takes no value.
+        let (flag, flag_lifetime) = match command {
+            FieldCommand::SetEx => ("KEEPTTL", FieldTtl::Keep),
+            _ => ("PERSIST", FieldTtl::Persist),
+        };
+        let unit = TimeUnit::named(&words[0]);
+        if unit.is_none() && !is_keyword(&words[0], flag) {
+            return Ok(None);
+        }
+
+        if self.lifetime.is_some() {
+            return Err(CommandError::err(format_args!(
+                "Only one of EX, PX, EXAT, PXAT or {flag} arguments can be specified"
+            )));
+        }
+
+        if let Some(unit) = unit {
+            let time = words.get(1).ok_or(CommandError::SYNTAX)?;
+            self.lifetime = Some(FieldTtl::Until(deadline(db, unit, time)?));
+            Ok(Some(2))
+        } else {
+            self.lifetime = Some(flag_lifetime);
+            Ok(Some(1))
         }
     }
-    let (options, fields) = around_fields(db, 2)?;
-    let has_key_conditions = sets && HAS_KEY_CONDITIONS.is_in(db.release);
-    let (mut of_key, mut of_fields, mut ttl_option, mut time) = (None, None, None, None);
-    let mut options = options.iter();
-    while let Some(word) = options.next() {
-        let option = word.to_ascii_lowercase();
-        match option.as_slice() {
-            b"nx" if has_key_conditions => choose(&mut of_key, Existence::None)?,
-            b"xx" if has_key_conditions => choose(&mut of_key, Existence::All)?,
-            b"fnx" if sets => choose(&mut of_fields, Existence::None)?,
-            b"fxx" if sets => choose(&mut of_fields, Existence::All)?,
-            b"keepttl" if sets => choose(&mut ttl_option, option)?,
-            b"persist" if !sets => choose(&mut ttl_option, option)?,
-            _ => {
-                time = Some(TimeUnit::named(word).zip(options.next()).ok_or(CommandError::SYNTAX)?);
-                choose(&mut ttl_option, option)?;
+}
+
+/// The options of HGETEX or HSETEX in Valkey, where an option may be repeated.
+#[derive(Default)]
+struct ValkeyFieldOptions<'a> {
+    key_condition: Option<Existence>,
+    field_condition: Option<Existence>,
+    /// The name of the TTL option, in lowercase.
+    ttl_option: Option<Vec<u8>>,
+    /// The unit and the unparsed value of EX, PX, EXAT or PXAT.
+    time: Option<(TimeUnit, &'a [u8])>,
+}
+
+impl<'a> ValkeyFieldOptions<'a> {
+    /// Parses the options, and returns them with the arguments in the FIELDS block.
+    fn parse(db: &Db<'a>, command: FieldCommand) -> Parsed<(Self, ArgSlice<'a>)> {
+        let (words, fields) = split_at_fields(db, 2)?;
+        let is_hsetex = command == FieldCommand::SetEx;
+        let has_key_conditions = is_hsetex && HAS_KEY_CONDITIONS.is_in(db.release);
+
+        let mut options = ValkeyFieldOptions::default();
+        let mut words = words.iter();
+        while let Some(word) = words.next() {
+            let name = word.to_ascii_lowercase();
+            match name.as_slice() {
+                b"nx" if has_key_conditions => choose(&mut options.key_condition, Existence::None)?,
+                b"xx" if has_key_conditions => choose(&mut options.key_condition, Existence::All)?,
+                b"fnx" if is_hsetex => choose(&mut options.field_condition, Existence::None)?,
+                b"fxx" if is_hsetex => choose(&mut options.field_condition, Existence::All)?,
+                b"keepttl" if is_hsetex => choose(&mut options.ttl_option, name)?,
+                b"persist" if !is_hsetex => choose(&mut options.ttl_option, name)?,
+                _ => {
+                    let unit = TimeUnit::named(word).ok_or(CommandError::SYNTAX)?;
+                    let time = words.next().ok_or(CommandError::SYNTAX)?;
+                    options.time = Some((unit, time));
+                    choose(&mut options.ttl_option, name)?;
+                }
             }
         }
+
+        let fields = counted_fields(fields, command.args_per_field(), BAD_COUNT)?;
+        Ok((options, fields))
     }
-    let fields = counted(fields, 1 + usize::from(sets), BAD_COUNT)?;
+}
+
+/// Selects one of several mutually exclusive options. Fails if another one is already selected.
+fn choose<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
+    if chosen.as_ref().is_some_and(|earlier| *earlier != value) {
+        return Err(CommandError::SYNTAX);
+    }
+    *chosen = Some(value);
+    Ok(())
+}
+
+/// Parses HGETEX as Valkey does.
+fn valkey_get<'a>(db: &mut Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
+    let (options, fields) = ValkeyFieldOptions::parse(db, FieldCommand::GetEx)?;
+    let lifetime = match options.time {
+        Some((unit, time)) => match deadline(db, unit, time) {
+            Ok(deadline) => FieldTtl::Until(deadline),
+            Err(error) => {
+                // A wrong type takes precedence over an invalid time.
+                hash::read(db, db.key(1))?;
+                return Err(error);
+            }
+        },
+        None if options.ttl_option.is_some() => FieldTtl::Persist,
+        None => FieldTtl::Keep,
+    };
+    Ok((lifetime, fields))
+}
+
+/// Parses HSETEX as Valkey does.
+fn valkey_set<'a>(db: &mut Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
+    let (options, pairs) = ValkeyFieldOptions::parse(db, FieldCommand::SetEx)?;
+    let ValkeyFieldOptions { key_condition, field_condition, ttl_option, time } = options;
+
     let lifetime = match time {
-        Some((unit, word)) => match deadline(db, unit, word) {
-            Ok(at) => FieldTtl::Until(at),
-            Err(error) if sets => {
+        Some((unit, time)) => match deadline(db, unit, time) {
+            Ok(deadline) => FieldTtl::Until(deadline),
+            Err(error) => {
+                // Valkey checks the key's type and NX or XX before it looks at the time.
                 let exists = hash::write(db, db.key(1))?.is_some();
-                if of_key.is_none_or(|wanted| exists == (wanted == Existence::All)) {
+                if key_condition.is_none_or(|condition| condition.allows(exists)) {
                     return Err(error);
                 }
-                // NX or XX fails first, so the time is never used.
+                // The condition fails, so this value is never used.
                 FieldTtl::Persist
             }
-            Err(error) => return hash::read(db, db.key(1)).and(Err(error)),
         },
-        None if sets == ttl_option.is_some() => FieldTtl::Keep,
+        // KEEPTTL is the only TTL option without a time.
+        None if ttl_option.is_some() => FieldTtl::Keep,
         None => FieldTtl::Persist,
     };
-    Ok((SetOptions { of_key, of_fields, lifetime }, fields))
+    Ok((SetOptions { key_condition, field_condition, lifetime }, pairs))
 }
 
 /// Parses the arguments of HGETEX into the TTL change and the fields.
 pub(super) fn get<'a>(db: &mut Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
-    const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
-    let same = ("persist", FieldTtl::Persist);
-    let mut found = None;
     if VALKEY_SYNTAX.is_in(db.release) {
-        return valkey_options(db, false).map(|(options, fields)| (options.lifetime, fields));
+        return valkey_get(db);
     }
+
+    let command = FieldCommand::GetEx;
+    let words = &db.args[2..];
+    let mut options = RedisFieldOptions::default();
     let fields = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
-        let fields = parse_any_order(
-            &db.args[2..],
-            1,
-            (&NO_COUNT, CommandError::arity(db.name)),
-            |words| lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0])),
-        )?;
-        fields.ok_or(MISSING)?
+        parse_any_order(db, words, command, |words| options.parse_option(db, words, command))?
     } else {
-        let words = &db.args[2..];
-        let taken = lifetime(db, words, same, &mut found)?.unwrap_or(0);
-        if words.len() - taken < 3 {
+        // The optional TTL is followed by FIELDS, the count and at least one field.
+        let consumed = options.parse_ttl(db, words, command)?.unwrap_or(0);
+        let block = &words[consumed..];
+        if block.len() < 3 {
             return Err(CommandError::arity(db.name));
         }
-        strict_fields(&words[taken..], BAD_NUMBER)?
+        strict_fields(block, BAD_NUMBER)?
     };
-    Ok((found.unwrap_or(FieldTtl::Keep), fields))
+
+    Ok((options.lifetime.unwrap_or(FieldTtl::Keep), fields))
 }
 
 /// Parses the arguments of HSETEX into the options and the field-value pairs.
 pub(super) fn set<'a>(db: &mut Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
-    const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     if VALKEY_SYNTAX.is_in(db.release) {
-        return valkey_options(db, true);
+        return valkey_set(db);
     }
-    let same = ("keepttl", FieldTtl::Keep);
-    let (mut of_fields, mut found) = (None, None);
-    let mut option = |words: &[Vec<u8>]| {
-        let wanted = match words[0].to_ascii_lowercase().as_slice() {
-            b"fnx" => Existence::None,
-            b"fxx" => Existence::All,
-            _ => return lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0])),
-        };
-        match of_fields.replace(wanted) {
-            None => Ok(1),
-            _ => Err(CommandError::fixed("ERR Only one of FXX or FNX arguments can be specified")),
-        }
-    };
+
+    let command = FieldCommand::SetEx;
+    let mut words = &db.args[2..];
+    let mut options = RedisFieldOptions::default();
     let pairs = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
-        parse_any_order(&db.args[2..], 2, (&NO_COUNT, CommandError::arity(db.name)), option)?
-            .ok_or(MISSING)?
+        parse_any_order(db, words, command, |words| options.parse_option(db, words, command))?
     } else {
-        let mut words = &db.args[2..];
+        // All options precede the FIELDS block.
         while words.first().is_some_and(|word| !is_keyword(word, "fields")) {
-            words = &words[option(words)?..];
+            let consumed = options.parse_option(db, words, command)?;
+            words = &words[consumed..];
         }
-        let [_, count, pairs @ ..] = words else { return Err(CommandError::arity(db.name)) };
-        let count = integer(count).ok().filter(|count| *count > 0).ok_or(NO_COUNT)?;
-        if count.checked_mul(2) != Some(pairs.len() as i64) {
-            return Err(CommandError::arity(db.name));
-        }
-        pairs
+        strict_pairs(db, words)?
     };
-    let lifetime = found.unwrap_or(FieldTtl::Persist);
-    Ok((SetOptions { of_key: None, of_fields, lifetime }, pairs))
+
+    let options = SetOptions {
+        key_condition: None,
+        field_condition: options.field_condition,
+        lifetime: options.lifetime.unwrap_or(FieldTtl::Persist),
+    };
+    Ok((options, pairs))
+}
+
+/// Parses `FIELDS count field value …` with no trailing arguments.
+fn strict_pairs<'a>(db: &Db<'_>, words: ArgSlice<'a>) -> Parsed<ArgSlice<'a>> {
+    let [_, count, pairs @ ..] = words else { return Err(CommandError::arity(db.name)) };
+    let Ok(count @ 1..) = integer(count) else { return Err(FieldCommand::SetEx.invalid_count()) };
+    if count.checked_mul(2) != Some(pairs.len() as i64) {
+        return Err(CommandError::arity(db.name));
+    }
+    Ok(pairs)
 }

@@ -1,7 +1,5 @@
 //! ZADD and ZINCRBY.
 
-use std::cmp::Ordering;
-
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::sorted_set::{stored_score, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
@@ -14,9 +12,10 @@ struct ZaddOptions {
     absent: bool,
     /// XX: only update existing members.
     present: bool,
-    /// GT or LT: only update a member if the new score is greater than (GT) or less than (LT) the
-    /// current score.
-    only_if: Option<Ordering>,
+    /// GT: only update a member if its score increases.
+    greater: bool,
+    /// LT: only update a member if its score decreases.
+    less: bool,
     /// CH: count updated members in the reply as well as added ones.
     counts_changed: bool,
     /// INCR: add to the existing score.
@@ -27,88 +26,115 @@ impl ZaddOptions {
     /// Parses the options and returns them with the index of the first score.
     fn parse(db: &Db<'_>, increments: bool) -> Result<(ZaddOptions, usize), CommandError> {
         let mut options = ZaddOptions { increments, ..ZaddOptions::default() };
-        let (mut greater, mut less) = (false, false);
-        let mut at = 2;
-        while at < db.args.len() {
-            match db.arg(at).to_ascii_lowercase().as_slice() {
+        let mut index = 2;
+        while index < db.args.len() {
+            match db.arg(index).to_ascii_lowercase().as_slice() {
                 b"nx" => options.absent = true,
                 b"xx" => options.present = true,
-                b"gt" => greater = true,
-                b"lt" => less = true,
+                b"gt" => options.greater = true,
+                b"lt" => options.less = true,
                 b"ch" => options.counts_changed = true,
                 b"incr" => options.increments = true,
                 _ => break,
             }
-            at += 1;
+            index += 1;
         }
-        let pairs = db.args.len() - at;
-        if pairs == 0 || !pairs.is_multiple_of(2) {
+
+        // The remaining arguments are score-member pairs.
+        let remaining = db.args.len() - index;
+        if remaining == 0 || !remaining.is_multiple_of(2) {
             return Err(CommandError::SYNTAX);
         }
-        if options.absent && options.present {
+
+        options.check_conflicts(remaining / 2)?;
+        Ok((options, index))
+    }
+
+    fn check_conflicts(&self, pair_count: usize) -> Result<(), CommandError> {
+        if self.absent && self.present {
             return Err(CommandError::fixed(
                 "ERR XX and NX options at the same time are not compatible",
             ));
         }
-        if (options.absent && (greater || less)) || (greater && less) {
+        if (self.absent && (self.greater || self.less)) || (self.greater && self.less) {
             return Err(CommandError::fixed(
                 "ERR GT, LT, and/or NX options at the same time are not compatible",
             ));
         }
-        if options.increments && pairs > 2 {
+        if self.increments && pair_count > 1 {
             return Err(CommandError::fixed(
                 "ERR INCR option supports a single increment-element pair",
             ));
         }
-        let less = less.then_some(Ordering::Less);
-        options.only_if = greater.then_some(Ordering::Greater).or(less);
-        Ok((options, at))
+        Ok(())
     }
 
     /// Returns the member's new score, or `None` if the options prevent the update. Fails if the
     /// result is NaN.
-    fn score(&self, before: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
-        let Some(before) = before else { return Ok((!self.present).then_some(given)) };
-        if self.absent {
-            return Ok(None);
-        }
-        let score = if self.increments { before + given } else { given };
-        if score.is_nan() {
+    fn new_score(&self, old: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
+        let old = match old {
+            None if self.present => return Ok(None),
+            None => return Ok(Some(given)),
+            Some(_) if self.absent => return Ok(None),
+            Some(old) => old,
+        };
+
+        let new = if self.increments { old + given } else { given };
+        if new.is_nan() {
             return Err(CommandError::fixed("ERR resulting score is not a number (NaN)"));
         }
-        let order = score.partial_cmp(&before);
-        Ok(self.only_if.is_none_or(|wanted| order == Some(wanted)).then_some(score))
+
+        let passes_gt = !self.greater || new > old;
+        let passes_lt = !self.less || new < old;
+        Ok(if passes_gt && passes_lt { Some(new) } else { None })
     }
 }
 
+/// Adds or updates the score-member pairs that start at argument `first`.
 fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
-    let (key, release) = (db.key(1), db.release);
+    let key = db.key(1);
+    let release = db.release;
+
+    // Parse every score first, so that an invalid one leaves the set unchanged.
     let syntax = FloatSyntax::number(release);
-    let pairs = db.args[first..].chunks_exact(2);
-    let pairs = pairs.map(|pair| Some((syntax.parse(&pair[0])?, &pair[1])));
-    let pairs: Vec<(f64, &Vec<u8>)> =
-        pairs.collect::<Option<_>>().ok_or(CommandError::NOT_A_FLOAT)?;
+    let mut pairs = Vec::new();
+    for pair in db.args[first..].chunks_exact(2) {
+        let score = syntax.parse(&pair[0]).ok_or(CommandError::NOT_A_FLOAT)?;
+        pairs.push((score, &pair[1]));
+    }
+
+    // XX never creates the key.
     if options.present && write(db, key)?.is_none() {
         return Ok(if options.increments { Reply::Nil } else { Reply::Int(0) });
     }
+
     let set = write_or_create(db, key)?;
-    let (mut added, mut updated, mut last) = (0, 0, None);
+    let mut added = 0;
+    let mut updated = 0;
+    let mut last_score = None;
     for (given, member) in pairs {
-        let before = set.score(member);
-        last = options.score(before, given)?;
-        let Some(score) = last else { continue };
+        let old_score = set.score(member);
+        let Some(score) = options.new_score(old_score, given)? else { continue };
         set.insert(member, stored_score(set, score, release));
-        match before {
-            None => added += 1,
-            Some(before) => updated += usize::from(before != score),
+        last_score = Some(score);
+        if old_score.is_none() {
+            added += 1;
+        } else if old_score != Some(score) {
+            updated += 1;
         }
     }
+
     let event = if options.increments { "zincr" } else { "zadd" };
     db.edited(key, EventClass::SORTED_SET, event, added + updated);
+
+    // INCR takes a single member, and replies with its new score.
     if options.increments {
-        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
+        return Ok(
+            last_score.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release)))
+        );
     }
-    Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
+    let count = if options.counts_changed { added + updated } else { added };
+    Ok(Reply::Int(count as i64))
 }
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`.

@@ -1,12 +1,13 @@
 //! ZUNION, ZINTER, ZDIFF, their STORE variants and ZINTERCARD.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::commands::db::QUOTES_COMMAND_NAME;
-use crate::commands::error::{CommandResult, integer};
+use crate::commands::error::{CommandResult, cardinality_limit};
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::set::{LOOKUP_COST, SetOperation};
-use crate::commands::sorted_set::{listed, store};
+use crate::commands::sorted_set::{members_reply, store};
 use crate::commands::{CommandError, Db};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::Value;
@@ -15,6 +16,8 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 
 const HAS_COUNT_AGGREGATE: Since = Since::redis(8, 8);
+
+type MemberScores = BTreeMap<Arc<[u8]>, f64>;
 
 /// The AGGREGATE option, which combines the scores of a member found in several sets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,13 +31,18 @@ enum Aggregate {
 }
 
 impl Aggregate {
-    fn of(self, one: f64, other: f64) -> f64 {
+    fn combine(self, total: f64, score: f64) -> f64 {
         match self {
-            Aggregate::Sum | Aggregate::Count => number_or_zero(one + other),
-            Aggregate::Min if other < one => other,
-            Aggregate::Max if other > one => other,
-            Aggregate::Min | Aggregate::Max => one,
+            Aggregate::Sum | Aggregate::Count => number_or_zero(total + score),
+            Aggregate::Min if score < total => score,
+            Aggregate::Max if score > total => score,
+            Aggregate::Min | Aggregate::Max => total,
         }
+    }
+
+    /// Applies the weight of an input to one of its scores. COUNT ignores the score.
+    fn weigh(self, weight: f64, score: f64) -> f64 {
+        if self == Aggregate::Count { weight } else { weight * score }
     }
 }
 
@@ -65,54 +73,45 @@ impl<'a> CombineArgs<'a> {
     /// Parses the arguments starting at `numkeys`. Like Redis, reads the keys before the options.
     fn parse(
         db: &mut Db<'a>,
-        at: usize,
-        combination: SetOperation,
+        numkeys_index: usize,
+        operation: SetOperation,
         purpose: CombinePurpose,
     ) -> Result<CombineArgs<'a>, CommandError> {
-        let count = db.integer(at)?;
-        let count = usize::try_from(count).ok().filter(|&count| count > 0).ok_or_else(|| {
-            let name = db.name;
-            match QUOTES_COMMAND_NAME.is_in(db.release) {
-                true => CommandError::err(format_args!(
-                    "at least 1 input key is needed for '{name}' command"
-                )),
-                false => {
-                    CommandError::err(format_args!("at least 1 input key is needed for {name}"))
-                }
-            }
-        })?;
-        let end = count.checked_add(at + 1).filter(|&end| end <= db.args.len());
-        let end = end.ok_or(CommandError::SYNTAX)?;
-        let stores = purpose == CombinePurpose::Store;
-        let sources = db.args[at + 1..end].iter().map(|key| source(db, key, stores));
+        let keys = input_keys(db, numkeys_index)?;
+        let mut sources = Vec::with_capacity(keys.len());
+        for key in keys {
+            sources.push(source(db, key, purpose == CombinePurpose::Store)?);
+        }
+
         let mut options = CombineArgs {
-            sources: sources.collect::<Result<_, _>>()?,
-            weights: vec![1.0; count],
+            sources,
+            weights: vec![1.0; keys.len()],
             aggregate: Aggregate::Sum,
             with_scores: false,
             limit: usize::MAX,
         };
-        let has_weights =
-            combination != SetOperation::Difference && purpose != CombinePurpose::Count;
-        let mut at = end;
-        while at < db.args.len() {
-            let left = db.args.len() - at - 1;
-            if has_weights && left >= count && db.is(at, "weights") {
-                options.weights =
-                    weights(&db.args[at + 1..=at + count], FloatSyntax::number(db.release))?;
-                at += count;
-            } else if has_weights && left >= 1 && db.is(at, "aggregate") {
-                options.aggregate = aggregate(db, at + 1)?;
-                at += 1;
-            } else if purpose == CombinePurpose::Show && db.is(at, "withscores") {
+        let combines_scores =
+            operation != SetOperation::Difference && purpose != CombinePurpose::Count;
+
+        let mut index = numkeys_index + 1 + keys.len();
+        while index < db.args.len() {
+            let values = &db.args[index + 1..];
+            let has_value = !values.is_empty();
+            if db.is(index, "weights") && combines_scores && values.len() >= keys.len() {
+                options.weights = weights(&values[..keys.len()], FloatSyntax::number(db.release))?;
+                index += 1 + keys.len();
+            } else if db.is(index, "aggregate") && combines_scores && has_value {
+                options.aggregate = aggregate(db, index + 1)?;
+                index += 2;
+            } else if db.is(index, "withscores") && purpose == CombinePurpose::Show {
                 options.with_scores = true;
-            } else if purpose == CombinePurpose::Count && left >= 1 && db.is(at, "limit") {
-                options.limit = limit(db.arg(at + 1))?;
-                at += 1;
+                index += 1;
+            } else if db.is(index, "limit") && purpose == CombinePurpose::Count && has_value {
+                options.limit = cardinality_limit(&values[0])?;
+                index += 2;
             } else {
                 return Err(CommandError::SYNTAX);
             }
-            at += 1;
         }
         Ok(options)
     }
@@ -122,44 +121,61 @@ impl<'a> CombineArgs<'a> {
     fn evaluate(
         &self,
         db: &mut Db<'_>,
-        combination: SetOperation,
+        operation: SetOperation,
     ) -> Result<SortedSet, CommandError> {
+        // Floating-point addition is not associative, so process the inputs smallest first, like
+        // Redis.
         let mut sources: Vec<_> = self.sources.iter().copied().zip(&self.weights).collect();
-        if combination != SetOperation::Difference {
-            // Floating-point addition is not associative, so process the inputs smallest first,
-            // like Redis.
-            sources.sort_by_key(|(key, _)| CombineInput::at(db, *key).len());
+        if operation != SetOperation::Difference {
+            sources.sort_by_key(|(key, _)| CombineInput::look_up(db, *key).len());
         }
-        let visited = if combination == SetOperation::Union { sources.len() } else { 1 };
-        let (visited, probed) = sources.split_at(visited);
-        let size = |(key, _): &(_, _)| CombineInput::at(db, *key).0.map_or(0, Footprint::footprint);
-        let bytes = 2 * visited.iter().map(size).sum::<u64>();
+        let visited_count = if operation == SetOperation::Union { sources.len() } else { 1 };
+        let (visited, probed) = sources.split_at(visited_count);
+
+        // Charge for the memory and the lookups before doing the work.
+        let mut bytes = 0;
+        for &(key, _) in visited {
+            bytes += 2 * CombineInput::look_up(db, key).footprint();
+        }
         db.server.check_buffer(bytes)?;
         db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
-        let weighted = |weight: &f64, score| {
-            weight * if self.aggregate == Aggregate::Count { 1.0 } else { score }
-        };
-        let mut all = BTreeMap::new();
-        for (key, weight) in visited {
-            for ScoredMember { score, member } in CombineInput::at(db, *key).members() {
-                let score = number_or_zero(weighted(weight, score));
-                all.entry(member)
-                    .and_modify(|before| *before = self.aggregate.of(*before, score))
-                    .or_insert(score);
+
+        // Start with the members of the visited inputs, then filter them with the other inputs.
+        let mut scores = MemberScores::new();
+        for &(key, &weight) in visited {
+            self.add_input(&mut scores, &CombineInput::look_up(db, key), weight);
+        }
+        for &(key, &weight) in probed {
+            let input = CombineInput::look_up(db, key);
+            if operation == SetOperation::Intersection {
+                self.intersect_input(&mut scores, &input, weight);
+            } else {
+                scores.retain(|member, _| input.score(member).is_none());
             }
         }
-        for (key, weight) in probed {
-            let input = CombineInput::at(db, *key);
-            all.retain(|member, score| match input.score(member) {
-                Some(other) if combination == SetOperation::Intersection => {
-                    // Like Redis, pass a NaN product on to the aggregate.
-                    *score = self.aggregate.of(*score, weighted(weight, other));
-                    true
-                }
-                other => other.is_none() && combination == SetOperation::Difference,
-            });
+
+        Ok(scores.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
+    }
+
+    /// Adds the members of `input`, aggregating the scores of those already present.
+    fn add_input(&self, scores: &mut MemberScores, input: &CombineInput<'_>, weight: f64) {
+        for ScoredMember { score, member } in input.members() {
+            let score = number_or_zero(self.aggregate.weigh(weight, score));
+            scores
+                .entry(member)
+                .and_modify(|total| *total = self.aggregate.combine(*total, score))
+                .or_insert(score);
         }
-        Ok(all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
+    }
+
+    /// Keeps only the members that are also in `input`, and aggregates their scores.
+    fn intersect_input(&self, scores: &mut MemberScores, input: &CombineInput<'_>, weight: f64) {
+        scores.retain(|member, total| {
+            let Some(score) = input.score(member) else { return false };
+            // Like Redis, pass a NaN product on to the aggregate.
+            *total = self.aggregate.combine(*total, self.aggregate.weigh(weight, score));
+            true
+        });
     }
 }
 
@@ -167,8 +183,12 @@ impl<'a> CombineArgs<'a> {
 struct CombineInput<'v>(Option<&'v Value>);
 
 impl<'v> CombineInput<'v> {
-    fn at(db: &'v Db<'_>, key: Option<&[u8]>) -> CombineInput<'v> {
+    fn look_up(db: &'v Db<'_>, key: Option<&[u8]>) -> CombineInput<'v> {
         CombineInput(key.and_then(|key| db.keys().get(key)).map(|entry| &entry.value))
+    }
+
+    fn footprint(&self) -> u64 {
+        self.0.map_or(0, Footprint::footprint)
     }
 
     fn len(&self) -> usize {
@@ -188,10 +208,13 @@ impl<'v> CombineInput<'v> {
     }
 
     fn members(&self) -> Vec<ScoredMember> {
-        let one = |member: Vec<u8>| ScoredMember { score: 1.0, member: member.into() };
         match self.0 {
             Some(Value::SortedSet(set)) => set.iter().cloned().collect(),
-            Some(Value::Set(set)) => set.members().into_iter().map(one).collect(),
+            Some(Value::Set(set)) => set
+                .members()
+                .into_iter()
+                .map(|member| ScoredMember { score: 1.0, member: member.into() })
+                .collect(),
             _ => Vec::new(),
         }
     }
@@ -203,8 +226,8 @@ fn weights(words: &[Vec<u8>], syntax: FloatSyntax) -> Result<Vec<f64>, CommandEr
     weights.collect::<Option<_>>().ok_or(wrong)
 }
 
-fn aggregate(db: &Db<'_>, at: usize) -> Result<Aggregate, CommandError> {
-    match db.arg(at).to_ascii_lowercase().as_slice() {
+fn aggregate(db: &Db<'_>, index: usize) -> Result<Aggregate, CommandError> {
+    match db.arg(index).to_ascii_lowercase().as_slice() {
         b"sum" => Ok(Aggregate::Sum),
         b"min" => Ok(Aggregate::Min),
         b"max" => Ok(Aggregate::Max),
@@ -213,12 +236,19 @@ fn aggregate(db: &Db<'_>, at: usize) -> Result<Aggregate, CommandError> {
     }
 }
 
-fn limit(word: &[u8]) -> Result<usize, CommandError> {
-    let limit = integer(word).ok().and_then(|limit| usize::try_from(limit).ok());
-    match limit.ok_or(CommandError::fixed("ERR LIMIT can't be negative"))? {
-        0 => Ok(usize::MAX),
-        limit => Ok(limit),
-    }
+/// Parses `numkeys key [key …]`, starting at `index`, and returns the keys.
+fn input_keys<'a>(db: &Db<'a>, index: usize) -> Result<&'a [Vec<u8>], CommandError> {
+    let Ok(count @ 1..) = usize::try_from(db.integer(index)?) else {
+        let command = if QUOTES_COMMAND_NAME.is_in(db.release) {
+            format!("'{}' command", db.name)
+        } else {
+            db.name.to_owned()
+        };
+        return Err(CommandError::err(format_args!(
+            "at least 1 input key is needed for {command}"
+        )));
+    };
+    db.args[index + 1..].get(..count).ok_or(CommandError::SYNTAX)
 }
 
 /// Checks the type of an input key, and returns the key if it exists.
@@ -235,16 +265,17 @@ fn source<'k>(
 }
 
 /// Implements ZINTER, ZUNION and ZDIFF.
-pub fn combine_and_reply(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
-    let set = options.evaluate(db, combination)?;
-    Ok(listed(set.iter(), options.with_scores.then_some(db.release)))
+pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
+    let options = CombineArgs::parse(db, 1, operation, CombinePurpose::Show)?;
+    let set = options.evaluate(db, operation)?;
+    Ok(members_reply(set.iter(), options.with_scores.then_some(db.release)))
 }
 
 /// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
-pub fn combine_and_store(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
-    let (target, set) = (db.key(1), options.evaluate(db, combination)?);
+pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
+    let options = CombineArgs::parse(db, 2, operation, CombinePurpose::Store)?;
+    let target = db.key(1);
+    let set = options.evaluate(db, operation)?;
     store(db, target, set)
 }
 

@@ -27,9 +27,13 @@ accessors!(SortedSet, SortedSet);
 /// Stores a sorted set at `target` and replies with its size. If the set is empty, deletes the key
 /// instead.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, mut set: SortedSet) -> CommandResult {
-    let is_negative_zero = |it: &&ScoredMember| it.score == 0.0 && it.score.is_sign_negative();
-    let zeros: Vec<ScoredMember> = set.iter().filter(is_negative_zero).cloned().collect();
-    for zero in zeros {
+    // Depending on the encoding, a score of -0 loses its sign when it is stored.
+    let negative_zeros: Vec<ScoredMember> = set
+        .iter()
+        .filter(|entry| entry.score == 0.0 && entry.score.is_sign_negative())
+        .cloned()
+        .collect();
+    for zero in negative_zeros {
         set.remove(&zero.member);
         set.insert(&zero.member, stored_score(&set, zero.score, db.release));
     }
@@ -48,21 +52,21 @@ fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {
 }
 
 /// Returns a member and its score.
-fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
-    vec![Reply::bulk(&it.member), Reply::Double(format_score(it.score, release))]
+fn scored(entry: &ScoredMember, release: Release) -> Vec<Reply> {
+    vec![Reply::bulk(&entry.member), Reply::Double(format_score(entry.score, release))]
 }
 
 /// Builds a reply from `members`. If `scores_for` is set, includes the scores in that release's
 /// format.
-fn listed<'s>(
+fn members_reply<'s>(
     members: impl Iterator<Item = &'s ScoredMember>,
     scores_for: Option<Release>,
 ) -> Reply {
     match scores_for {
         Some(release) => {
-            Reply::Pairs(members.map(|it| Reply::Array(scored(it, release))).collect())
+            Reply::Pairs(members.map(|entry| Reply::Array(scored(entry, release))).collect())
         }
-        None => Reply::Array(members.map(|it| Reply::bulk(&it.member)).collect()),
+        None => Reply::Array(members.map(|entry| Reply::bulk(&entry.member)).collect()),
     }
 }
 
@@ -73,63 +77,75 @@ pub fn zcard(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZSCORE key member`.
 pub fn zscore(db: &mut Db<'_>) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.arg(2), db.release);
+    let key = db.key(1);
+    let member = db.arg(2);
+    let release = db.release;
     Ok(score_of(read(db, key)?, member, release))
 }
 
 /// Implements `ZMSCORE key member [member …]`.
 pub fn zmscore(db: &mut Db<'_>) -> CommandResult {
-    let (key, members, release) = (db.key(1), &db.args[2..], db.release);
+    let key = db.key(1);
+    let members = &db.args[2..];
+    let release = db.release;
     let set = read(db, key)?;
     Ok(Reply::Array(members.iter().map(|member| score_of(set, member, release)).collect()))
 }
 
 /// Implements `ZREM key member [member …]`.
 pub fn zrem(db: &mut Db<'_>) -> CommandResult {
-    let (key, members) = (db.key(1), &db.args[2..]);
-    let removed = write(db, key)?
-        .map_or(0, |set| members.iter().filter(|member| set.remove(member).is_some()).count());
+    let key = db.key(1);
+    let members = &db.args[2..];
+    let Some(set) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    let mut removed = 0;
+    for member in members {
+        removed += usize::from(set.remove(member).is_some());
+    }
     db.edited(key, EventClass::SORTED_SET, "zrem", removed);
     Ok(Reply::Int(removed as i64))
 }
 
 /// Implements `ZRANK|ZREVRANK key member [WITHSCORE]`.
 pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.arg(2), db.release);
-    let with_score = match db.args {
-        [_, _, _] => false,
-        [_, _, _, word] if word.eq_ignore_ascii_case(b"withscore") => true,
-        [_, _, _, _] => return Err(CommandError::SYNTAX),
+    let member = db.arg(2);
+    let release = db.release;
+    let with_score = match &db.args[3..] {
+        [] => false,
+        [option] if option.eq_ignore_ascii_case(b"withscore") => true,
+        [_] => return Err(CommandError::SYNTAX),
         _ => return Err(CommandError::arity(db.name)),
     };
-    let found = read(db, key)?.and_then(|set| {
-        let rank = set.rank(member)?;
-        let rank = if direction == Direction::Reverse { set.len() - 1 - rank } else { rank };
-        Some((Reply::Int(rank as i64), set.score(member)?))
-    });
-    Ok(match found {
-        Some((rank, score)) if with_score => {
-            Reply::Array(vec![rank, Reply::Double(format_score(score, release))])
-        }
-        Some((rank, _)) => rank,
-        None if with_score => Reply::NilArray,
-        None => Reply::Nil,
-    })
+
+    let not_found = if with_score { Reply::NilArray } else { Reply::Nil };
+    let Some(set) = read(db, db.key(1))? else { return Ok(not_found) };
+    let Some(mut rank) = set.rank(member) else { return Ok(not_found) };
+    if direction == Direction::Reverse {
+        rank = set.len() - 1 - rank;
+    }
+
+    let rank = Reply::Int(rank as i64);
+    if with_score {
+        return Ok(Reply::Array(vec![rank, score_of(Some(set), member, release)]));
+    }
+    Ok(rank)
 }
 
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`. A negative count allows duplicates.
 pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
-    let (key, release) = (db.key(1), db.release);
+    let key = db.key(1);
+    let release = db.release;
     let options = SampleArgs::parse(db, "withscores")?;
     let len = read(db, key)?.map_or(0, SortedSet::len);
-    let drawn = db.sample_indices(len, options)?;
+    let indices = db.sample_indices(len, options)?;
+
     let set = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::SortedSet(set)) if len > 0 => set,
-        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.empty_reply()),
     };
-    let mut members = drawn.into_iter().filter_map(|at| set.get(at));
+    let mut members = indices.into_iter().filter_map(|index| set.get(index));
     Ok(match options.count {
-        None => members.next().map_or(Reply::Nil, |it| Reply::bulk(&it.member)),
-        Some(_) => listed(members, options.in_pairs.then_some(release)),
+        None => members.next().map_or(Reply::Nil, |entry| Reply::bulk(&entry.member)),
+        Some(_) => members_reply(members, options.in_pairs.then_some(release)),
     })
 }

@@ -2,7 +2,7 @@
 
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, SortedSetPop};
 use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::sorted_set::{listed, scored, write};
+use crate::commands::sorted_set::{members_reply, scored, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -41,12 +41,15 @@ impl ScoreEnd {
     }
 
     fn pop(self, set: &mut SortedSet, count: usize) -> Vec<ScoredMember> {
-        let count = count.min(set.len());
-        let one = |_| match self {
-            ScoreEnd::Lowest => set.remove_at(0),
-            ScoreEnd::Highest => set.remove_at(set.len() - 1),
-        };
-        (0..count).filter_map(one).collect()
+        let mut popped = Vec::new();
+        for _ in 0..count.min(set.len()) {
+            let index = match self {
+                ScoreEnd::Lowest => 0,
+                ScoreEnd::Highest => set.len() - 1,
+            };
+            popped.extend(set.remove_at(index));
+        }
+        popped
     }
 
     /// Returns the command to propagate for a pop. The command only includes a count if the client
@@ -65,46 +68,52 @@ impl ScoreEnd {
 /// Builds the reply for BZPOPMIN and BZPOPMAX. If `in_pairs` is set, uses the nested format of
 /// ZMPOP and BZMPOP instead.
 fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
-    let members = popped.iter().map(|it| scored(it, release));
+    let members = popped.iter().map(|entry| scored(entry, release));
     let key = Reply::bulk(key);
-    Reply::Array(match in_pairs {
-        true => vec![key, Reply::Array(members.map(Reply::Array).collect())],
-        false => std::iter::once(key).chain(members.flatten()).collect(),
-    })
+    if in_pairs {
+        Reply::Array(vec![key, Reply::Array(members.map(Reply::Array).collect())])
+    } else {
+        Reply::Array(std::iter::once(key).chain(members.flatten()).collect())
+    }
 }
 
 /// Implements `ZPOPMIN|ZPOPMAX key [count]`.
 pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
-    let (key, release) = (db.key(1), db.release);
-    let count = match db.args {
-        [_, _] => 1,
-        [_, _, count] if !REJECTS_NEGATIVE_COUNT.is_in(release) => {
-            usize::try_from(integer(count)?).unwrap_or(0)
-        }
-        [_, _, count] => error::count(count)?,
+    let key = db.key(1);
+    let count = match &db.args[2..] {
+        [] => None,
+        [count] if REJECTS_NEGATIVE_COUNT.is_in(db.release) => Some(error::count(count)?),
+        // Older releases accept a count below 1, and do not even look up the key.
+        [count] => match usize::try_from(integer(count)?) {
+            Ok(0) | Err(_) => return Ok(Reply::Array(Vec::new())),
+            Ok(count) => Some(count),
+        },
         _ => return Err(CommandError::SYNTAX),
     };
-    if count == 0 && !REJECTS_NEGATIVE_COUNT.is_in(release) {
-        return Ok(Reply::Array(Vec::new()));
-    }
-    let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
+
+    let members = match write(db, key)? {
+        Some(set) => end.pop(set, count.unwrap_or(1)),
+        None => Vec::new(),
+    };
     db.edited(key, EventClass::SORTED_SET, end.event(), members.len());
-    Ok(match db.args {
-        // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
-        [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
-        _ => listed(members.iter(), Some(release)),
-    })
+
+    if count.is_some() {
+        return Ok(members_reply(members.iter(), Some(db.release)));
+    }
+    // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
+    let pair = members.first().map(|entry| scored(entry, db.release));
+    Ok(Reply::Array(pair.unwrap_or_default()))
 }
 
 /// Pops from the first non-empty sorted set, if any.
-fn pop_first(db: &mut Db<'_>, popping: &SortedSetPop) -> Result<Option<Reply>, CommandError> {
-    for key in &popping.keys {
+fn pop_first(db: &mut Db<'_>, request: &SortedSetPop) -> Result<Option<Reply>, CommandError> {
+    for key in &request.keys {
         let Some(set) = write(db, key.into())? else { continue };
-        let members = popping.end.pop(set, popping.count.unwrap_or(1));
-        db.edited(key.into(), EventClass::SORTED_SET, popping.end.event(), members.len());
-        let count = popping.count.map(|_| members.len());
-        db.server.propagate_instead(popping.end.propagated(key, count));
-        return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
+        let members = request.end.pop(set, request.count.unwrap_or(1));
+        db.edited(key.into(), EventClass::SORTED_SET, request.end.event(), members.len());
+        let count = request.count.map(|_| members.len());
+        db.server.propagate_instead(request.end.propagated(key, count));
+        return Ok(Some(popped(key, &members, request.count.is_some(), db.release)));
     }
     Ok(None)
 }
@@ -120,37 +129,38 @@ fn multi_pop(
 
 /// Implements `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
-    let popping = multi_pop(db, 1, None)?;
-    Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
+    let request = multi_pop(db, 1, None)?;
+    Ok(pop_first(db, &request)?.unwrap_or(Reply::NilArray))
 }
 
-fn pop_or_block(db: &mut Db<'_>, popping: SortedSetPop) -> BlockingResult {
-    Ok(match pop_first(db, &popping)? {
+fn pop_or_block(db: &mut Db<'_>, request: SortedSetPop) -> BlockingResult {
+    Ok(match pop_first(db, &request)? {
         Some(reply) => BlockingOutcome::Done(reply),
-        None => db.block(KeyWait::SortedSet(popping), Reply::NilArray),
+        None => db.block(KeyWait::SortedSet(request), Reply::NilArray),
     })
 }
 
 /// Implements `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
-    let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
-    pop_or_block(db, popping)
+    let request = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
+    pop_or_block(db, request)
 }
 
 /// Implements `BZPOPMIN|BZPOPMAX key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
-    let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
+    let until = db.deadline_in_seconds(last)?;
+    let keys = db.args[1..last].to_vec();
     pop_or_block(db, SortedSetPop { until, keys, end, count: None })
 }
 
 /// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.
-pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &SortedSetPop) -> Option<Reply> {
+pub fn serve(db: &mut Db<'_>, key: &[u8], request: &SortedSetPop) -> Option<Reply> {
     let Value::SortedSet(set) = db.write(key)? else { return None };
-    let members = popping.end.pop(set, popping.count.unwrap_or(1));
-    db.notify(EventClass::SORTED_SET, popping.end.event(), key);
+    let members = request.end.pop(set, request.count.unwrap_or(1));
+    db.notify(EventClass::SORTED_SET, request.end.event(), key);
     db.remove_if_empty(key.into());
     db.touch(key);
-    db.server.propagate_instead(popping.end.propagated(key, popping.count.map(|_| members.len())));
-    Some(popped(key, &members, popping.count.is_some(), db.release))
+    db.server.propagate_instead(request.end.propagated(key, request.count.map(|_| members.len())));
+    Some(popped(key, &members, request.count.is_some(), db.release))
 }

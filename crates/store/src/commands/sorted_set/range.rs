@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::list::resolve_range;
-use crate::commands::sorted_set::{listed, read, store, write};
+use crate::commands::sorted_set::{members_reply, read, store, write};
 use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
@@ -53,7 +53,8 @@ impl SortedRange<'_> {
     fn indices(&self, set: &SortedSet, reverse: bool) -> Range<usize> {
         match *self {
             SortedRange::Ranks(start, end) => {
-                let (range, len) = (resolve_range(start, end, set.len()), set.len());
+                let range = resolve_range(start, end, set.len());
+                let len = set.len();
                 if reverse { len - range.end..len - range.start } else { range }
             }
             SortedRange::Scores(ends) => set.with_scores(ends),
@@ -81,6 +82,61 @@ fn member(text: &[u8]) -> Result<RangeBound<&[u8]>, CommandError> {
     }
 }
 
+/// The default count of the LIMIT option.
+const NO_LIMIT: i64 = -1;
+
+/// The options that follow the bounds of a range, before they are checked for conflicts.
+struct ZrangeOptions {
+    kind: Option<RangeKind>,
+    reverse: bool,
+    with_scores: bool,
+    offset: i64,
+    count: i64,
+}
+
+impl ZrangeOptions {
+    /// Parses the options from `index` on. A command such as ZREVRANGEBYSCORE has an `implied` kind
+    /// and direction, and accepts no option that would change them.
+    fn parse(
+        db: &Db<'_>,
+        mut index: usize,
+        implied: Option<(RangeKind, Direction)>,
+        stores: bool,
+    ) -> Result<ZrangeOptions, CommandError> {
+        let mut options = ZrangeOptions {
+            kind: None,
+            reverse: false,
+            with_scores: false,
+            offset: 0,
+            count: NO_LIMIT,
+        };
+        if let Some((kind, direction)) = implied {
+            options.kind = Some(kind);
+            options.reverse = direction == Direction::Reverse;
+        }
+
+        while index < db.args.len() {
+            if db.is(index, "withscores") && !stores {
+                options.with_scores = true;
+            } else if db.is(index, "limit") && index + 2 < db.args.len() {
+                options.offset = db.integer(index + 1)?;
+                options.count = db.integer(index + 2)?;
+                index += 2;
+            } else if db.is(index, "rev") && implied.is_none() && !options.reverse {
+                options.reverse = true;
+            } else if db.is(index, "bylex") && options.kind.is_none() {
+                options.kind = Some(RangeKind::Members);
+            } else if db.is(index, "byscore") && options.kind.is_none() {
+                options.kind = Some(RangeKind::Scores);
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+            index += 1;
+        }
+        Ok(options)
+    }
+}
+
 /// The parsed arguments of ZRANGE and related commands.
 struct RangeArgs<'a> {
     range: SortedRange<'a>,
@@ -94,56 +150,44 @@ struct RangeArgs<'a> {
 }
 
 impl RangeArgs<'_> {
-    /// Parses the arguments, starting with the range bounds. `named` holds the options implied by
-    /// the command name, which cannot also be given explicitly.
+    /// Parses the arguments, starting with the range bounds at index `first`. `implied` holds the
+    /// options implied by the command name, which cannot also be given explicitly.
     fn parse<'a>(
         db: &Db<'a>,
         first: usize,
-        named: Option<(RangeKind, Direction)>,
+        implied: Option<(RangeKind, Direction)>,
         stores: bool,
     ) -> Result<RangeArgs<'a>, CommandError> {
-        let (mut kind, mut reverse) =
-            (named.map(|(kind, _)| kind), named.is_some_and(|it| it.1 == Direction::Reverse));
-        let (mut with_scores, mut skip, mut limit) = (false, 0, -1);
-        let mut at = first + 2;
-        while at < db.args.len() {
-            if !stores && db.is(at, "withscores") {
-                with_scores = true;
-            } else if db.is(at, "limit") && at + 2 < db.args.len() {
-                (skip, limit) = (db.integer(at + 1)?, db.integer(at + 2)?);
-                at += 2;
-            } else if named.is_none() && !reverse && db.is(at, "rev") {
-                reverse = true;
-            } else if kind.is_none() && db.is(at, "bylex") {
-                kind = Some(RangeKind::Members);
-            } else if kind.is_none() && db.is(at, "byscore") {
-                kind = Some(RangeKind::Scores);
-            } else {
-                return Err(CommandError::SYNTAX);
-            }
-            at += 1;
-        }
-        let kind = kind.unwrap_or(RangeKind::Ranks);
-        if limit != -1 && kind == RangeKind::Ranks {
+        let options = ZrangeOptions::parse(db, first + 2, implied, stores)?;
+        let kind = options.kind.unwrap_or(RangeKind::Ranks);
+
+        if options.count != NO_LIMIT && kind == RangeKind::Ranks {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or \
                  BYLEX",
             ));
         }
-        if with_scores && kind == RangeKind::Members {
+        if options.with_scores && kind == RangeKind::Members {
             return Err(CommandError::fixed(
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
             ));
         }
-        let (mut start, mut end) = (db.arg(first), db.arg(first + 1));
-        if reverse && kind != RangeKind::Ranks {
-            (start, end) = (end, start);
+
+        // A reversed range of scores or members is written as `max min`.
+        let mut start = db.arg(first);
+        let mut end = db.arg(first + 1);
+        if options.reverse && kind != RangeKind::Ranks {
+            std::mem::swap(&mut start, &mut end);
         }
-        let range = SortedRange::parse(kind, start, end, db.release)?;
-        let skip = if kind == RangeKind::Ranks { 0 } else { skip };
-        // A negative count means no limit.
-        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-        Ok(RangeArgs { range, reverse, with_scores, skip, limit })
+
+        Ok(RangeArgs {
+            range: SortedRange::parse(kind, start, end, db.release)?,
+            reverse: options.reverse,
+            with_scores: options.with_scores,
+            skip: if kind == RangeKind::Ranks { 0 } else { options.offset },
+            // A negative count means no limit.
+            limit: usize::try_from(options.count).unwrap_or(usize::MAX),
+        })
     }
 
     fn select<'s>(&self, set: &'s SortedSet, release: Release) -> Vec<&'s ScoredMember> {
@@ -151,27 +195,32 @@ impl RangeArgs<'_> {
         let from_end = self.skip < 0 && set.is_large && COUNTS_OFFSET_FROM_END.is_in(release);
         let skip = if from_end { self.skip + indices.len() as i64 } else { self.skip };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
+
         let members = set.range(indices);
-        match self.reverse {
-            true => members.rev().skip(skip).take(self.limit).collect(),
-            false => members.skip(skip).take(self.limit).collect(),
+        if self.reverse {
+            members.rev().skip(skip).take(self.limit).collect()
+        } else {
+            members.skip(skip).take(self.limit).collect()
         }
     }
 }
 
-/// Implements ZRANGE. For older commands such as ZREVRANGE and ZRANGEBYSCORE, `named` gives the
+/// Implements ZRANGE. For older commands such as ZREVRANGE and ZRANGEBYSCORE, `implied` gives the
 /// range kind and direction implied by the name.
-pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandResult {
-    let options = RangeArgs::parse(db, 2, named, false)?;
-    let (key, release) = (db.key(1), db.release);
+pub fn range(db: &mut Db<'_>, implied: Option<(RangeKind, Direction)>) -> CommandResult {
+    let options = RangeArgs::parse(db, 2, implied, false)?;
+    let key = db.key(1);
+    let release = db.release;
     let found = read(db, key)?.map(|set| options.select(set, release)).unwrap_or_default();
-    Ok(listed(found.into_iter(), options.with_scores.then_some(release)))
+    Ok(members_reply(found.into_iter(), options.with_scores.then_some(release)))
 }
 
 /// Implements `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let options = RangeArgs::parse(db, 3, None, true)?;
-    let (target, source, release) = (db.key(1), db.key(2), db.release);
+    let target = db.key(1);
+    let source = db.key(2);
+    let release = db.release;
     let found = match db.source(source, true) {
         None => SortedSet::default(),
         Some(Value::SortedSet(set)) => options.select(set, release).into_iter().cloned().collect(),
@@ -191,11 +240,13 @@ pub fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
 pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     let range = SortedRange::parse(kind, db.arg(2), db.arg(3), db.release)?;
     let key = db.key(1);
-    let removed = write(db, key)?.map_or(0, |set| {
-        let to_remove = range.indices(set, false);
-        // Remove from the back so that the remaining indices stay valid.
-        to_remove.rev().filter_map(|at| set.remove_at(at)).count()
-    });
+    let Some(set) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    // Remove from the back so that the remaining indices stay valid.
+    let mut removed = 0;
+    for index in range.indices(set, false).rev() {
+        removed += usize::from(set.remove_at(index).is_some());
+    }
     db.edited(key, EventClass::SORTED_SET, db.name, removed);
     Ok(Reply::Int(removed as i64))
 }

@@ -9,6 +9,7 @@ use crate::keys::stream::{
 use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::Since;
+use crate::time::Millis;
 
 /// Since Redis 7.0, an ID can be given as `milliseconds-*`.
 const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
@@ -21,13 +22,43 @@ const ANTICIPATES_NODE_SIZE: Since = Since::redis(7, 0);
 const TRIMS_REFERENCES_APPROXIMATELY: Since = Since::redis(8, 6);
 const HAS_IDEMPOTENCY: Since = Since::redis(8, 6);
 
+const ID_TOO_SMALL: CommandError = CommandError::fixed(
+    "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+);
+
 /// The MAXLEN or MINID option of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
-struct Trimming {
-    request: TrimRequest,
+struct TrimThreshold {
+    limit: StreamLimit,
     is_approximate: bool,
-    /// The argument index of the threshold.
-    at: usize,
+    /// The index of the argument that holds the length or the ID.
+    value_index: usize,
+}
+
+impl TrimThreshold {
+    /// Parses `MAXLEN|MINID [=|~] threshold`, starting at `index`.
+    fn parse(db: &Db<'_>, index: usize) -> Result<TrimThreshold, CommandError> {
+        let has_two_values = index + 2 < db.args.len();
+        let has_operator = has_two_values && (db.is(index + 1, "~") || db.is(index + 1, "="));
+        let is_approximate = has_operator && db.is(index + 1, "~");
+        let value_index = if has_operator { index + 2 } else { index + 1 };
+
+        let limit = if db.is(index, "maxlen") {
+            let length = usize::try_from(db.integer(value_index)?)
+                .map_err(|_| CommandError::fixed("ERR The MAXLEN argument must be >= 0."))?;
+            StreamLimit::Length(length)
+        } else {
+            StreamLimit::Id(id(db.arg(value_index), 0)?)
+        };
+        Ok(TrimThreshold { limit, is_approximate, value_index })
+    }
+}
+
+/// A threshold, combined with the options and settings that affect how it is applied.
+#[derive(Debug, Clone, Copy)]
+struct Trimming {
+    threshold: TrimThreshold,
+    request: TrimRequest,
 }
 
 /// The ID argument of XADD.
@@ -44,94 +75,137 @@ enum NewId {
 #[derive(Debug, Default)]
 struct AddOptions<'a> {
     idempotent: Option<IdempotentId<'a>>,
-    trimming: Option<Trimming>,
+    threshold: Option<TrimThreshold>,
+    /// The LIMIT option.
+    max_removed: Option<usize>,
+    policy: Option<ReferencePolicy>,
+    /// The NOMKSTREAM option.
     only_existing: bool,
     new_id: Option<NewId>,
 }
 
 impl<'a> AddOptions<'a> {
     /// Parses the options and, for XADD, the ID. Also returns the index of the next argument.
-    fn parse(db: &Db<'a>, adds: bool) -> Result<(AddOptions<'a>, usize), CommandError> {
+    fn parse(db: &Db<'a>, is_xadd: bool) -> Result<(AddOptions<'a>, usize), CommandError> {
         let mut options = AddOptions::default();
-        let (mut limit, mut is_approximate, mut max_removed) = (None, false, None);
-        let (mut at, mut limit_at, mut policy) = (2, 0, None);
-        while at < db.args.len() && options.new_id.is_none() {
-            let left = db.args.len() - at - 1;
-            let trims_by_length = db.is(at, "maxlen");
-            if (trims_by_length || db.is(at, "minid")) && left >= 1 {
-                if limit.is_some() {
-                    return Err(CommandError::fixed(
-                        "ERR syntax error, MAXLEN and MINID options at the same time are not \
-                         compatible",
-                    ));
-                }
-                let sign = left >= 2 && (db.is(at + 1, "~") || db.is(at + 1, "="));
-                is_approximate = sign && db.is(at + 1, "~");
-                at += 1 + usize::from(sign);
-                limit_at = at;
-                limit = Some(if trims_by_length {
-                    let negative = CommandError::fixed("ERR The MAXLEN argument must be >= 0.");
-                    let length = usize::try_from(db.integer(at)?).map_err(|_| negative)?;
-                    StreamLimit::Length(length)
-                } else {
-                    StreamLimit::Id(id(db.arg(at), 0)?)
-                });
-            } else if db.is(at, "limit") && left >= 1 {
-                at += 1;
-                let negative = CommandError::fixed("ERR The LIMIT argument must be >= 0.");
-                max_removed = Some(usize::try_from(db.integer(at)?).map_err(|_| negative)?);
-            } else if adds && db.is(at, "nomkstream") {
-                options.only_existing = true;
-            } else if let Some(given) = reference_policy(db, at).filter(|_| policy.is_none()) {
-                policy = Some(given);
-            } else if adds
-                && HAS_IDEMPOTENCY.is_in(db.release)
-                && let Some(values) = IdempotentId::parse(db, at, &mut options.idempotent)?
-            {
-                at += values;
-            } else if adds {
-                options.new_id = Some(new_id(db, at)?);
-            } else {
-                return Err(CommandError::SYNTAX);
-            }
-            at += 1;
+        let mut index = 2;
+        while index < db.args.len() && options.new_id.is_none() {
+            index = match options.parse_trim_option(db, index)? {
+                Some(next_index) => next_index,
+                None if is_xadd => options.parse_xadd_option(db, index)?,
+                None => return Err(CommandError::SYNTAX),
+            };
         }
-        let is_generated = options.new_id.is_none_or(|id| id == NewId::Next);
-        if options.idempotent.is_some() && !is_generated && !db.server.is_from_master() {
+
+        options.check(db, is_xadd)?;
+        Ok((options, index))
+    }
+
+    /// Parses the trimming option at `index`, and returns the index of the next argument. Returns
+    /// `None` if the argument is not a trimming option.
+    fn parse_trim_option(
+        &mut self,
+        db: &Db<'_>,
+        index: usize,
+    ) -> Result<Option<usize>, CommandError> {
+        let has_value = index + 1 < db.args.len();
+
+        if (db.is(index, "maxlen") || db.is(index, "minid")) && has_value {
+            if self.threshold.is_some() {
+                return Err(CommandError::fixed(
+                    "ERR syntax error, MAXLEN and MINID options at the same time are not \
+                     compatible",
+                ));
+            }
+            let threshold = TrimThreshold::parse(db, index)?;
+            self.threshold = Some(threshold);
+            return Ok(Some(threshold.value_index + 1));
+        }
+
+        if db.is(index, "limit") && has_value {
+            let limit = usize::try_from(db.integer(index + 1)?)
+                .map_err(|_| CommandError::fixed("ERR The LIMIT argument must be >= 0."))?;
+            self.max_removed = Some(limit);
+            return Ok(Some(index + 2));
+        }
+
+        if self.policy.is_none()
+            && let Some(policy) = reference_policy(db, index)
+        {
+            self.policy = Some(policy);
+            return Ok(Some(index + 1));
+        }
+        Ok(None)
+    }
+
+    /// Parses an option that only XADD has, or else the ID. Returns the index of the next argument.
+    fn parse_xadd_option(&mut self, db: &Db<'a>, index: usize) -> Result<usize, CommandError> {
+        if db.is(index, "nomkstream") {
+            self.only_existing = true;
+            return Ok(index + 1);
+        }
+
+        if HAS_IDEMPOTENCY.is_in(db.release)
+            && let Some(option) = IdempotentId::parse(db, index)
+        {
+            if self.idempotent.is_some() {
+                return Err(CommandError::fixed(
+                    "ERR syntax error, IDMP/IDMPAUTO specified multiple times",
+                ));
+            }
+            option.check()?;
+            self.idempotent = Some(option);
+            return Ok(index + 1 + option.value_count());
+        }
+
+        self.new_id = Some(NewId::parse(db, db.arg(index))?);
+        Ok(index + 1)
+    }
+
+    /// Rejects missing and conflicting options.
+    fn check(&self, db: &Db<'_>, is_xadd: bool) -> Result<(), CommandError> {
+        // A master replaces `*` with the generated ID, so a replica must accept an explicit one.
+        let has_explicit_id = self.new_id.is_some_and(|id| id != NewId::Next);
+        if self.idempotent.is_some() && has_explicit_id && !db.server.is_from_master() {
             return Err(CommandError::fixed(
                 "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs",
             ));
         }
-        if limit.is_none() && max_removed.is_some_and(|most| most > 0) {
+
+        if self.threshold.is_none() && self.max_removed.is_some_and(|limit| limit > 0) {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
             ));
         }
-        if limit.is_none() && !adds {
+        if self.threshold.is_none() && !is_xadd {
             return Err(CommandError::fixed(
                 "ERR syntax error, XTRIM must be called with a trimming strategy",
             ));
         }
+
         // A master rewrites `~` to `=` but keeps the client's LIMIT option, so a replica must
         // accept LIMIT without `~`.
-        if max_removed.is_some() && !is_approximate && !db.server.is_from_master() {
+        let is_approximate = self.threshold.is_some_and(|threshold| threshold.is_approximate);
+        if self.max_removed.is_some() && !is_approximate && !db.server.is_from_master() {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",
             ));
         }
-        options.trimming = limit.map(|limit| {
-            let policy = policy.unwrap_or_default();
-            let visits_entries =
-                policy != ReferencePolicy::Keep && TRIMS_REFERENCES_APPROXIMATELY.is_in(db.release);
-            let max_removed = match is_approximate {
-                true => max_removed.unwrap_or_else(|| default_trim_limit(db)),
-                false => 0,
-            };
-            let only_nodes = is_approximate && !visits_entries;
-            let request = TrimRequest { limit, only_nodes, max_removed, policy };
-            Trimming { request, is_approximate, at: limit_at }
-        });
-        Ok((options, at))
+        Ok(())
+    }
+
+    fn trimming(&self, db: &Db<'_>) -> Option<Trimming> {
+        let threshold = self.threshold?;
+        let policy = self.policy.unwrap_or_default();
+
+        let mut request =
+            TrimRequest { limit: threshold.limit, only_nodes: false, max_removed: 0, policy };
+        if threshold.is_approximate {
+            request.max_removed = self.max_removed.unwrap_or_else(|| default_trim_limit(db));
+            request.only_nodes = policy == ReferencePolicy::Keep
+                || !TRIMS_REFERENCES_APPROXIMATELY.is_in(db.release);
+        }
+        Some(Trimming { threshold, request })
     }
 }
 
@@ -143,14 +217,48 @@ fn default_trim_limit(db: &Db<'_>) -> usize {
     }
 }
 
-fn new_id(db: &Db<'_>, at: usize) -> Result<NewId, CommandError> {
-    let word = db.arg(at);
-    let any_number = word.strip_suffix(b"-*").filter(|_| HAS_AUTO_SEQUENCE.is_in(db.release));
-    Ok(match (word, any_number) {
-        (b"*", _) => NewId::Next,
-        (_, Some(ms)) if !ms.contains(&b'-') => NewId::NextOf(id(ms, 0)?.ms),
-        _ => NewId::Given(id(word, 0)?),
-    })
+impl NewId {
+    fn parse(db: &Db<'_>, word: &[u8]) -> Result<NewId, CommandError> {
+        if word == b"*" {
+            return Ok(NewId::Next);
+        }
+        if let Some(millis) = word.strip_suffix(b"-*")
+            && !millis.contains(&b'-')
+            && HAS_AUTO_SEQUENCE.is_in(db.release)
+        {
+            return Ok(NewId::NextOf(id(millis, 0)?.ms));
+        }
+        Ok(NewId::Given(id(word, 0)?))
+    }
+
+    /// Generates the missing parts of the ID for a new entry of `stream`.
+    fn resolve(self, stream: &Stream, now: Millis) -> Result<StreamId, CommandError> {
+        let next = stream.next_id(now.0.unsigned_abs()).ok_or(CommandError::fixed(
+            "ERR The stream has exhausted the last possible ID, unable to add more items",
+        ))?;
+
+        match self {
+            NewId::Next => Ok(next),
+            NewId::Given(id) => Ok(id),
+            NewId::NextOf(ms) if stream.last_id.ms == ms => {
+                // The sequence number must not overflow into the next millisecond.
+                stream.last_id.next().filter(|next| next.ms == ms).ok_or(ID_TOO_SMALL)
+            }
+            NewId::NextOf(ms) => Ok(StreamId { ms, seq: 0 }),
+        }
+    }
+}
+
+/// Returns the fields and values of a new entry, which start at `index`.
+fn field_pairs<'a>(db: &Db<'a>, index: usize) -> Result<&'a [Vec<u8>], CommandError> {
+    let pairs = &db.args[index..];
+    if !pairs.is_empty() && pairs.len().is_multiple_of(2) {
+        Ok(pairs)
+    } else if STANDARD_ARITY_ERROR.is_in(db.release) {
+        Err(CommandError::arity("xadd"))
+    } else {
+        Err(CommandError::fixed("ERR wrong number of arguments for XADD"))
+    }
 }
 
 impl Trimming {
@@ -158,9 +266,11 @@ impl Trimming {
     /// rewritten in `words` as exact trimming, so that replicas keep the same entries.
     fn apply(self, stream: &mut Stream, words: &mut Args) -> usize {
         let removed = stream.trim_with(self.request);
-        if self.is_approximate {
-            words[self.at - 1] = b"=".to_vec();
-            words[self.at] = match self.request.limit {
+
+        let TrimThreshold { limit, is_approximate, value_index } = self.threshold;
+        if is_approximate {
+            words[value_index - 1] = b"=".to_vec();
+            words[value_index] = match limit {
                 StreamLimit::Length(_) => stream.len().to_string().into_bytes(),
                 StreamLimit::Id(_) => {
                     let first = stream.nodes().next().map(|(node, _)| node.master.id);
@@ -174,61 +284,57 @@ impl Trimming {
 
 /// Implements XADD.
 pub fn xadd(db: &mut Db<'_>) -> CommandResult {
-    let (options, at) = AddOptions::parse(db, true)?;
-    let words = &db.args[at..];
-    if words.is_empty() || !words.len().is_multiple_of(2) {
-        return Err(match STANDARD_ARITY_ERROR.is_in(db.release) {
-            true => CommandError::arity("xadd"),
-            false => CommandError::fixed("ERR wrong number of arguments for XADD"),
-        });
-    }
-    if options.new_id == Some(NewId::Given(StreamId::default())) {
+    let Db { args, now, release, .. } = *db;
+    let key = db.key(1);
+    let (options, first_field) = AddOptions::parse(db, true)?;
+    let pairs = field_pairs(db, first_field)?;
+    let requested_id = options.new_id.unwrap_or(NewId::Next);
+    if requested_id == NewId::Given(StreamId::default()) {
         return Err(CommandError::fixed("ERR The ID specified in XADD must be greater than 0-0"));
     }
-    let (key, now) = (db.key(1), db.now);
+
     if options.only_existing && write(db, key)?.is_none() {
         return Ok(Reply::Nil);
     }
-    let mut propagated = db.args.to_vec();
-    let (release, settings) = (db.release, db.server.stream_settings());
+    let trimming = options.trimming(db);
+    let settings = db.server.stream_settings();
     let stream = open_or_create(db, key)?;
-    let idempotent = options.idempotent.map(|it| (it.producer, it.name(words)));
+
+    // An idempotent producer that retries gets the ID of its earlier entry.
+    let idempotent = options.idempotent.map(|option| (option.producer, option.name(pairs)));
     if let Some((producer, name)) = &idempotent
         && let Some(id) = stream.idempotency.find(producer, name, now)
-        && options.new_id == Some(NewId::Next)
+        && requested_id == NewId::Next
     {
         stream.idempotency.duplicates += 1;
         db.server.count_changes(1);
         return Ok(id_reply(id));
     }
-    let next = stream.next_id(now.0.unsigned_abs()).ok_or(CommandError::fixed(
-        "ERR The stream has exhausted the last possible ID, unable to add more items",
-    ))?;
-    let id = match options.new_id {
-        Some(NewId::Given(id)) => Some(id),
-        Some(NewId::NextOf(ms)) if stream.last_id.ms == ms => {
-            stream.last_id.next().filter(|next| next.ms == ms)
-        }
-        Some(NewId::NextOf(ms)) => Some(StreamId { ms, seq: 0 }),
-        _ => Some(next),
-    };
-    let anticipates = ANTICIPATES_NODE_SIZE.is_in(release);
-    let headroom = if anticipates { words.iter().map(Vec::len).sum() } else { 0 };
-    let entry = |id| StreamEntry { id, words: words.to_vec() };
-    let id = id.filter(|id| stream.append(entry(*id), settings, headroom)).ok_or(
-        CommandError::fixed(
-            "ERR The ID specified in XADD is equal or smaller than the target stream top item",
-        ),
-    )?;
+
+    // Append the entry. Newer releases count its size when they decide whether to start a node.
+    let id = requested_id.resolve(stream, now)?;
+    let headroom =
+        if ANTICIPATES_NODE_SIZE.is_in(release) { pairs.iter().map(Vec::len).sum() } else { 0 };
+    let is_appended = stream.append(StreamEntry { id, words: pairs.to_vec() }, settings, headroom);
+    if !is_appended {
+        return Err(ID_TOO_SMALL);
+    }
     if let Some((producer, name)) = idempotent {
         stream.idempotency.record(producer, name, id);
     }
-    if options.new_id != Some(NewId::Given(id)) || !PROPAGATES_GIVEN_ID.is_in(release) {
-        propagated[at - 1] = id.to_string().into_bytes();
+
+    // Replicas must use the same ID and trim the same entries, so the command is rewritten.
+    let mut propagated = args.to_vec();
+    if requested_id != NewId::Given(id) || !PROPAGATES_GIVEN_ID.is_in(release) {
+        propagated[first_field - 1] = id.to_string().into_bytes();
     }
-    let removed = options.trimming.map_or(0, |trimming| trimming.apply(stream, &mut propagated));
+    let trimmed = match trimming {
+        Some(trimming) => trimming.apply(stream, &mut propagated),
+        None => 0,
+    };
+
     db.modified(&key, EventClass::STREAM, "xadd");
-    if removed > 0 {
+    if trimmed > 0 {
         db.notify(EventClass::STREAM, "xtrim", &key);
     }
     db.server.propagate_instead(propagated);
@@ -237,14 +343,14 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
-    let (options, _) = AddOptions::parse(db, false)?;
     let key = db.key(1);
+    let (options, _) = AddOptions::parse(db, false)?;
+    let Some(trimming) = options.trimming(db) else { return Ok(Reply::Int(0)) };
     let mut propagated = db.args.to_vec();
-    let (Some(stream), Some(trimming)) = (write(db, key)?, options.trimming) else {
-        return Ok(Reply::Int(0));
-    };
-    let cut = trimming.apply(stream, &mut propagated);
-    db.edited(key, EventClass::STREAM, "xtrim", cut);
+    let Some(stream) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    let trimmed = trimming.apply(stream, &mut propagated);
+    db.edited(key, EventClass::STREAM, "xtrim", trimmed);
     db.server.propagate_instead(propagated);
-    Ok(Reply::Int(cut as i64))
+    Ok(Reply::Int(trimmed as i64))
 }

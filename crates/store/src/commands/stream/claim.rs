@@ -1,12 +1,12 @@
 //! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
-use crate::commands::error::{CommandResult, integer, text};
+use crate::commands::error::{CommandResult, integer, is_keyword, positive_count, text};
 use crate::commands::stream::deliver::{propagate_all, setid_command, xclaim_command};
 use crate::commands::stream::group::{group_mut, no_key_or_group, report_new_consumer};
-use crate::commands::stream::{bound, entry_reply, id, id_reply, read, write};
+use crate::commands::stream::{entry_reply, id, id_reply, read, start_bound, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
-use crate::keys::stream_group::PendingItem;
+use crate::keys::stream_group::{PendingItem, StreamGroup};
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -38,15 +38,15 @@ struct ItemClaim<'a> {
 
 /// The result of claiming one entry.
 enum ClaimedItem {
-    Shown(Reply),
+    Transferred(Reply),
     Deleted,
 }
 
 impl ItemClaim<'_> {
     /// Returns true if the consumer exists.
     fn has_consumer(&self, db: &mut Db<'_>) -> bool {
-        let group = write(db, db.key(1)).ok().flatten().and_then(|it| it.groups.get(self.group));
-        group.is_some_and(|group| group.consumers.contains_key(self.consumer))
+        let Ok(Some(group)) = group_mut(db, db.key(1), self.group) else { return false };
+        group.consumers.contains_key(self.consumer)
     }
 
     /// Updates the consumer and propagates the changes.
@@ -70,51 +70,68 @@ impl ItemClaim<'_> {
         id: StreamId,
         propagated: &mut Vec<Args>,
     ) -> Option<ClaimedItem> {
-        let item = stream.get(id).map(entry_reply);
+        let entry = stream.get(id).map(entry_reply);
         let group = stream.groups.get_mut(self.group)?;
-        let before = group.pending.get(&id);
-        if item.is_none() && (self.forgets_deleted || before.is_none()) {
-            let forgotten = before?.clone();
-            // The entry is deleted on replicas too, so this XCLAIM removes it from their pending
-            // lists.
-            propagated.push(match forgotten.is_released {
-                true => args([b"XACK", self.key, self.group, id.to_string().as_bytes()]),
-                false => xclaim_command(self.key, self.group, id, &forgotten, group.last_id),
-            });
-            group.acknowledge(id);
-            return Some(ClaimedItem::Deleted);
+
+        let deliveries = match group.pending.get(&id) {
+            // The entry was deleted from the stream while it was pending.
+            Some(pending) if entry.is_none() && self.forgets_deleted => {
+                propagated.push(self.removal_command(id, pending, group.last_id));
+                group.acknowledge(id);
+                return Some(ClaimedItem::Deleted);
+            }
+            Some(pending) if pending.is_idle_for(self.min_idle, self.now) => pending.deliveries,
+            // FORCE makes an existing entry pending, as if it had been delivered once.
+            None if self.force && entry.is_some() => 1,
+            _ => return None,
+        };
+
+        let command = self.transfer(group, id, deliveries);
+        propagated.push(command);
+
+        let reply = if self.only_ids { id_reply(id) } else { entry.unwrap_or(Reply::Nil) };
+        Some(ClaimedItem::Transferred(reply))
+    }
+
+    /// Returns the command that removes a deleted entry from the pending list of a replica.
+    fn removal_command(&self, id: StreamId, pending: &PendingItem, last_id: StreamId) -> Args {
+        if pending.is_released {
+            return args([b"XACK", self.key, self.group, id.to_string().as_bytes()]);
         }
-        if before.is_none() && !self.force {
-            return None;
-        }
-        if before.is_some_and(|before| !before.is_idle_for(self.min_idle, self.now)) {
-            return None;
-        }
-        // FORCE creates the entry as if it had been delivered once.
-        let deliveries = before.map_or(1, |before| before.deliveries) + u64::from(!self.only_ids);
-        let deliveries = self.deliveries.unwrap_or(deliveries);
-        let pending = PendingItem::new(self.consumer, self.delivered, deliveries);
+        // The entry is deleted on replicas too, so claiming it there also removes it.
+        xclaim_command(self.key, self.group, id, pending, last_id)
+    }
+
+    /// Makes an entry pending for the claiming consumer, and returns the command to propagate.
+    fn transfer(&self, group: &mut StreamGroup, id: StreamId, old_deliveries: u64) -> Args {
+        let deliveries = match self.deliveries {
+            Some(retry_count) => retry_count,
+            // JUSTID does not count as a delivery.
+            None if self.only_ids => old_deliveries,
+            None => old_deliveries + 1,
+        };
+
         group.touch_consumer(self.consumer, self.now);
         if let Some(consumer) = group.consumers.get_mut(self.consumer) {
             consumer.active = Some(self.now);
         }
-        propagated.push(xclaim_command(self.key, self.group, id, &pending, group.last_id));
+
+        let pending = PendingItem::new(self.consumer, self.delivered, deliveries);
+        let command = xclaim_command(self.key, self.group, id, &pending, group.last_id);
         group.deliver(id, pending);
-        Some(ClaimedItem::Shown(match self.only_ids {
-            true => id_reply(id),
-            false => item.unwrap_or(Reply::Nil),
-        }))
+        command
     }
 }
 
-fn idle_time(db: &Db<'_>, at: usize) -> Result<i64, CommandError> {
+fn idle_time(db: &Db<'_>, index: usize) -> Result<i64, CommandError> {
     let name = db.name.to_uppercase();
-    integer(db.arg(at))
+    integer(db.arg(index))
         .map(|idle| idle.max(0))
         .map_err(|_| CommandError::err(format_args!("Invalid min-idle-time argument for {name}")))
 }
 
-fn claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
+/// Parses `key group consumer min-idle-time`, with which both commands start.
+fn parse_claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
     Ok(ItemClaim {
         key: db.arg(1),
         group: db.arg(2),
@@ -130,130 +147,168 @@ fn claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
 }
 
 /// Parses the options that follow XCLAIM's IDs, and returns the LASTID value.
-fn options(
-    db: &Db<'_>,
+fn parse_xclaim_options(
+    words: &[Vec<u8>],
     claim: &mut ItemClaim<'_>,
-    mut at: usize,
 ) -> Result<StreamId, CommandError> {
     let mut last_id = StreamId::default();
-    while at < db.args.len() {
-        let name = db.arg(at).to_ascii_uppercase();
-        let value = db.args.get(at + 1);
-        let number = || {
-            let number = value.and_then(|value| integer(value).ok());
-            number.ok_or_else(|| {
-                let name = text(&name);
-                CommandError::err(format_args!("Invalid {name} option argument for XCLAIM"))
-            })
-        };
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        let name = word.to_ascii_uppercase();
+        let is_flag = matches!(name.as_slice(), b"FORCE" | b"JUSTID");
+        let value = if is_flag { None } else { words.next() };
+
         match (name.as_slice(), value) {
             (b"FORCE", _) => claim.force = true,
             (b"JUSTID", _) => claim.only_ids = true,
-            (b"IDLE", Some(_)) => claim.delivered = Millis(claim.now.0.saturating_sub(number()?)),
-            (b"TIME", Some(_)) => claim.delivered = Millis(number()?),
-            (b"RETRYCOUNT", Some(_)) => claim.deliveries = u64::try_from(number()?).ok(),
+            (b"IDLE", Some(value)) => {
+                let idle = option_integer(&name, value)?;
+                claim.delivered = Millis(claim.now.0.saturating_sub(idle));
+            }
+            (b"TIME", Some(value)) => claim.delivered = Millis(option_integer(&name, value)?),
+            (b"RETRYCOUNT", Some(value)) => {
+                claim.deliveries = u64::try_from(option_integer(&name, value)?).ok();
+            }
             (b"LASTID", Some(value)) => last_id = id(value, 0)?,
             _ => {
-                let name = text(db.arg(at));
+                let name = text(word);
                 return Err(CommandError::err(format_args!("Unrecognized XCLAIM option '{name}'")));
             }
         }
-        at += if matches!(name.as_slice(), b"FORCE" | b"JUSTID") { 1 } else { 2 };
     }
+
+    // An impossible delivery time is replaced rather than rejected.
     if claim.delivered.0 < 0 || claim.delivered > claim.now {
         claim.delivered = claim.now;
     }
     Ok(last_id)
 }
 
+fn option_integer(name: &[u8], value: &[u8]) -> Result<i64, CommandError> {
+    integer(value).map_err(|_| {
+        CommandError::err(format_args!("Invalid {} option argument for XCLAIM", text(name)))
+    })
+}
+
+/// Parses the options of XAUTOCLAIM, and returns the COUNT value.
+fn parse_xautoclaim_options(db: &Db<'_>, claim: &mut ItemClaim<'_>) -> Result<usize, CommandError> {
+    const DEFAULT_COUNT: usize = 100;
+    const MAX_COUNT: u64 = i64::MAX as u64 / 16;
+
+    let mut count = DEFAULT_COUNT;
+    let mut words = db.args[6..].iter();
+    while let Some(word) = words.next() {
+        if is_keyword(word, "count") {
+            let value = words.next().ok_or(CommandError::SYNTAX)?;
+            count = match positive_count(value) {
+                Ok(count) if count as u64 <= MAX_COUNT => count,
+                _ => return Err(CommandError::fixed("ERR COUNT must be > 0")),
+            };
+        } else if is_keyword(word, "justid") {
+            claim.only_ids = true;
+        } else {
+            return Err(CommandError::SYNTAX);
+        }
+    }
+    Ok(count)
+}
+
 fn check_group(db: &mut Db<'_>) -> Result<(), CommandError> {
-    let (key, group) = (db.key(1), db.arg(2));
-    match read(db, key)?.is_some_and(|stream| stream.groups.contains_key(group)) {
-        true => Ok(()),
-        false => Err(no_key_or_group(group, key.bytes)),
+    let key = db.key(1);
+    let group = db.arg(2);
+    match read(db, key)? {
+        Some(stream) if stream.groups.contains_key(group) => Ok(()),
+        _ => Err(no_key_or_group(group, key.bytes)),
     }
 }
 
-/// Implements XCLAIM.
+/// Implements `XCLAIM key group consumer min-idle-time id [id …] [option …]`.
 pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
-    let key = db.key(1);
+    let release = db.release;
     check_group(db)?;
-    let mut claim = claim(db)?;
-    let ids: Vec<StreamId> =
-        db.args[5..].iter().map_while(|word| StreamId::parse(word, 0)).collect();
-    let last_id = options(db, &mut claim, 5 + ids.len())?;
-    let (mut propagated, mut found) = (Vec::new(), Vec::new());
-    let (had_consumer, release) = (claim.has_consumer(db), db.release);
-    if let Some(stream) = write(db, key)? {
-        let group = stream.groups.get_mut(claim.group).filter(|group| last_id > group.last_id);
-        let setid = group.map(|group| {
+    let mut claim = parse_claim(db)?;
+
+    // The options start at the first argument that is not an ID.
+    let words = &db.args[5..];
+    let ids: Vec<StreamId> = words.iter().map_while(|word| StreamId::parse(word, 0)).collect();
+    let last_id = parse_xclaim_options(&words[ids.len()..], &mut claim)?;
+
+    let had_consumer = claim.has_consumer(db);
+    let mut propagated = Vec::new();
+    let mut claimed = Vec::new();
+    if let Some(stream) = write(db, db.key(1))? {
+        // LASTID can only move the group forward.
+        let mut setid = None;
+        if let Some(group) = stream.groups.get_mut(claim.group)
+            && last_id > group.last_id
+        {
             group.last_id = last_id;
-            setid_command(claim.key, claim.group, group, release)
-        });
+            setid = Some(setid_command(claim.key, claim.group, group, release));
+        }
+
         for id in ids {
-            if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut propagated) {
-                found.push(item);
+            let outcome = claim.apply(stream, id, &mut propagated);
+            if let Some(ClaimedItem::Transferred(reply)) = outcome {
+                claimed.push(reply);
             }
         }
-        // Each XCLAIM already carries the group's last ID.
+
+        // Each propagated XCLAIM carries the group's last ID, so SETID is only needed without any.
         if propagated.is_empty() {
             propagated.extend(setid);
         }
     }
+
     claim.finish(db, had_consumer, propagated);
-    Ok(Reply::Array(found))
+    Ok(Reply::Array(claimed))
 }
 
 /// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     /// The command scans at most `count * ATTEMPTS_FACTOR` pending entries.
     const ATTEMPTS_FACTOR: usize = 10;
-    // The lookup counts as a hit or a miss even if the arguments are invalid.
-    let has_group = check_group(db);
-    let mut claim = claim(db)?;
-    let (key, start) = (db.key(1), bound(db.arg(5), false)?);
-    let (mut count, mut at) = (100, 6);
-    while at < db.args.len() {
-        if db.is(at, "count") && at + 1 < db.args.len() {
-            at += 1;
-            let given = integer(db.arg(at)).ok().and_then(|count| usize::try_from(count).ok());
-            let wrong = CommandError::fixed("ERR COUNT must be > 0");
-            count = given
-                .filter(|count| (1..=i64::MAX as u64 / 16).contains(&(*count as u64)))
-                .ok_or(wrong)?;
-        } else if db.is(at, "justid") {
-            claim.only_ids = true;
-        } else {
-            return Err(CommandError::SYNTAX);
-        }
-        at += 1;
-    }
-    has_group?;
+
+    // The lookup counts as a hit or a miss even if the arguments are invalid, but its error is
+    // reported last.
+    let lookup = check_group(db);
+    let mut claim = parse_claim(db)?;
+    let start = start_bound(db.arg(5))?;
+    let count = parse_xautoclaim_options(db, &mut claim)?;
+    lookup?;
+
+    let key = db.key(1);
     let had_consumer = claim.has_consumer(db);
-    let group = group_mut(db, key, claim.group)?;
-    let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;
-    let ids = group.pending.range(start..).map(|(id, _)| *id);
-    let ids: Vec<StreamId> =
-        ids.take(count.saturating_mul(ATTEMPTS_FACTOR).saturating_add(1)).collect();
-    let (mut propagated, mut found, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
-    let mut next = StreamId::default();
+    let Some(group) = group_mut(db, key, claim.group)? else {
+        return Err(no_key_or_group(claim.group, key.bytes));
+    };
+
+    // Collect one extra ID, which becomes the cursor if all attempts are used.
+    let max_attempts = count.saturating_mul(ATTEMPTS_FACTOR);
+    let pending_ids = group.pending.range(start..).map(|(id, _)| *id);
+    let candidates: Vec<StreamId> = pending_ids.take(max_attempts.saturating_add(1)).collect();
+
+    let mut propagated = Vec::new();
+    let mut claimed = Vec::new();
+    let mut deleted = Vec::new();
+    let mut cursor = StreamId::default();
     if let Some(stream) = write(db, key)? {
-        for (number, id) in ids.into_iter().enumerate() {
-            if found.len() + deleted.len() == count
-                || number == count.saturating_mul(ATTEMPTS_FACTOR)
-            {
-                next = id;
+        for (attempts, id) in candidates.into_iter().enumerate() {
+            if claimed.len() + deleted.len() == count || attempts == max_attempts {
+                cursor = id;
                 break;
             }
             match claim.apply(stream, id, &mut propagated) {
-                Some(ClaimedItem::Shown(item)) => found.push(item),
+                Some(ClaimedItem::Transferred(reply)) => claimed.push(reply),
                 Some(ClaimedItem::Deleted) => deleted.push(id_reply(id)),
                 None => {}
             }
         }
     }
     claim.finish(db, had_consumer, propagated);
-    let mut reply = vec![id_reply(next), Reply::Array(found)];
-    reply.extend(claim.forgets_deleted.then_some(Reply::Array(deleted)));
+
+    let mut reply = vec![id_reply(cursor), Reply::Array(claimed)];
+    if claim.forgets_deleted {
+        reply.push(Reply::Array(deleted));
+    }
     Ok(Reply::Array(reply))
 }

@@ -1,9 +1,9 @@
 //! XDEL, XDELEX and XACKDEL.
 
-use crate::commands::error::CommandResult;
+use crate::commands::error::{CommandResult, positive_count};
 use crate::commands::stream::{ids, reference_policy, write};
 use crate::commands::{CommandError, Db, EventClass};
-use crate::keys::stream::{ReferencePolicy, StreamId};
+use crate::keys::stream::ReferencePolicy;
 use crate::resp3::Reply;
 
 const NOT_FOUND: Reply = Reply::Int(-1);
@@ -12,9 +12,14 @@ const STILL_REFERENCED: Reply = Reply::Int(2);
 
 /// Implements `XDEL key id [id …]`.
 pub fn xdel(db: &mut Db<'_>) -> CommandResult {
-    let (key, words) = (db.key(1), &db.args[2..]);
+    let key = db.key(1);
+    let words = &db.args[2..];
     let Some(stream) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let deleted = ids(words)?.into_iter().filter(|id| stream.delete(*id)).count();
+
+    let mut deleted = 0;
+    for id in ids(words)? {
+        deleted += usize::from(stream.delete(id));
+    }
     report(db, deleted);
     Ok(Reply::Int(deleted as i64))
 }
@@ -27,71 +32,103 @@ fn report(db: &mut Db<'_>, deleted: usize) {
 }
 
 /// Parses `[KEEPREF|DELREF|ACKED] IDS numids id …`, in any order.
-fn parse<'a>(db: &Db<'a>, mut at: usize) -> Result<(ReferencePolicy, &'a [Vec<u8>]), CommandError> {
-    let (mut policy, mut words) = (None, None);
-    while at < db.args.len() {
-        if let Some(given) = reference_policy(db, at).filter(|_| policy.is_none()) {
+fn parse<'a>(
+    db: &Db<'a>,
+    mut index: usize,
+) -> Result<(ReferencePolicy, &'a [Vec<u8>]), CommandError> {
+    let mut policy = None;
+    let mut id_args = None;
+    while index < db.args.len() {
+        if policy.is_none()
+            && let Some(given) = reference_policy(db, index)
+        {
             policy = Some(given);
-            at += 1;
-        } else if db.is(at, "ids") && at + 1 < db.args.len() {
-            let count = db.integer(at + 1).ok().and_then(|count| usize::try_from(count).ok());
-            let count = count
-                .filter(|count| *count > 0)
-                .ok_or(CommandError::fixed("ERR Number of IDs must be a positive integer"))?;
-            words = Some(db.args[at + 2..].get(..count).ok_or(CommandError::fixed(
-                "ERR The `numids` parameter must match the number of arguments",
-            ))?);
-            at += 2 + count;
+            index += 1;
+        } else if db.is(index, "ids")
+            && let [count, rest @ ..] = &db.args[index + 1..]
+        {
+            let count = positive_count(count)
+                .map_err(|_| CommandError::fixed("ERR Number of IDs must be a positive integer"))?;
+            if count > rest.len() {
+                return Err(CommandError::fixed(
+                    "ERR The `numids` parameter must match the number of arguments",
+                ));
+            }
+            id_args = Some(&rest[..count]);
+            index += 2 + count;
         } else {
             return Err(CommandError::SYNTAX);
         }
     }
-    let words = words.ok_or(CommandError::fixed("ERR IDS option is required"))?;
-    Ok((policy.unwrap_or_default(), words))
+
+    let id_args = id_args.ok_or(CommandError::fixed("ERR IDS option is required"))?;
+    Ok((policy.unwrap_or_default(), id_args))
 }
 
 /// Implements `XDELEX key [KEEPREF|DELREF|ACKED] IDS numids id [id …]`.
 pub fn xdelex(db: &mut Db<'_>) -> CommandResult {
+    // A key of the wrong type is reported before any invalid argument.
     let key = db.key(1);
     write(db, key)?;
-    let (policy, words) = parse(db, 2)?;
+    let (policy, id_args) = parse(db, 2)?;
     let Some(stream) = write(db, key)? else {
-        return Ok(Reply::Array(vec![NOT_FOUND; words.len()]));
+        return Ok(Reply::Array(vec![NOT_FOUND; id_args.len()]));
     };
-    let before = stream.len();
-    let delete = |id: StreamId| match stream.release(id, policy) {
-        false => STILL_REFERENCED,
-        true if stream.delete(id) => DELETED,
-        true => NOT_FOUND,
-    };
-    let results = ids(words)?.into_iter().map(delete).collect();
-    let deleted = before - stream.len();
+
+    let old_len = stream.len();
+    let mut results = Vec::with_capacity(id_args.len());
+    for id in ids(id_args)? {
+        let may_delete = stream.release(id, policy);
+        if may_delete {
+            let existed = stream.delete(id);
+            results.push(if existed { DELETED } else { NOT_FOUND });
+        } else {
+            results.push(STILL_REFERENCED);
+        }
+    }
+
+    let deleted = old_len - stream.len();
     report(db, deleted);
     Ok(Reply::Array(results))
 }
 
 /// Implements `XACKDEL key group [KEEPREF|DELREF|ACKED] IDS numids id [id …]`.
 pub fn xackdel(db: &mut Db<'_>) -> CommandResult {
-    let (key, name) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let group_name = db.arg(2);
+
+    // The lookup counts a hit or a miss, and checks the type before the arguments.
     super::read(db, key)?;
-    let (policy, words) = parse(db, 3)?;
-    let Some(stream) = write(db, key)?.filter(|stream| stream.groups.contains_key(name)) else {
-        return Ok(Reply::Array(vec![NOT_FOUND; words.len()]));
+    let (policy, id_args) = parse(db, 3)?;
+    let stream = match write(db, key)? {
+        Some(stream) if stream.groups.contains_key(group_name) => stream,
+        _ => return Ok(Reply::Array(vec![NOT_FOUND; id_args.len()])),
     };
-    let (before, mut acknowledged) = (stream.len(), 0);
-    let delete = |id: StreamId| {
-        if !stream.groups.get_mut(name).is_some_and(|group| group.acknowledge(id)) {
-            return NOT_FOUND;
+
+    let old_len = stream.len();
+    let mut acknowledged = 0;
+    let mut results = Vec::with_capacity(id_args.len());
+    for id in ids(id_args)? {
+        let was_pending = match stream.groups.get_mut(group_name) {
+            Some(group) => group.acknowledge(id),
+            None => false,
+        };
+        if !was_pending {
+            results.push(NOT_FOUND);
+            continue;
         }
         acknowledged += 1;
-        if !stream.release(id, policy) {
-            return STILL_REFERENCED;
+
+        let may_delete = stream.release(id, policy);
+        if may_delete {
+            stream.delete(id);
+            results.push(DELETED);
+        } else {
+            results.push(STILL_REFERENCED);
         }
-        stream.delete(id);
-        DELETED
-    };
-    let results = ids(words)?.into_iter().map(delete).collect();
-    let deleted = before - stream.len();
+    }
+
+    let deleted = old_len - stream.len();
     db.server.count_changes(acknowledged);
     report(db, deleted);
     Ok(Reply::Array(results))

@@ -40,14 +40,20 @@ impl GroupRead<'_> {
     /// Returns true if the read has something to report.
     pub(super) fn is_ready(&self, stream: &Stream) -> bool {
         let Some(group) = stream.groups.get(&self.reader.group) else { return false };
-        let is_claimable = |min_idle: i64| {
-            let mut idle =
-                group.pending.iter().filter(|(_, it)| it.is_idle_for(min_idle, self.now));
-            idle.any(|(id, _)| stream.get(*id).is_some())
-        };
+        if self.reads_history() || stream.entries_after(group.last_id).next().is_some() {
+            return true;
+        }
+
+        let Some(min_idle) = self.claims_after else { return false };
+        group
+            .pending
+            .iter()
+            .any(|(id, item)| item.is_idle_for(min_idle, self.now) && stream.get(*id).is_some())
+    }
+
+    /// Returns true if the consumer reads its own pending entries instead of new ones.
+    fn reads_history(&self) -> bool {
         self.after != StreamId::MAX
-            || stream.entries_after(group.last_id).next().is_some()
-            || self.claims_after.is_some_and(is_claimable)
     }
 
     /// Performs the read, and records the commands to propagate. Returns true if it has created the
@@ -58,30 +64,37 @@ impl GroupRead<'_> {
         quota: &mut ReadQuota<'_>,
         propagated: &mut Vec<Args>,
     ) -> bool {
-        let GroupReader { group: name, consumer, no_ack, .. } = self.reader;
-        let is_served = quota.has_room() && self.is_ready(stream);
-        let is_known = is_served || EMPTY_READ_CREATES_CONSUMER.is_in(self.release);
-        let group = stream.groups.get_mut(name).filter(|_| is_known);
-        let is_new = group.is_some_and(|group| group.touch_consumer(consumer, self.now));
-        let start = propagated.len();
-        if is_served {
+        let GroupReader { group: group_name, consumer, no_ack, .. } = self.reader;
+        let has_reply = quota.has_room() && self.is_ready(stream);
+        if !has_reply && !EMPTY_READ_CREATES_CONSUMER.is_in(self.release) {
+            return false;
+        }
+
+        let Some(group) = stream.groups.get_mut(group_name) else { return false };
+        let is_new_consumer = group.touch_consumer(consumer, self.now);
+
+        let first_command = propagated.len();
+        if has_reply {
             quota.open(self.key);
-            if self.after == StreamId::MAX {
+            if self.reads_history() {
+                self.history(stream, quota);
+            } else {
                 self.claim(stream, quota, propagated);
                 self.deliver(stream, quota, propagated);
-            } else {
-                self.history(stream, quota);
             }
             quota.close();
         }
-        // An XCLAIM creates the consumer on a replica.
-        let is_unknown =
-            propagated.len() == start && ALWAYS_PROPAGATES_CONSUMER.is_in(self.release);
-        if is_new && (*no_ack || is_unknown) {
-            let words = [b"XGROUP", &b"CREATECONSUMER"[..], self.key, name, consumer];
-            propagated.insert(start, args(words));
+
+        // A replica normally creates the consumer when it executes the XCLAIM for a delivery. There
+        // is no such command with NOACK, or if nothing was delivered.
+        let propagated_nothing = propagated.len() == first_command;
+        let needs_creation =
+            *no_ack || (propagated_nothing && ALWAYS_PROPAGATES_CONSUMER.is_in(self.release));
+        if is_new_consumer && needs_creation {
+            let command = args([b"XGROUP", &b"CREATECONSUMER"[..], self.key, group_name, consumer]);
+            propagated.insert(first_command, command);
         }
-        is_new
+        is_new_consumer
     }
 
     /// Makes an entry pending for this consumer, and returns the command that replicates this.
@@ -103,7 +116,9 @@ impl GroupRead<'_> {
 
     /// Adds the idle time and the delivery count to an entry if the read has the CLAIM option.
     fn annotate(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
-        if let (Reply::Array(parts), Some(_)) = (&mut entry, self.claims_after) {
+        if self.claims_after.is_some()
+            && let Reply::Array(parts) = &mut entry
+        {
             parts.extend([Reply::Int(idle), Reply::Int(deliveries as i64)]);
         }
         entry
@@ -111,69 +126,92 @@ impl GroupRead<'_> {
 
     /// Takes over the pending entries that the CLAIM option selects.
     fn claim(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
-        let name = &self.reader.group;
-        let Some((min_idle, group)) = self.claims_after.zip(stream.groups.get(name)) else {
-            return;
-        };
-        for id in group.claim_order(&|item| item.is_idle_for(min_idle, self.now)) {
+        let Some(min_idle) = self.claims_after else { return };
+        let Some(group) = stream.groups.get(&self.reader.group) else { return };
+        let idle_ids = group.claim_order(&|item| item.is_idle_for(min_idle, self.now));
+
+        for id in idle_ids {
             if !quota.has_room() {
                 break;
             }
-            if let Some(entry) = stream.get(id).map(entry_reply)
-                && let Some(group) = stream.groups.get_mut(name)
-                && let Some(&PendingItem { delivered, deliveries, .. }) = group.pending.get(&id)
-            {
-                quota.push(self.annotate(entry, (self.now - delivered).0.max(0), deliveries));
-                propagated.push(self.assign(group, id, deliveries + 1, group.last_id));
-            }
+            // A pending entry may have been deleted from the stream.
+            let Some(entry) = stream.get(id).map(entry_reply) else { continue };
+            let Some(group) = stream.groups.get_mut(&self.reader.group) else { continue };
+            let Some(pending) = group.pending.get(&id) else { continue };
+
+            let idle = (self.now - pending.delivered).0.max(0);
+            let deliveries = pending.deliveries;
+            quota.push(self.annotate(entry, idle, deliveries));
+
+            let command = self.assign(group, id, deliveries + 1, group.last_id);
+            propagated.push(command);
         }
     }
 
     /// Delivers the entries that have never been delivered to the group.
     fn deliver(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
-        let (name, release) = (&self.reader.group, self.release);
-        let Some(old_id) = stream.groups.get(name).map(|group| group.last_id) else { return };
-        while quota.has_room()
-            && let Some(group) = stream.groups.get(name)
-        {
-            let Some(item) = stream.entries_after(group.last_id).next() else { break };
-            let id = item.id;
-            let read = stream.count_up_to_in(id, group, 1, release);
-            quota.push(self.annotate(entry_reply(item), 0, 0));
-            let Some(group) = stream.groups.get_mut(name) else { return };
-            (group.last_id, group.read) = (id, read.filter(|_| COUNTS_ENTRIES_READ.is_in(release)));
+        let group_name = &self.reader.group;
+        let release = self.release;
+        let Some(group) = stream.groups.get(group_name) else { return };
+        let old_last_id = group.last_id;
+
+        while quota.has_room() {
+            let Some(group) = stream.groups.get(group_name) else { return };
+            let Some(entry) = stream.entries_after(group.last_id).next() else { break };
+            let id = entry.id;
+            // A new entry has no idle time and no earlier deliveries.
+            quota.push(self.annotate(entry_reply(entry), 0, 0));
+
+            // Advance the group past the entry.
+            let entries_read = stream.count_up_to_in(id, group, 1, release);
+            let Some(group) = stream.groups.get_mut(group_name) else { return };
+            group.last_id = id;
+            group.read = if COUNTS_ENTRIES_READ.is_in(release) { entries_read } else { None };
+
+            // Without NOACK, the entry stays pending until it is acknowledged.
             if !self.reader.no_ack {
-                let last_id = if PROPAGATES_LAST_ID_ONCE.is_in(release) { old_id } else { id };
-                propagated.push(self.assign(group, id, 1, last_id));
+                let last_id = if PROPAGATES_LAST_ID_ONCE.is_in(release) { old_last_id } else { id };
+                let command = self.assign(group, id, 1, last_id);
+                propagated.push(command);
             }
         }
-        if let Some(group) = stream.groups.get(name).filter(|group| group.last_id != old_id)
-            && (self.reader.no_ack || ALWAYS_PROPAGATES_SETID.is_in(release))
-        {
-            propagated.push(setid_command(self.key, name, group, release));
+
+        // Older releases only send SETID if no XCLAIM has carried the group's new position.
+        let Some(group) = stream.groups.get(group_name) else { return };
+        let needs_setid = self.reader.no_ack || ALWAYS_PROPAGATES_SETID.is_in(release);
+        if needs_setid && group.last_id != old_last_id {
+            propagated.push(setid_command(self.key, group_name, group, release));
         }
     }
 
     /// Reads the consumer's pending entries. Deleted entries appear as an ID with no fields.
     fn history(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>) {
-        let GroupReader { group: name, consumer, .. } = self.reader;
         let mut after = self.after;
-        while quota.has_room()
-            && let Some(own) = stream.groups.get(name).and_then(|it| it.consumers.get(consumer))
-            && let Some(&id) = after.next().and_then(|from| own.pending.range(from..).next())
-        {
+        while quota.has_room() {
+            let Some(id) = self.next_pending(stream, after) else { break };
             after = id;
-            let Some(entry) = stream.get(id).map(entry_reply) else {
+
+            let Some(entry) = stream.get(id) else {
                 quota.push(Reply::Array(vec![id_reply(id), Reply::NilArray]));
                 continue;
             };
-            quota.push(entry);
-            if let Some(group) = stream.groups.get_mut(name)
-                && let Some(deliveries) = group.pending.get(&id).map(|item| item.deliveries)
+            quota.push(entry_reply(entry));
+
+            // Reading an entry again counts as another delivery.
+            if let Some(group) = stream.groups.get_mut(&self.reader.group)
+                && let Some(pending) = group.pending.get(&id)
             {
-                group.deliver(id, PendingItem::new(consumer, self.now, deliveries + 1));
+                let deliveries = pending.deliveries + 1;
+                group.deliver(id, PendingItem::new(&self.reader.consumer, self.now, deliveries));
             }
         }
+    }
+
+    /// Returns the consumer's first pending ID that is greater than `after`.
+    fn next_pending(&self, stream: &Stream, after: StreamId) -> Option<StreamId> {
+        let group = stream.groups.get(&self.reader.group)?;
+        let consumer = group.consumers.get(&self.reader.consumer)?;
+        consumer.pending.range(after.next()?..).next().copied()
     }
 }
 
@@ -201,8 +239,11 @@ pub(super) fn xclaim_command(
     item: &PendingItem,
     last_id: StreamId,
 ) -> Args {
-    let (id, last_id) = (id.to_string(), last_id.to_string());
-    let (time, count) = (item.delivered.to_string(), item.deliveries.to_string());
+    let id = id.to_string();
+    let last_id = last_id.to_string();
+    let time = item.delivered.to_string();
+    let count = item.deliveries.to_string();
+
     let mut words = args([b"XCLAIM", key, group, &item.consumer, b"0", id.as_bytes()]);
     words.extend(args([
         "TIME",
@@ -220,9 +261,15 @@ pub(super) fn xclaim_command(
 /// Propagates a list of commands. Redis 7 and later wrap the commands in a transaction, while older
 /// releases send them individually.
 pub(super) fn propagate_all(db: &mut Db<'_>, mut commands: Vec<Args>) {
-    let last = commands.pop();
-    if !PROPAGATES_ATOMICALLY.is_in(db.release) {
-        commands.drain(..).for_each(|words| db.server.propagate(words));
+    let Some(last) = commands.pop() else { return };
+    for command in commands {
+        if PROPAGATES_ATOMICALLY.is_in(db.release) {
+            db.server.propagate_instead(command);
+        } else {
+            db.server.propagate(command);
+        }
     }
-    commands.into_iter().chain(last).for_each(|words| db.server.propagate_instead(words));
+
+    // In every release, the last command replaces the one that the client sent.
+    db.server.propagate_instead(last);
 }

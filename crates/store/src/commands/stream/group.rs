@@ -4,7 +4,7 @@ use crate::commands::error::{CommandResult, text};
 use crate::commands::stream::{LIMITS_ENTRIES_READ, id, ids, open_or_create, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Key;
-use crate::keys::stream::StreamId;
+use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::StreamGroup;
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -14,6 +14,11 @@ const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
 const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
 /// Since Redis 7.0, reads and claims also report the consumers that they create.
 const REPORTS_IMPLICIT_CONSUMERS: Since = Since::redis(7, 0);
+
+/// The length of `XGROUP CREATE key group id MKSTREAM ENTRIESREAD count`.
+const CREATE_MAX_ARGS: usize = 8;
+/// The length of `XGROUP SETID key group id ENTRIESREAD count`.
+const SETID_MAX_ARGS: usize = 7;
 
 /// Reports that a read or a claim has created a consumer.
 pub(super) fn report_new_consumer(db: &mut Db<'_>, key: &[u8]) {
@@ -58,62 +63,73 @@ pub(super) fn group_mut<'c>(
 
 /// Implements `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`.
 pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
-    let words = db.args.len();
-    if words == 2 && db.is(1, "help") {
+    let arg_count = db.args.len();
+    if arg_count == 2 && db.is(1, "help") {
         return Ok(db.server.help());
     }
-    let is_later = HAS_ENTRIESREAD.is_in(db.release);
-    let name = text(db.arg(1)).to_ascii_lowercase();
-    let is_valid = match name.as_str() {
-        "create" => words == 5 || words == 6 || is_later && words > 6,
-        "setid" => words == 5 || is_later && words > 5,
-        "createconsumer" | "delconsumer" => words == 5,
-        "destroy" => words == 4,
-        _ => false,
-    };
-    // Redis 6.2 looks up the key and the group before it rejects the subcommand.
-    if !is_valid && (is_later || words < 4) {
+
+    let subcommand = text(db.arg(1)).to_ascii_lowercase();
+    if !is_valid_subcommand(db, &subcommand) {
+        // Redis 6.2 looks up the key and the group before it rejects the subcommand.
+        if arg_count >= 4 && !HAS_ENTRIESREAD.is_in(db.release) {
+            look_up_stream(db, &subcommand, &GroupOptions::default())?;
+        }
         return Err(db.server.unknown_subcommand());
     }
-    let (key, group) = (db.key(2), db.arg(3));
-    let mut options =
-        if is_valid { GroupOptions::parse(db, &name)? } else { GroupOptions::default() };
-    let limits_read = LIMITS_ENTRIES_READ.is_in(db.release);
-    let stream = write(db, key)?;
-    if limits_read {
-        let added = stream.as_ref().map_or(0, |stream| stream.added);
-        options.read = options.read.map(|read| read.min(added));
+
+    let mut options = GroupOptions::parse(db, &subcommand)?;
+    let stream = look_up_stream(db, &subcommand, &options)?;
+    let entries_added = stream.map_or(0, |stream| stream.added);
+    if LIMITS_ENTRIES_READ.is_in(db.release) {
+        options.read = options.read.map(|read| read.min(entries_added));
     }
-    if stream.is_none() && !options.makes_stream {
+
+    match subcommand.as_str() {
+        "create" if arg_count <= CREATE_MAX_ARGS => create(db, &options),
+        "setid" if arg_count <= SETID_MAX_ARGS => set_id(db, &options),
+        "destroy" => destroy(db),
+        "createconsumer" => create_consumer(db),
+        "delconsumer" => delete_consumer(db),
+        _ => Err(db.server.subcommand_syntax_error()),
+    }
+}
+
+/// Returns true if the subcommand exists and passes the arity check.
+fn is_valid_subcommand(db: &Db<'_>, subcommand: &str) -> bool {
+    let arg_count = db.args.len();
+    match subcommand {
+        "create" | "setid" if HAS_ENTRIESREAD.is_in(db.release) => arg_count >= 5,
+        "create" => arg_count == 5 || arg_count == 6,
+        "setid" | "createconsumer" | "delconsumer" => arg_count == 5,
+        "destroy" => arg_count == 4,
+        _ => false,
+    }
+}
+
+/// Checks that the stream exists, and also the group if the subcommand needs it. Returns `None` for
+/// a stream that MKSTREAM is going to create.
+fn look_up_stream<'d>(
+    db: &'d mut Db<'_>,
+    subcommand: &str,
+    options: &GroupOptions,
+) -> Result<Option<&'d Stream>, CommandError> {
+    let key = db.key(2);
+    let group = db.arg(3);
+    let Some(stream) = write(db, key)? else {
+        if options.makes_stream {
+            return Ok(None);
+        }
         return Err(CommandError::fixed(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want \
              to use the MKSTREAM option to create an empty stream automatically.",
         ));
-    }
-    let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
-    match name.as_str() {
-        "setid" | "createconsumer" | "delconsumer" if !has_group => {
-            return Err(no_group(group, key.bytes));
-        }
-        _ if !is_valid => return Err(db.server.unknown_subcommand()),
-        "create" if words > 8 => return Err(db.server.subcommand_syntax_error()),
-        "create" => return create(db, &options),
-        "destroy" => return destroy(db),
-        "setid" if words > 7 => return Err(db.server.subcommand_syntax_error()),
-        "setid" => {}
-        "createconsumer" => return create_consumer(db),
-        _ => return delete_consumer(db),
-    }
-    let last_id = match db.arg(4) {
-        b"-" => StreamId::default(),
-        b"+" => StreamId::MAX,
-        _ => start(db, key)?,
     };
-    if let Some(group) = group_mut(db, key, group)? {
-        (group.last_id, group.read) = (last_id, options.read);
+
+    let needs_group = matches!(subcommand, "setid" | "createconsumer" | "delconsumer");
+    if needs_group && !stream.groups.contains_key(group) {
+        return Err(no_group(group, key.bytes));
     }
-    record(db, &key, "xgroup-setid");
-    Ok(Reply::ok())
+    Ok(Some(stream))
 }
 
 #[derive(Debug, Default)]
@@ -124,24 +140,27 @@ struct GroupOptions {
 }
 
 impl GroupOptions {
-    fn parse(db: &Db<'_>, name: &str) -> Result<GroupOptions, CommandError> {
-        let (mut options, mut at) = (GroupOptions::default(), 5);
-        while at < db.args.len() {
-            if name == "create" && db.is(at, "mkstream") {
+    /// Parses the options that follow `XGROUP subcommand key group id`.
+    fn parse(db: &Db<'_>, subcommand: &str) -> Result<GroupOptions, CommandError> {
+        let mut options = GroupOptions::default();
+        let mut index = 5;
+        while index < db.args.len() {
+            if subcommand == "create" && db.is(index, "mkstream") {
                 options.makes_stream = true;
-            } else if db.is(at, "entriesread") && at + 1 < db.args.len() {
-                at += 1;
-                let read = db.integer(at)?;
+                index += 1;
+            } else if db.is(index, "entriesread") && index + 1 < db.args.len() {
+                let read = db.integer(index + 1)?;
                 if read < -1 {
                     return Err(CommandError::fixed(
                         "ERR value for ENTRIESREAD must be positive or -1",
                     ));
                 }
+                // -1 means that the number is unknown.
                 options.read = u64::try_from(read).ok();
+                index += 2;
             } else {
                 return Err(db.server.subcommand_syntax_error());
             }
-            at += 1;
         }
         Ok(options)
     }
@@ -156,7 +175,8 @@ fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
 }
 
 fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
-    let (key, name) = (db.key(2), db.arg(3));
+    let key = db.key(2);
+    let name = db.arg(3);
     let last_id = start(db, key)?;
     if !db.exists(key) {
         db.touch(&key);
@@ -165,35 +185,60 @@ fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
     if stream.groups.contains_key(name) {
         return Err(CommandError::fixed("BUSYGROUP Consumer Group name already exists"));
     }
+
     let group = StreamGroup { last_id, read: options.read, ..StreamGroup::default() };
     stream.groups.insert(name.to_vec(), group);
     record(db, &key, "xgroup-create");
     Ok(Reply::ok())
 }
 
+fn set_id(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
+    let key = db.key(2);
+    let last_id = match db.arg(4) {
+        b"-" => StreamId::default(),
+        b"+" => StreamId::MAX,
+        _ => start(db, key)?,
+    };
+
+    if let Some(group) = group_mut(db, key, db.arg(3))? {
+        group.last_id = last_id;
+        group.read = options.read;
+    }
+    record(db, &key, "xgroup-setid");
+    Ok(Reply::ok())
+}
+
 fn destroy(db: &mut Db<'_>) -> CommandResult {
-    let (key, group) = (db.key(2), db.arg(3));
-    let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
-    if destroyed {
+    let key = db.key(2);
+    let group = db.arg(3);
+    let Some(stream) = write(db, key)? else { return Ok(Reply::Int(0)) };
+
+    let existed = stream.groups.remove(group).is_some();
+    if existed {
         record(db, &key, "xgroup-destroy");
         db.server.signal_ready(&key);
     }
-    Ok(Reply::Int(i64::from(destroyed)))
+    Ok(Reply::Int(i64::from(existed)))
 }
 
 fn create_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name, now) = (db.key(2), db.arg(3), db.arg(4), db.now);
-    let is_new = group_mut(db, key, group)?.is_some_and(|group| {
-        !group.consumers.contains_key(name) && group.touch_consumer(name, now)
-    });
-    if is_new {
-        record(db, &key, "xgroup-createconsumer");
+    let key = db.key(2);
+    let consumer = db.arg(4);
+    let now = db.now;
+    let Some(group) = group_mut(db, key, db.arg(3))? else { return Ok(Reply::Int(0)) };
+    if group.consumers.contains_key(consumer) {
+        return Ok(Reply::Int(0));
     }
-    Ok(Reply::Int(i64::from(is_new)))
+
+    group.touch_consumer(consumer, now);
+    record(db, &key, "xgroup-createconsumer");
+    Ok(Reply::Int(1))
 }
 
 fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name) = (db.key(2), db.arg(3), db.arg(4));
+    let key = db.key(2);
+    let group = db.arg(3);
+    let name = db.arg(4);
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
     if pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release) {
         record(db, &key, "xgroup-delconsumer");
@@ -203,10 +248,16 @@ fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XACK key group id [id …]`.
 pub fn xack(db: &mut Db<'_>) -> CommandResult {
-    let (key, name, words) = (db.key(1), db.arg(2), &db.args[3..]);
+    let key = db.key(1);
+    let name = db.arg(2);
+    let words = &db.args[3..];
     super::read(db, key)?;
     let Some(group) = group_mut(db, key, name)? else { return Ok(Reply::Int(0)) };
-    let done = ids(words)?.into_iter().filter(|id| group.acknowledge(*id)).count();
-    db.server.count_changes(done);
-    Ok(Reply::Int(done as i64))
+
+    let mut acknowledged = 0;
+    for id in ids(words)? {
+        acknowledged += usize::from(group.acknowledge(id));
+    }
+    db.server.count_changes(acknowledged);
+    Ok(Reply::Int(acknowledged as i64))
 }

@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::commands::error::CommandResult;
+use crate::commands::error::{CommandResult, integer, is_keyword};
 use crate::commands::stream::{id, write};
 use crate::commands::{CommandError, Db};
 use crate::resp3::Reply;
@@ -16,65 +16,109 @@ pub(super) struct IdempotentId<'a> {
 }
 
 impl<'a> IdempotentId<'a> {
-    /// Parses the option at `at`, if there is one. Returns the number of values that it has.
-    pub(super) fn parse(
-        db: &Db<'a>,
-        at: usize,
-        found: &mut Option<IdempotentId<'a>>,
-    ) -> Result<Option<usize>, CommandError> {
-        let (option, producer, name) = match &db.args[at + 1..] {
-            [producer, name, ..] if db.is(at, "idmp") => ("IDMP", producer, Some(name.as_slice())),
-            [producer, ..] if db.is(at, "idmpauto") => ("IDMPAUTO", producer, None),
-            _ => return Ok(None),
-        };
-        let problem = match found.replace(IdempotentId { producer, name }) {
-            Some(_) => "IDMP/IDMPAUTO specified multiple times".to_owned(),
-            None if producer.is_empty() => format!("{option} requires a non-empty producer ID"),
-            None if name == Some(b"") => "IDMP requires a non-empty idempotent ID".to_owned(),
-            None => return Ok(Some(1 + usize::from(name.is_some()))),
-        };
-        Err(CommandError::err(format_args!("syntax error, {problem}")))
+    /// Parses the option at `index`, if there is one.
+    pub(super) fn parse(db: &Db<'a>, index: usize) -> Option<IdempotentId<'a>> {
+        match &db.args[index + 1..] {
+            [producer, name, ..] if db.is(index, "idmp") => {
+                Some(IdempotentId { producer, name: Some(name) })
+            }
+            [producer, ..] if db.is(index, "idmpauto") => {
+                Some(IdempotentId { producer, name: None })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the number of arguments that follow the option's keyword.
+    pub(super) fn value_count(self) -> usize {
+        if self.name.is_some() { 2 } else { 1 }
+    }
+
+    /// Rejects empty IDs.
+    pub(super) fn check(self) -> Result<(), CommandError> {
+        if self.producer.is_empty() {
+            let option = if self.name.is_some() { "IDMP" } else { "IDMPAUTO" };
+            return Err(CommandError::err(format_args!(
+                "syntax error, {option} requires a non-empty producer ID"
+            )));
+        }
+        if self.name == Some(b"") {
+            return Err(CommandError::fixed(
+                "ERR syntax error, IDMP requires a non-empty idempotent ID",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the ID for an entry. As in Redis, a derived ID ignores the order of the fields.
     pub(super) fn name(self, words: &[Vec<u8>]) -> Vec<u8> {
-        let hash = |pair: &[Vec<u8>]| {
-            xxh3_128(&[&(pair[0].len() as u64).to_le_bytes(), &pair.concat()[..]].concat())
-        };
-        let derive = || words.chunks(2).map(hash).fold(0, u128::wrapping_add).to_le_bytes().into();
-        self.name.map_or_else(derive, <[u8]>::to_vec)
+        if let Some(name) = self.name {
+            return name.to_vec();
+        }
+
+        let mut sum = 0_u128;
+        for pair in words.chunks(2) {
+            let field_len = (pair[0].len() as u64).to_le_bytes();
+            let hash = xxh3_128(&[&field_len, &pair.concat()[..]].concat());
+            sum = sum.wrapping_add(hash);
+        }
+        sum.to_le_bytes().into()
     }
 }
 
-/// Implements `XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]`.
-pub fn xcfgset(db: &mut Db<'_>) -> CommandResult {
-    const OPTIONS: [(&str, i64, &str); 2] =
-        [("IDMP-DURATION", 86_400, "seconds"), ("IDMP-MAXSIZE", 10_000, "entries")];
-    let key = db.key(1);
-    write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    let mut values = [None; 2];
-    for at in (2..db.args.len()).step_by(2) {
-        let option = OPTIONS.iter().position(|(name, ..)| db.is(at, name));
-        let option = option.filter(|_| at + 1 < db.args.len()).ok_or(CommandError::SYNTAX)?;
-        let (name, max, unit) = OPTIONS[option];
-        if values[option].is_some() {
+/// An option of XCFGSET.
+struct IdmpSetting {
+    name: &'static str,
+    max: i64,
+    unit: &'static str,
+    value: Option<u64>,
+}
+
+impl IdmpSetting {
+    fn set(&mut self, word: &[u8]) -> Result<(), CommandError> {
+        let IdmpSetting { name, max, unit, .. } = *self;
+        if self.value.is_some() {
             return Err(CommandError::err(format_args!("{name} specified multiple times")));
         }
-        let value = db.integer(at + 1)?;
+
+        let value = integer(word)?;
         if !(1..=max).contains(&value) {
             return Err(CommandError::err(format_args!(
                 "{name} must be between 1 and {max} {unit}"
             )));
         }
-        values[option] = Some(value.unsigned_abs());
+        self.value = Some(value.unsigned_abs());
+        Ok(())
     }
-    if values == [None; 2] {
+}
+
+/// Implements `XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]`.
+pub fn xcfgset(db: &mut Db<'_>) -> CommandResult {
+    let options = &db.args[2..];
+    let stream = write(db, db.key(1))?.ok_or(CommandError::NO_SUCH_KEY)?;
+    if options.is_empty() {
         return Err(CommandError::fixed("ERR At least one parameter must be specified"));
     }
-    let log = &mut write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?.idempotency;
-    let new = (values[0].unwrap_or(log.duration), values[1].unwrap_or(log.max_size));
-    if new != (log.duration, log.max_size) {
-        (log.duration, log.max_size) = new;
+
+    let mut duration =
+        IdmpSetting { name: "IDMP-DURATION", max: 86_400, unit: "seconds", value: None };
+    let mut max_size =
+        IdmpSetting { name: "IDMP-MAXSIZE", max: 10_000, unit: "entries", value: None };
+    for option in options.chunks(2) {
+        match option {
+            [name, value] if is_keyword(name, duration.name) => duration.set(value)?,
+            [name, value] if is_keyword(name, max_size.name) => max_size.set(value)?,
+            _ => return Err(CommandError::SYNTAX),
+        }
+    }
+
+    // Changing either setting discards the IDs recorded so far.
+    let log = &mut stream.idempotency;
+    let duration = duration.value.unwrap_or(log.duration);
+    let max_size = max_size.value.unwrap_or(log.max_size);
+    if duration != log.duration || max_size != log.max_size {
+        log.duration = duration;
+        log.max_size = max_size;
         log.producers.clear();
         db.server.count_changes(1);
     }
@@ -83,7 +127,10 @@ pub fn xcfgset(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XIDMPRECORD key producer idempotent-id entry-id`, which AOF rewrites use.
 pub fn xidmprecord(db: &mut Db<'_>) -> CommandResult {
-    let (key, producer, name, now) = (db.key(1), db.arg(2), db.arg(3), db.now);
+    let key = db.key(1);
+    let producer = db.arg(2);
+    let name = db.arg(3);
+    let now = db.now;
     let id = id(db.arg(4), 0)?;
     if producer.is_empty() {
         return Err(CommandError::fixed("ERR producer ID must be non-empty"));
@@ -91,8 +138,12 @@ pub fn xidmprecord(db: &mut Db<'_>) -> CommandResult {
     if name.is_empty() {
         return Err(CommandError::fixed("ERR idempotent ID must be non-empty"));
     }
+
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    stream.get(id).ok_or(CommandError::fixed("ERR No such message in stream"))?;
+    if stream.get(id).is_none() {
+        return Err(CommandError::fixed("ERR No such message in stream"));
+    }
+
     match stream.idempotency.find(producer, name, now) {
         Some(known) if known == id => {}
         Some(_) => {

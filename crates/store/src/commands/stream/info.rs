@@ -27,57 +27,83 @@ fn count(number: usize) -> Reply {
 
 /// Implements XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS.
 pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
-    let words = db.args.len();
-    if words == 2 && db.is(1, "help") {
-        return Ok(db.server.help());
-    }
-    let (release, now) = (db.release, db.now);
-    if !(words == 3 && (db.is(1, "groups") || db.is(1, "stream")))
-        && !(words == 4 && db.is(1, "consumers"))
-        && !(words > 3 && db.is(1, "stream"))
-    {
-        if words > 2 && !CHECKS_SUBCOMMAND_FIRST.is_in(release) {
-            read(db, db.key(2))?.ok_or(CommandError::NO_SUCH_KEY)?;
+    match db.args.len() {
+        2 if db.is(1, "help") => Ok(db.server.help()),
+        3 if db.is(1, "groups") => xinfo_groups(db),
+        4 if db.is(1, "consumers") => xinfo_consumers(db),
+        3.. if db.is(1, "stream") => xinfo_stream(db),
+        arg_count => {
+            if arg_count > 2 && !CHECKS_SUBCOMMAND_FIRST.is_in(db.release) {
+                existing_stream(db)?;
+            }
+            Err(db.server.unknown_subcommand())
         }
-        return Err(db.server.unknown_subcommand());
     }
-    let (key, name) = (db.key(2), db.args.get(3));
-    let (lists_groups, lists_consumers) = (db.is(1, "groups"), db.is(1, "consumers"));
+}
+
+fn existing_stream<'d>(db: &'d mut Db<'_>) -> Result<&'d Stream, CommandError> {
+    read(db, db.key(2))?.ok_or(CommandError::NO_SUCH_KEY)
+}
+
+/// Implements `XINFO GROUPS key`.
+fn xinfo_groups(db: &mut Db<'_>) -> CommandResult {
+    let release = db.release;
+    let stream = existing_stream(db)?;
+    let groups =
+        stream.groups.iter().map(|(name, group)| group_summary(stream, name, group, release));
+    Ok(Reply::Array(groups.map(Reply::map).collect()))
+}
+
+/// Implements `XINFO CONSUMERS key group`.
+fn xinfo_consumers(db: &mut Db<'_>) -> CommandResult {
+    let Db { now, release, .. } = *db;
+    let key = db.arg(2);
+    let group_name = db.arg(3);
+    let stream = existing_stream(db)?;
+    let group = stream.groups.get(group_name).ok_or_else(|| no_group(group_name, key))?;
+
+    let consumers = group
+        .consumers
+        .iter()
+        .map(|(name, consumer)| consumer_summary(name, consumer, now, release));
+    Ok(Reply::Array(consumers.collect()))
+}
+
+/// Implements `XINFO STREAM key [FULL [COUNT count]]`.
+fn xinfo_stream(db: &mut Db<'_>) -> CommandResult {
+    let Db { now, release, .. } = *db;
+    if db.args.len() == 3 {
+        return Ok(stream_summary(existing_stream(db)?, now, release));
+    }
+
     // Errors about the key take precedence over those about the options.
-    let most = match words {
-        3 => Ok(None),
-        4 if db.is(3, "full") => Ok(Some(10)),
-        6 if db.is(3, "full") && db.is(4, "count") => {
-            db.integer(5).map(|count| Some(usize::try_from(count).unwrap_or(10)))
-        }
+    let limit = parse_full_limit(db);
+    let stream = existing_stream(db)?;
+    Ok(stream_in_full(stream, limit?, now, release))
+}
+
+/// Parses `FULL [COUNT count]`, and returns the maximum length of each list in the reply.
+fn parse_full_limit(db: &Db<'_>) -> Result<usize, CommandError> {
+    const DEFAULT_LIMIT: usize = 10;
+    match db.args.len() {
+        4 if db.is(3, "full") => Ok(DEFAULT_LIMIT),
+        6 if db.is(3, "full") && db.is(4, "count") => match db.integer(5)? {
+            0 => Ok(usize::MAX),
+            count => Ok(usize::try_from(count).unwrap_or(DEFAULT_LIMIT)),
+        },
         _ => Err(db.server.subcommand_syntax_error()),
-    };
-    let stream = read(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    if lists_groups {
-        let groups = stream.groups.iter();
-        return Ok(Reply::Array(
-            groups.map(|it| Reply::map(of_group(stream, it, release))).collect(),
-        ));
     }
-    if let Some(name) = name.filter(|_| lists_consumers) {
-        let group = stream.groups.get(name).ok_or_else(|| no_group(name, key.bytes))?;
-        let consumers = group.consumers.iter();
-        return Ok(Reply::Array(consumers.map(|it| of_consumer(it, now, release)).collect()));
-    }
-    Ok(match most? {
-        None => of_stream(stream, now, release),
-        Some(most) => in_full(stream, if most == 0 { usize::MAX } else { most }, now, release),
-    })
 }
 
 /// Returns the fields common to XINFO STREAM and XINFO STREAM FULL.
-fn head(stream: &Stream, now: Millis, release: Release) -> InfoFields {
+fn common_fields(stream: &Stream, now: Millis, release: Release) -> InfoFields {
     let mut fields = vec![
         ("length", count(stream.len())),
         ("radix-tree-keys", count(stream.nodes().len())),
         ("radix-tree-nodes", count(tree_nodes(stream, release))),
         ("last-generated-id", id_reply(stream.last_id)),
     ];
+
     if REPORTS_LAG.is_in(release) {
         let first = stream.iter().next().map_or(StreamId::default(), |item| item.id);
         fields.extend([
@@ -86,6 +112,7 @@ fn head(stream: &Stream, now: Millis, release: Release) -> InfoFields {
             ("recorded-first-entry-id", id_reply(first)),
         ]);
     }
+
     if REPORTS_IDEMPOTENCY.is_in(release) {
         let log = &stream.idempotency;
         let (producers, ids) = log.tracked(now);
@@ -101,13 +128,12 @@ fn head(stream: &Stream, now: Millis, release: Release) -> InfoFields {
     fields
 }
 
-fn of_stream(stream: &Stream, now: Millis, release: Release) -> Reply {
-    let mut fields = head(stream, now, release);
-    let item = |item| Option::map_or(item, Reply::Nil, entry_reply);
+fn stream_summary(stream: &Stream, now: Millis, release: Release) -> Reply {
+    let mut fields = common_fields(stream, now, release);
     fields.extend([
         ("groups", count(stream.groups.len())),
-        ("first-entry", item(stream.iter().next())),
-        ("last-entry", item(stream.iter().next_back())),
+        ("first-entry", stream.iter().next().map_or(Reply::Nil, entry_reply)),
+        ("last-entry", stream.iter().next_back().map_or(Reply::Nil, entry_reply)),
     ]);
     Reply::map(fields)
 }
@@ -115,21 +141,31 @@ fn of_stream(stream: &Stream, now: Millis, release: Release) -> Reply {
 /// Computes `radix-tree-nodes`. The tree has a node wherever the IDs diverge, plus a compressed
 /// node for each run of bytes in between.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
-    fn below(ids: &[[u8; 16]], from: usize) -> usize {
-        let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };
-        let parts = (from..16).find(|at| first[*at] != last[*at]);
-        let Some(parts) = parts else { return 1 + usize::from(from < 16) };
-        let branches = ids.chunk_by(|one, next| one[parts] == next[parts]);
-        let branches: usize = branches.map(|ids| below(ids, parts + 1)).sum();
-        usize::from(parts > from) + 1 + branches
-    }
-    let ids: Vec<[u8; 16]> = stream.nodes().map(|(node, _)| node.master.id.bytes()).collect();
-    below(&ids, 0) - if OMITS_LEAVES.is_in(release) { ids.len() } else { 0 }
+    let ids: Vec<_> = stream.nodes().map(|(node, _)| node.master.id.bytes()).collect();
+    let nodes = subtree_nodes(&ids, 0);
+    if OMITS_LEAVES.is_in(release) { nodes - ids.len() } else { nodes }
 }
 
-fn of_group(
+/// Counts the radix tree nodes for sorted IDs that share their first `depth` bytes.
+fn subtree_nodes(ids: &[[u8; 16]], depth: usize) -> usize {
+    let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };
+    let Some(fork) = (depth..first.len()).find(|&index| first[index] != last[index]) else {
+        // A single ID has a leaf, preceded by a compressed node for any remaining bytes.
+        return if depth < first.len() { 2 } else { 1 };
+    };
+
+    // The branching node is preceded by a compressed node for any bytes in common.
+    let mut nodes = if fork > depth { 2 } else { 1 };
+    for branch in ids.chunk_by(|a, b| a[fork] == b[fork]) {
+        nodes += subtree_nodes(branch, fork + 1);
+    }
+    nodes
+}
+
+fn group_summary(
     stream: &Stream,
-    (name, group): (&Vec<u8>, &StreamGroup),
+    name: &[u8],
+    group: &StreamGroup,
     release: Release,
 ) -> InfoFields {
     let mut fields = vec![
@@ -152,8 +188,9 @@ fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoField
     vec![("entries-read", read), ("lag", lag)]
 }
 
-fn of_consumer(
-    (name, consumer): (&Vec<u8>, &StreamConsumer),
+fn consumer_summary(
+    name: &[u8],
+    consumer: &StreamConsumer,
     now: Millis,
     release: Release,
 ) -> Reply {
@@ -169,53 +206,93 @@ fn of_consumer(
     Reply::map(fields)
 }
 
-fn in_full(stream: &Stream, most: usize, now: Millis, release: Release) -> Reply {
-    let mut fields = head(stream, now, release);
-    fields.push(("entries", Reply::Array(stream.iter().take(most).map(entry_reply).collect())));
-    let groups = stream.groups.iter().map(|(name, group)| {
-        let pending = group.pending.iter().take(most).map(|(id, item)| {
-            let (delivered, times) = (item.delivered.0, item.deliveries as i64);
-            let consumer = Reply::bulk(&item.consumer);
-            Reply::Array(vec![id_reply(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
-        });
-        let consumers = group.consumers.iter().map(|it| consumer_in_full(group, it, most, release));
-        let mut fields =
-            vec![("name", Reply::bulk(name)), ("last-delivered-id", id_reply(group.last_id))];
-        fields.extend(progress(stream, group, release));
-        fields.push(("pel-count", count(group.pending.len())));
-        if REPORTS_NACKED.is_in(release) {
-            let released = group.pending.values().filter(|item| item.is_released);
-            fields.push(("nacked-count", count(released.count())));
-        }
-        fields.extend([
-            ("pending", Reply::Array(pending.collect())),
-            ("consumers", Reply::Array(consumers.collect())),
-        ]);
-        Reply::map(fields)
-    });
+fn stream_in_full(stream: &Stream, limit: usize, now: Millis, release: Release) -> Reply {
+    let entries = stream.iter().take(limit).map(entry_reply);
+    let groups = stream
+        .groups
+        .iter()
+        .map(|(name, group)| group_in_full(stream, name, group, limit, release));
+
+    let mut fields = common_fields(stream, now, release);
+    fields.push(("entries", Reply::Array(entries.collect())));
     fields.push(("groups", Reply::Array(groups.collect())));
     Reply::map(fields)
 }
 
-fn consumer_in_full(
+/// Describes a group for XINFO STREAM FULL, with up to `limit` entries of each pending list.
+fn group_in_full(
+    stream: &Stream,
+    name: &[u8],
     group: &StreamGroup,
-    (name, consumer): (&Vec<u8>, &StreamConsumer),
-    most: usize,
+    limit: usize,
     release: Release,
 ) -> Reply {
-    let pending = consumer.pending.iter().take(most).filter_map(|id| {
-        let item = group.pending.get(id)?;
-        let (delivered, times) = (item.delivered.0, item.deliveries as i64);
-        Some(Reply::Array(vec![id_reply(*id), Reply::Int(delivered), Reply::Int(times)]))
+    let mut fields =
+        vec![("name", Reply::bulk(name)), ("last-delivered-id", id_reply(group.last_id))];
+    fields.extend(progress(stream, group, release));
+    fields.push(("pel-count", count(group.pending.len())));
+    if REPORTS_NACKED.is_in(release) {
+        let released = group.pending.values().filter(|item| item.is_released);
+        fields.push(("nacked-count", count(released.count())));
+    }
+
+    let pending = group.pending.iter().take(limit).map(|(id, item)| {
+        Reply::Array(vec![
+            id_reply(*id),
+            Reply::bulk(&item.consumer),
+            Reply::Int(item.delivered.0),
+            Reply::Int(item.deliveries as i64),
+        ])
     });
+    fields.push(("pending", Reply::Array(pending.collect())));
+
+    let consumers = group
+        .consumers
+        .iter()
+        .map(|(name, consumer)| consumer_in_full(group, name, consumer, limit, release));
+    fields.push(("consumers", Reply::Array(consumers.collect())));
+    Reply::map(fields)
+}
+
+/// Describes a consumer for XINFO STREAM FULL, with up to `limit` of its pending entries.
+fn consumer_in_full(
+    group: &StreamGroup,
+    name: &[u8],
+    consumer: &StreamConsumer,
+    limit: usize,
+    release: Release,
+) -> Reply {
     let mut fields = vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen.0))];
     if REPORTS_ACTIVE_TIME.is_in(release) {
         let active = consumer.active.map_or(-1, |active| active.0);
         fields.push(("active-time", Reply::Int(active)));
     }
-    fields.extend([
-        ("pel-count", count(consumer.pending.len())),
-        ("pending", Reply::Array(pending.collect())),
-    ]);
+    fields.push(("pel-count", count(consumer.pending.len())));
+
+    let mut pending = Vec::new();
+    for id in consumer.pending.iter().take(limit) {
+        let Some(item) = group.pending.get(id) else { continue };
+        pending.push(Reply::Array(vec![
+            id_reply(*id),
+            Reply::Int(item.delivered.0),
+            Reply::Int(item.deliveries as i64),
+        ]));
+    }
+    fields.push(("pending", Reply::Array(pending)));
     Reply::map(fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_radix_tree_compresses_runs_of_bytes() {
+        assert_eq!(subtree_nodes(&[], 0), 1);
+        assert_eq!(subtree_nodes(&[[0; 16]], 0), 2);
+        // A shared prefix, a branch and two leaves.
+        assert_eq!(subtree_nodes(&[1, 2].map(u128::to_be_bytes), 0), 4);
+        // Each leaf also needs a node for the byte after the branch.
+        assert_eq!(subtree_nodes(&[0x100, 0x200].map(u128::to_be_bytes), 0), 6);
+    }
 }

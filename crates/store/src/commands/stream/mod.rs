@@ -24,7 +24,7 @@ pub use pending::xpending;
 pub use read::{RETRIES_WHOLE_COMMAND, is_claim_due, serve, xread};
 pub use read_options::read_keys;
 
-use crate::commands::error::CommandResult;
+use crate::commands::error::{CommandResult, integer, is_keyword};
 use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::stream::{ReferencePolicy, Stream, StreamEntry, StreamId};
@@ -49,21 +49,24 @@ fn ids(words: &[Vec<u8>]) -> Result<Vec<StreamId>, CommandError> {
 }
 
 /// Parses KEEPREF, DELREF or ACKED.
-fn reference_policy(db: &Db<'_>, at: usize) -> Option<ReferencePolicy> {
+fn reference_policy(db: &Db<'_>, index: usize) -> Option<ReferencePolicy> {
+    if !HAS_REFERENCE_POLICIES.is_in(db.release) {
+        return None;
+    }
+
     let policies = [
         ("keepref", ReferencePolicy::Keep),
         ("delref", ReferencePolicy::Delete),
         ("acked", ReferencePolicy::Acknowledged),
     ];
-    let found = policies.into_iter().find(|(name, _)| db.is(at, name));
-    found.map(|(_, policy)| policy).filter(|_| HAS_REFERENCE_POLICIES.is_in(db.release))
+    policies.into_iter().find(|(name, _)| db.is(index, name)).map(|(_, policy)| policy)
 }
 
 accessors!(Stream, Stream);
 
 /// Returns a stream for writing. A missing one is created with the configured defaults.
 fn open_or_create<'d>(db: &'d mut Db<'_>, key: Key<'_>) -> Result<&'d mut Stream, CommandError> {
-    let defaults = (!db.exists(key)).then(|| db.server.stream_settings());
+    let defaults = if db.exists(key) { None } else { Some(db.server.stream_settings()) };
     let stream = write_or_create(db, key)?;
     if let Some(defaults) = defaults {
         stream.idempotency.duration = defaults.idmp_duration;
@@ -86,76 +89,108 @@ pub fn xlen(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(read(db, key)?.map_or(0, Stream::len) as i64))
 }
 
-/// Parses a range bound. A leading `(` makes it exclusive.
-fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
+/// Parses the start of a range. A leading `(` makes it exclusive.
+fn start_bound(text: &[u8]) -> Result<StreamId, CommandError> {
+    let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, 0) };
+    id(excluded, 0)?.next().ok_or(CommandError::fixed("ERR invalid start ID for the interval"))
+}
+
+/// Parses the end of a range. A leading `(` makes it exclusive.
+fn end_bound(text: &[u8]) -> Result<StreamId, CommandError> {
+    let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, u64::MAX) };
+    id(excluded, u64::MAX)?
+        .previous()
+        .ok_or(CommandError::fixed("ERR invalid end ID for the interval"))
+}
+
+fn inclusive_bound(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
     match text {
-        b"-" => return Ok(StreamId::default()),
-        b"+" => return Ok(StreamId::MAX),
-        _ => {}
+        b"-" => Ok(StreamId::default()),
+        b"+" => Ok(StreamId::MAX),
+        _ => id(text, missing_seq),
     }
-    let missing = if end { u64::MAX } else { 0 };
-    let Some(open) = text.strip_prefix(b"(") else { return id(text, missing) };
-    let id = id(open, missing)?;
-    let (moved, what) = match end {
-        true => (id.previous(), "ERR invalid end ID for the interval"),
-        false => (id.next(), "ERR invalid start ID for the interval"),
-    };
-    moved.ok_or(CommandError::fixed(what))
 }
 
 /// Implements XRANGE and XREVRANGE. The latter takes `end` before `start`.
 pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
-    let reverse = direction == Direction::Reverse;
-    let (from, to) = if reverse { (3, 2) } else { (2, 3) };
-    let (from, to) = (bound(db.arg(from), false)?, bound(db.arg(to), true)?);
+    let (start, end) = match direction {
+        Direction::Forward => (db.arg(2), db.arg(3)),
+        Direction::Reverse => (db.arg(3), db.arg(2)),
+    };
+    let start = start_bound(start)?;
+    let end = end_bound(end)?;
+
     let mut count = usize::MAX;
-    for at in (4..db.args.len()).step_by(2) {
-        if !db.is(at, "count") || at + 1 == db.args.len() {
+    for option in db.args[4..].chunks(2) {
+        let [name, value] = option else { return Err(CommandError::SYNTAX) };
+        if !is_keyword(name, "count") {
             return Err(CommandError::SYNTAX);
         }
-        count = usize::try_from(db.integer(at + 1)?.max(0)).unwrap_or(usize::MAX);
+        count = usize::try_from(integer(value)?.max(0)).unwrap_or(usize::MAX);
     }
-    let key = db.key(1);
-    let Some(stream) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
+
+    let Some(stream) = read(db, db.key(1))? else { return Ok(Reply::Array(Vec::new())) };
     if count == 0 {
         return Ok(Reply::NilArray);
     }
-    let items = stream.range(from, to);
-    Ok(Reply::Array(match reverse {
-        true => items.rev().take(count).map(entry_reply).collect(),
-        false => items.take(count).map(entry_reply).collect(),
-    }))
+
+    let entries = stream.range(start, end);
+    let replies = match direction {
+        Direction::Forward => entries.take(count).map(entry_reply).collect(),
+        Direction::Reverse => entries.rev().take(count).map(entry_reply).collect(),
+    };
+    Ok(Reply::Array(replies))
+}
+
+struct XsetidArgs {
+    last_id: StreamId,
+    added: Option<u64>,
+    last_deleted: Option<StreamId>,
+}
+
+impl XsetidArgs {
+    fn parse(db: &Db<'_>) -> Result<XsetidArgs, CommandError> {
+        let last_id = id(db.arg(2), 0)?;
+        let mut added = None;
+        let mut last_deleted = None;
+
+        for option in db.args[3..].chunks(2) {
+            let [name, value] = option else { return Err(CommandError::SYNTAX) };
+            if is_keyword(name, "entriesadded") {
+                let count = u64::try_from(integer(value)?)
+                    .map_err(|_| CommandError::fixed("ERR entries_added must be positive"))?;
+                added = Some(count);
+            } else if is_keyword(name, "maxdeletedid") {
+                let deleted = id(value, 0)?;
+                if deleted > last_id {
+                    return Err(CommandError::fixed(
+                        "ERR The ID specified in XSETID is smaller than the provided \
+                         max_deleted_entry_id",
+                    ));
+                }
+                // 0-0 leaves the stream's value unchanged.
+                last_deleted = if deleted == StreamId::default() { None } else { Some(deleted) };
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+        }
+        Ok(XsetidArgs { last_id, added, last_deleted })
+    }
 }
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
 pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    if !XSETID_PARSES_FIRST.is_in(db.release) {
-        write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    let release = db.release;
+
+    // Redis 6.2 reports a missing key before any invalid argument.
+    if !XSETID_PARSES_FIRST.is_in(release) && write(db, key)?.is_none() {
+        return Err(CommandError::NO_SUCH_KEY);
     }
-    let last_id = id(db.arg(2), 0)?;
-    let (mut added, mut last_deleted) = (None, None);
-    let mut at = 3;
-    while at < db.args.len() {
-        if db.is(at, "entriesadded") && at + 1 < db.args.len() {
-            let negative = CommandError::fixed("ERR entries_added must be positive");
-            added = Some(u64::try_from(db.integer(at + 1)?).map_err(|_| negative)?);
-        } else if db.is(at, "maxdeletedid") && at + 1 < db.args.len() {
-            let deleted = id(db.arg(at + 1), 0)?;
-            if deleted > last_id {
-                return Err(CommandError::fixed(
-                    "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
-                ));
-            }
-            last_deleted = Some(deleted).filter(|id| *id != StreamId::default());
-        } else {
-            return Err(CommandError::SYNTAX);
-        }
-        at += 2;
-    }
-    let knows_deleted = XSETID_CHECKS_DELETED_ID.is_in(db.release);
+    let XsetidArgs { last_id, added, last_deleted } = XsetidArgs::parse(db)?;
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    if knows_deleted && last_id < stream.last_deleted {
+
+    if XSETID_CHECKS_DELETED_ID.is_in(release) && last_id < stream.last_deleted {
         return Err(CommandError::fixed(
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
         ));
@@ -170,6 +205,7 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
+
     stream.last_id = last_id;
     stream.added = added.unwrap_or(stream.added);
     stream.last_deleted = last_deleted.unwrap_or(stream.last_deleted);

@@ -2,11 +2,12 @@
 
 use crate::commands::error::{CommandResult, integer, is_keyword};
 use crate::commands::stream::group::no_key_or_group;
-use crate::commands::stream::{bound, id_reply, read};
+use crate::commands::stream::{end_bound, id_reply, read, start_bound};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
-use crate::keys::stream_group::StreamGroup;
+use crate::keys::stream_group::{PendingItem, StreamGroup};
 use crate::resp3::Reply;
+use crate::time::Millis;
 
 /// The filter of the extended form of XPENDING.
 struct PendingFilter<'a> {
@@ -19,19 +20,33 @@ struct PendingFilter<'a> {
 
 impl PendingFilter<'_> {
     /// Parses `[[IDLE min-idle-time] start end count [consumer]]`.
-    fn parse(words: &[Vec<u8>]) -> Result<Option<PendingFilter<'_>>, CommandError> {
-        let (least_idle, words) = match words {
-            [] => return Ok(None),
-            _ if !(3..=6).contains(&words.len()) => return Err(CommandError::SYNTAX),
-            [idle, least, rest @ ..] if is_keyword(idle, "idle") => (integer(least)?, rest),
-            _ => (0, words),
-        };
-        // Redis ignores any arguments after the consumer.
+    fn parse(mut words: &[Vec<u8>]) -> Result<Option<PendingFilter<'_>>, CommandError> {
+        if words.is_empty() {
+            return Ok(None);
+        }
+        if !(3..=6).contains(&words.len()) {
+            return Err(CommandError::SYNTAX);
+        }
+
+        let mut min_idle = 0;
+        if is_keyword(&words[0], "idle") {
+            min_idle = integer(&words[1])?;
+            words = &words[2..];
+        }
+
         let [start, end, count, rest @ ..] = words else { return Err(CommandError::SYNTAX) };
-        let consumer = rest.first().map(Vec::as_slice);
         let count = usize::try_from(integer(count)?).unwrap_or(0);
-        let (from, to) = (bound(start, false)?, bound(end, true)?);
-        Ok(Some(PendingFilter { min_idle: least_idle, from, to, count, consumer }))
+        let from = start_bound(start)?;
+        let to = end_bound(end)?;
+        // Redis ignores any arguments after the consumer.
+        let consumer = rest.first().map(Vec::as_slice);
+        Ok(Some(PendingFilter { min_idle, from, to, count, consumer }))
+    }
+
+    /// Applies the idle time and consumer filters. A released entry belongs to no consumer.
+    fn matches(&self, item: &PendingItem, now: Millis) -> bool {
+        item.is_idle_for(self.min_idle, now)
+            && self.consumer.is_none_or(|consumer| item.consumer == consumer && !item.is_released)
     }
 }
 
@@ -56,25 +71,34 @@ fn summary(group: &StreamGroup) -> Reply {
 
 /// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub fn xpending(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let group_name = db.arg(2);
+    let now = db.now;
     let filter = PendingFilter::parse(&db.args[3..])?;
-    let (key, name, now) = (db.key(1), db.arg(2), db.now);
-    let group = read(db, key)?.and_then(|stream| stream.groups.get(name));
-    let group = group.ok_or_else(|| no_key_or_group(name, key.bytes))?;
+    let Some(group) = read(db, key)?.and_then(|stream| stream.groups.get(group_name)) else {
+        return Err(no_key_or_group(group_name, key.bytes));
+    };
+
     let Some(filter) = filter else { return Ok(summary(group)) };
     if filter.from > filter.to {
         return Ok(Reply::Array(Vec::new()));
     }
-    let items = group.pending.range(filter.from..=filter.to).filter(|(_, item)| {
-        item.is_idle_for(filter.min_idle, now)
-            && filter.consumer.is_none_or(|consumer| item.consumer == consumer && !item.is_released)
-    });
-    let shown = items.take(filter.count).map(|(id, item)| {
-        Reply::Array(vec![
-            id_reply(*id),
-            Reply::bulk(&item.consumer),
-            Reply::Int(if item.is_released { -1 } else { (now - item.delivered).0.max(0) }),
-            Reply::Int(item.deliveries as i64),
-        ])
-    });
-    Ok(Reply::Array(shown.collect()))
+
+    let entries = group
+        .pending
+        .range(filter.from..=filter.to)
+        .filter(|(_, item)| filter.matches(item, now))
+        .take(filter.count)
+        .map(|(id, item)| pending_reply(*id, item, now));
+    Ok(Reply::Array(entries.collect()))
+}
+
+fn pending_reply(id: StreamId, item: &PendingItem, now: Millis) -> Reply {
+    let idle = if item.is_released { -1 } else { (now - item.delivered).0.max(0) };
+    Reply::Array(vec![
+        id_reply(id),
+        Reply::bulk(&item.consumer),
+        Reply::Int(idle),
+        Reply::Int(item.deliveries as i64),
+    ])
 }

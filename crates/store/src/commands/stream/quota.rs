@@ -16,8 +16,14 @@ pub(super) struct ReadQuota<'a> {
 
 impl<'a> ReadQuota<'a> {
     pub(super) fn new(request: &'a StreamReadRequest, is_resp3: bool) -> ReadQuota<'a> {
-        let (streams, entries) = (Vec::new(), Vec::new());
-        ReadQuota { request, is_resp3, streams, entries, total: 0, bytes: 0 }
+        ReadQuota {
+            request,
+            is_resp3,
+            streams: Vec::new(),
+            entries: Vec::new(),
+            total: 0,
+            bytes: 0,
+        }
     }
 
     /// Returns true if the current stream may add an entry. The first entry ignores MAXSIZE.
@@ -50,7 +56,7 @@ impl<'a> ReadQuota<'a> {
 
     /// Returns the reply, or `None` if no stream had anything to report.
     pub(super) fn finish(self) -> Option<Reply> {
-        (!self.streams.is_empty()).then_some(Reply::PairedMap(self.streams))
+        if self.streams.is_empty() { None } else { Some(Reply::PairedMap(self.streams)) }
     }
 
     fn wire_bytes(&self, reply: &Reply) -> usize {

@@ -25,16 +25,18 @@ const BLOCKED_COUNT: usize = 1_000;
 pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     let (mut request, blocks) = parse(db)?;
     reserve_deliveries(db, &request)?;
-    Ok(match execute(db, &request, 0..request.keys.len()) {
-        Some(reply) => BlockingOutcome::Done(reply),
-        None if blocks => {
-            if request.count == usize::MAX && !RETRIES_WHOLE_COMMAND.is_in(db.release) {
-                request.count = BLOCKED_COUNT;
-            }
-            db.block(KeyWait::Stream(request), Reply::NilArray)
-        }
-        None => BlockingOutcome::Done(Reply::NilArray),
-    })
+
+    if let Some(reply) = execute(db, &request, 0..request.keys.len()) {
+        return Ok(BlockingOutcome::Done(reply));
+    }
+    if !blocks {
+        return Ok(BlockingOutcome::Done(Reply::NilArray));
+    }
+
+    if request.count == usize::MAX && !RETRIES_WHOLE_COMMAND.is_in(db.release) {
+        request.count = BLOCKED_COUNT;
+    }
+    Ok(db.block(KeyWait::Stream(request), Reply::NilArray))
 }
 
 /// Reads the streams at the given positions. Returns `None` if there is nothing to report.
@@ -43,77 +45,104 @@ fn execute(
     request: &StreamReadRequest,
     positions: std::ops::Range<usize>,
 ) -> Option<Reply> {
-    let (now, release) = (db.now, db.release);
+    let Db { now, release, .. } = *db;
     let mut quota = ReadQuota::new(request, db.server.speaks_resp3());
     let mut propagated = Vec::new();
-    for at in positions {
+
+    for index in positions {
         if !quota.has_room() {
             break;
         }
-        let key = request.keys[at].as_slice();
+        let key = request.keys[index].as_slice();
         let Some(Value::Stream(stream)) = db.read(key) else { continue };
-        if let Some(group_read) = of_group(request, at, now, release) {
-            if let Some(Value::Stream(stream)) = db.write(key)
-                && group_read.execute(stream, &mut quota, &mut propagated)
-            {
+
+        if let Some(read) = group_read(request, index, now, release) {
+            // XREADGROUP modifies the consumer group, so it needs write access.
+            let Some(Value::Stream(stream)) = db.write(key) else { continue };
+            let created_consumer = read.execute(stream, &mut quota, &mut propagated);
+            if created_consumer {
                 report_new_consumer(db, key);
             }
-            continue;
-        }
-        let mut entries = stream.entries_after(start(request, at, stream, release)).peekable();
-        if entries.peek().is_some() {
-            quota.open(key);
-            while let Some(entry) = entries.next().filter(|_| quota.has_room()) {
-                quota.push(entry_reply(entry));
-            }
-            quota.close();
+        } else {
+            let after = start(request, index, stream, release);
+            read_entries(stream, key, after, &mut quota);
         }
     }
+
     db.server.count_changes(propagated.len());
     propagate_all(db, propagated);
     quota.finish()
 }
 
-/// Returns the ID after which XREAD starts in the stream at index `at`.
-fn start(request: &StreamReadRequest, at: usize, stream: &Stream, release: Release) -> StreamId {
-    if request.latest.contains(&at) { before_latest(stream, release) } else { request.after[at] }
+/// Adds the entries that follow `after` to the reply. A stream without any is left out.
+fn read_entries(stream: &Stream, key: &[u8], after: StreamId, quota: &mut ReadQuota<'_>) {
+    let mut entries = stream.entries_after(after).peekable();
+    if entries.peek().is_none() {
+        return;
+    }
+
+    quota.open(key);
+    for entry in entries {
+        if !quota.has_room() {
+            break;
+        }
+        quota.push(entry_reply(entry));
+    }
+    quota.close();
+}
+
+/// Returns the ID after which XREAD starts in the stream at `index`.
+fn start(request: &StreamReadRequest, index: usize, stream: &Stream, release: Release) -> StreamId {
+    if request.latest.contains(&index) {
+        before_latest(stream, release)
+    } else {
+        request.after[index]
+    }
 }
 
 /// Serves a blocked client after a change to `key`. Returns `None` if it has to keep waiting.
 pub fn serve(db: &mut Db<'_>, key: &[u8], request: &StreamReadRequest) -> Option<Reply> {
-    let at = request.keys.iter().position(|other| other == key)?;
+    let index = request.keys.iter().position(|other| other == key)?;
     let stream = stream_at(db.keys(), key);
     let group = request.group.as_deref().map(|reader| reader.group.as_slice());
-    if stream.is_none() && !(group.is_some() && DELETION_UNBLOCKS_GROUPS.is_in(db.release)) {
+
+    let unblocks_on_deletion = group.is_some() && DELETION_UNBLOCKS_GROUPS.is_in(db.release);
+    if stream.is_none() && !unblocks_on_deletion {
         return None;
     }
+
     if RETRIES_WHOLE_COMMAND.is_in(db.release) {
-        return match request.keys.iter().try_for_each(|key| look_up(db, key, group).map(drop)) {
-            Ok(()) => execute(db, request, 0..request.keys.len()),
-            Err(error) => Some(error.into()),
-        };
-    }
-    let error = match (stream, group) {
-        (None, _) => "UNBLOCKED the stream key no longer exists",
-        (Some(stream), Some(group)) if !stream.groups.contains_key(group) => {
-            "NOGROUP the consumer group this client was blocked on no longer exists"
+        for key in &request.keys {
+            if let Err(error) = look_up(db, key, group) {
+                return Some(error.into());
+            }
         }
-        _ => return execute(db, request, at..at + 1),
+        return execute(db, request, 0..request.keys.len());
+    }
+
+    // Older releases only read the stream that has changed.
+    let Some(stream) = stream else {
+        return Some(CommandError::fixed("UNBLOCKED the stream key no longer exists").into());
     };
-    Some(CommandError::fixed(error).into())
+    if group.is_some_and(|group| !stream.groups.contains_key(group)) {
+        let message = "NOGROUP the consumer group this client was blocked on no longer exists";
+        return Some(CommandError::fixed(message).into());
+    }
+    execute(db, request, index..index + 1)
 }
 
-/// Returns true if the CLAIM option of a blocked read now selects an entry of its stream `at`.
+/// Returns true if the CLAIM option of a blocked read now selects an entry of its stream `index`.
 #[must_use]
 pub fn is_claim_due(
     keys: &Keyspace,
     request: &StreamReadRequest,
-    at: usize,
+    index: usize,
     now: Millis,
     release: Release,
 ) -> bool {
-    let read = of_group(request, at, now, release).filter(|it| it.claims_after.is_some());
-    read.is_some_and(|read| stream_at(keys, read.key).is_some_and(|stream| read.is_ready(stream)))
+    let Some(read) = group_read(request, index, now, release) else { return false };
+    read.claims_after.is_some()
+        && stream_at(keys, read.key).is_some_and(|stream| read.is_ready(stream))
 }
 
 fn stream_at<'k>(keys: &'k Keyspace, key: &[u8]) -> Option<&'k Stream> {
@@ -123,26 +152,32 @@ fn stream_at<'k>(keys: &'k Keyspace, key: &[u8]) -> Option<&'k Stream> {
     }
 }
 
-/// Builds the `GroupRead` for the stream at index `at`.
-fn of_group(
+/// Builds the `GroupRead` for the stream at `index`. Returns `None` for XREAD.
+fn group_read(
     request: &StreamReadRequest,
-    at: usize,
+    index: usize,
     now: Millis,
     release: Release,
 ) -> Option<GroupRead<'_>> {
     let reader = request.group.as_deref()?;
-    let (key, after) = (request.keys.get(at)?, request.after[at]);
+    let key = request.keys.get(index)?;
+
     // Redis ignores CLAIM from the first stream whose history is read.
-    let reads_only_new = |_: &i64| request.after[..=at].iter().all(|id| *id == StreamId::MAX);
-    let claims_after = reader.claims_after.filter(reads_only_new);
-    Some(GroupRead { key, reader, after, claims_after, now, release })
+    let mut claims_after = reader.claims_after;
+    if claims_after.is_some() && request.after[..=index].iter().any(|id| *id != StreamId::MAX) {
+        claims_after = None;
+    }
+    Some(GroupRead { key, reader, after: request.after[index], claims_after, now, release })
 }
 
 /// Reserves memory for the new entries that XREADGROUP will deliver.
 fn reserve_deliveries(db: &mut Db<'_>, request: &StreamReadRequest) -> Result<(), CommandError> {
     let Some(reader) = request.group.as_deref() else { return Ok(()) };
-    for (key, _) in request.keys.iter().zip(&request.after).filter(|(_, id)| **id == StreamId::MAX)
-    {
+    for (key, after) in request.keys.iter().zip(&request.after) {
+        let reads_history = *after != StreamId::MAX;
+        if reads_history {
+            continue;
+        }
         let Some(stream) = stream_at(db.keys(), key) else { continue };
         let Some(group) = stream.groups.get(&reader.group) else { continue };
         let entries = stream.entries_after(group.last_id).take(request.count).count();

@@ -9,6 +9,7 @@ use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::rules::Since;
 use crate::rules::version::Release;
+use crate::time::Millis;
 
 const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
 const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
@@ -19,108 +20,164 @@ const SCRIPTS_MAY_BLOCK: Since = Since::redis(7, 2);
 const HAS_CLAIM: Since = Since::redis(8, 4);
 const HAS_REPLY_LIMITS: Since = Since::redis(8, 10);
 
-/// Parses the command. Also returns true if it has the BLOCK option.
-pub(super) fn parse(db: &mut Db<'_>) -> Result<(StreamReadRequest, bool), CommandError> {
-    let (is_group, words) = (db.name == "xreadgroup", db.args.len());
-    let has_limits = HAS_REPLY_LIMITS.is_in(db.release);
-    let (mut until, mut blocks, mut at) = (None, false, 1);
-    let (mut count, mut max_count, mut max_size) = (None, None, None);
-    let (mut names, mut no_ack, mut claims_after) = (None, false, None);
-    while at < words && !(db.is(at, "streams") && at + 1 < words) {
-        let has_value = at + 1 < words;
-        if db.is(at, "block") && has_value {
-            if db.server.is_in_script() && !SCRIPTS_MAY_BLOCK.is_in(db.release) {
-                let name = text(db.arg(0));
-                return Err(CommandError::err(format_args!(
-                    "{name} command is not allowed with BLOCK option from scripts"
-                )));
+/// The options that precede STREAMS.
+#[derive(Default)]
+struct XreadOptions<'a> {
+    blocks: bool,
+    until: Option<Millis>,
+    count: Option<usize>,
+    max_count: Option<usize>,
+    max_size: Option<usize>,
+    group: Option<&'a [u8]>,
+    consumer: &'a [u8],
+    no_ack: bool,
+    claims_after: Option<i64>,
+}
+
+impl<'a> XreadOptions<'a> {
+    /// Parses the options, and returns them with the arguments after STREAMS.
+    fn parse(db: &Db<'a>) -> Result<(Self, &'a [Vec<u8>]), CommandError> {
+        let mut options = XreadOptions::default();
+        let mut index = 1;
+        while index < db.args.len() {
+            match &db.args[index + 1..] {
+                streams @ [_, ..] if db.is(index, "streams") => return Ok((options, streams)),
+                [group, consumer, ..] if db.is(index, "group") => {
+                    only_for_groups(db, "GROUP")?;
+                    options.group = Some(group);
+                    options.consumer = consumer;
+                    index += 3;
+                }
+                _ if db.is(index, "noack") => {
+                    only_for_groups(db, "NOACK")?;
+                    options.no_ack = true;
+                    index += 1;
+                }
+                [] => return Err(CommandError::SYNTAX),
+                _ => {
+                    options.parse_numeric_option(db, index)?;
+                    index += 2;
+                }
             }
-            (until, blocks) = (deadline_in_millis(db.arg(at + 1), db.now)?, true);
-        } else if db.is(at, "count") && has_value {
-            count = positive(db, at + 1)?;
-        } else if db.is(at, "maxcount") && has_value && has_limits {
+        }
+
+        // STREAMS is mandatory.
+        Err(CommandError::SYNTAX)
+    }
+
+    /// Parses the option at `index`, whose value is the next argument.
+    fn parse_numeric_option(&mut self, db: &Db<'_>, index: usize) -> Result<(), CommandError> {
+        let value_index = index + 1;
+        let has_limits = HAS_REPLY_LIMITS.is_in(db.release);
+
+        if db.is(index, "block") {
+            check_may_block(db)?;
+            self.blocks = true;
+            self.until = deadline_in_millis(db.arg(value_index), db.now)?;
+        } else if db.is(index, "count") {
+            self.count = positive(db, value_index)?;
+        } else if db.is(index, "maxcount") && has_limits {
             let invalid = CommandError::fixed("ERR MAXCOUNT must be a positive integer");
-            max_count = Some(positive(db, at + 1)?.ok_or(invalid)?);
-        } else if db.is(at, "maxsize") && has_value && has_limits {
+            self.max_count = Some(positive(db, value_index)?.ok_or(invalid)?);
+        } else if db.is(index, "maxsize") && has_limits {
             let invalid = CommandError::fixed("ERR MAXSIZE must be a positive integer");
-            max_size = Some(positive(db, at + 1)?.ok_or(invalid)?);
-        } else if db.is(at, "claim") && has_value && HAS_CLAIM.is_in(db.release) {
-            only_for_groups(is_group, "CLAIM")?;
-            claims_after = Some(min_idle_time(db, at + 1)?);
-        } else if db.is(at, "group") && at + 2 < words {
-            only_for_groups(is_group, "GROUP")?;
-            names = Some((db.arg(at + 1).to_vec(), db.arg(at + 2).to_vec()));
-            at += 1;
-        } else if db.is(at, "noack") {
-            only_for_groups(is_group, "NOACK")?;
-            no_ack = true;
-            at += 1;
-            continue;
+            self.max_size = Some(positive(db, value_index)?.ok_or(invalid)?);
+        } else if db.is(index, "claim") && HAS_CLAIM.is_in(db.release) {
+            only_for_groups(db, "CLAIM")?;
+            self.claims_after = Some(min_idle_time(db, value_index)?);
         } else {
             return Err(CommandError::SYNTAX);
         }
-        at += 2;
+        Ok(())
     }
-    let named = db.args.get(at + 1..).ok_or(CommandError::SYNTAX)?;
-    if !named.len().is_multiple_of(2) {
+
+    fn group_reader(&self) -> Option<GroupReader> {
+        Some(GroupReader {
+            group: self.group?.to_vec(),
+            consumer: self.consumer.to_vec(),
+            no_ack: self.no_ack,
+            claims_after: self.claims_after,
+        })
+    }
+}
+
+/// Parses the command. Also returns true if it has the BLOCK option.
+pub(super) fn parse(db: &mut Db<'_>) -> Result<(StreamReadRequest, bool), CommandError> {
+    let (options, streams) = XreadOptions::parse(db)?;
+    if !streams.len().is_multiple_of(2) {
         return Err(unbalanced(db));
     }
-    if is_group && names.is_none() {
+    if db.name == "xreadgroup" && options.group.is_none() {
         return Err(CommandError::fixed("ERR Missing GROUP option for XREADGROUP"));
     }
-    if max_count.is_some() && max_count < count {
+    if let Some(max_count) = options.max_count
+        && options.count.is_some_and(|count| count > max_count)
+    {
         return Err(CommandError::fixed("ERR MAXCOUNT must be greater than or equal to COUNT"));
     }
-    let group = names
-        .map(|(group, consumer)| Box::new(GroupReader { group, consumer, no_ack, claims_after }));
-    let (keys, ids) = named.split_at(named.len() / 2);
-    let name = group.as_deref().map(|reader| reader.group.as_slice());
-    let after = keys.iter().zip(ids).map(|(key, word)| start(db, key, word, name));
+
+    // STREAMS is followed by all the keys, and then by one ID for each key.
+    let (keys, ids) = streams.split_at(streams.len() / 2);
+    let mut after = Vec::with_capacity(keys.len());
+    for (key, id) in keys.iter().zip(ids) {
+        after.push(start(db, key, id, options.group)?);
+    }
+
     let request = StreamReadRequest {
-        until,
+        until: options.until,
         keys: keys.to_vec(),
-        after: after.collect::<Result<_, _>>()?,
-        latest: (0..ids.len()).filter(|at| ids[*at] == b"+").collect(),
-        count: count.unwrap_or(usize::MAX),
-        max_count: max_count.unwrap_or(usize::MAX),
-        max_size,
-        group,
+        after,
+        latest: (0..ids.len()).filter(|&index| ids[index] == b"+").collect(),
+        count: options.count.unwrap_or(usize::MAX),
+        max_count: options.max_count.unwrap_or(usize::MAX),
+        max_size: options.max_size,
+        group: options.group_reader().map(Box::new),
     };
-    Ok((request, blocks))
+    Ok((request, options.blocks))
+}
+
+fn check_may_block(db: &Db<'_>) -> Result<(), CommandError> {
+    if db.server.is_in_script() && !SCRIPTS_MAY_BLOCK.is_in(db.release) {
+        let name = text(db.arg(0));
+        return Err(CommandError::err(format_args!(
+            "{name} command is not allowed with BLOCK option from scripts"
+        )));
+    }
+    Ok(())
 }
 
 /// Parses an integer, and returns it if it is positive.
-fn positive(db: &Db<'_>, at: usize) -> Result<Option<usize>, CommandError> {
-    let number = db.integer(at)?;
+fn positive(db: &Db<'_>, index: usize) -> Result<Option<usize>, CommandError> {
+    let number = db.integer(index)?;
     Ok((number > 0).then(|| usize::try_from(number).unwrap_or(usize::MAX)))
 }
 
-fn min_idle_time(db: &Db<'_>, at: usize) -> Result<i64, CommandError> {
-    match db.integer(at) {
+fn min_idle_time(db: &Db<'_>, index: usize) -> Result<i64, CommandError> {
+    match db.integer(index) {
         Ok(idle @ 0..) => Ok(idle),
         Ok(_) => Err(CommandError::fixed("ERR min-idle-time must be a positive integer")),
         Err(_) => Err(CommandError::fixed("ERR min-idle-time is not an integer or out of range")),
     }
 }
 
-fn only_for_groups(is_group: bool, option: &str) -> Result<(), CommandError> {
-    match is_group {
-        true => Ok(()),
-        false => Err(CommandError::err(format_args!(
+fn only_for_groups(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
+    if db.name != "xreadgroup" {
+        return Err(CommandError::err(format_args!(
             "The {option} option is only supported by XREADGROUP. You called XREAD instead."
-        ))),
+        )));
     }
+    Ok(())
 }
 
 fn unbalanced(db: &Db<'_>) -> CommandError {
-    let (name, what) = match db.name {
+    let (name, choices) = match db.name {
         _ if !UNBALANCED_ERROR_NAMES_COMMAND.is_in(db.release) => ("XREAD", "an ID or '$'"),
         "xreadgroup" => ("'xreadgroup'", "an ID or '>'"),
         _ if PLUS_IS_LAST_ENTRY.is_in(db.release) => ("'xread'", "an ID, '+', or '$'"),
         _ => ("'xread'", "an ID or '$'"),
     };
     CommandError::err(format_args!(
-        "Unbalanced {name} list of streams: for each stream key {what} must be specified."
+        "Unbalanced {name} list of streams: for each stream key {choices} must be specified."
     ))
 }
 
@@ -131,14 +188,17 @@ pub(super) fn look_up<'d>(
     group: Option<&[u8]>,
 ) -> Result<Option<&'d Stream>, CommandError> {
     let stream = read(db, key.into())?;
-    match group.filter(|group| !stream.is_some_and(|stream| stream.groups.contains_key(*group))) {
-        None => Ok(stream),
-        Some(group) => Err(CommandError::coded(format_args!(
+    let Some(group) = group else { return Ok(stream) };
+
+    let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
+    if !has_group {
+        return Err(CommandError::coded(format_args!(
             "NOGROUP No such key '{}' or consumer group '{}' in XREADGROUP with GROUP option",
             text(key),
             text(group)
-        ))),
+        )));
     }
+    Ok(stream)
 }
 
 /// Parses the exclusive start ID. `>` is represented as `StreamId::MAX`.
@@ -151,7 +211,9 @@ fn start(
     let release = db.release;
     let has_plus = PLUS_IS_LAST_ENTRY.is_in(release) || PLUS_IS_LAST_ID.is_in(release);
     let last = look_up(db, key, group)?.map(|stream| stream.last_id);
+
     match word {
+        // A release without `+` rejects it like any other invalid ID.
         b"+" if !has_plus => id(word, 0),
         b"$" | b"+" if group.is_some() => Err(CommandError::err(format_args!(
             "The {0} ID is meaningless in the context of XREADGROUP: you want to read the history \
@@ -162,6 +224,7 @@ fn start(
         b"+" if last == Some(StreamId::default()) && !PLUS_ACCEPTS_NEW_STREAM.is_in(release) => {
             Err(CommandError::fixed("ERR the stream last element ID is 0-0"))
         }
+        // The ID for `+` is a placeholder: `before_latest` resolves it when the stream is read.
         b"$" | b"+" => Ok(last.unwrap_or_default()),
         b">" if group.is_some() => Ok(StreamId::MAX),
         b">" => Err(CommandError::fixed(
@@ -174,27 +237,65 @@ fn start(
 
 /// Returns the exclusive start ID that `+` stands for.
 pub(super) fn before_latest(stream: &Stream, release: Release) -> StreamId {
-    let last = stream.iter().next_back().filter(|_| !PLUS_IS_LAST_ID.is_in(release));
-    last.map_or(stream.last_id, |item| item.id).previous().unwrap_or_default()
+    let latest = match stream.iter().next_back() {
+        Some(entry) if !PLUS_IS_LAST_ID.is_in(release) => entry.id,
+        _ => stream.last_id,
+    };
+    latest.previous().unwrap_or_default()
 }
 
 /// Finds the keys of XREAD or XREADGROUP, which are the first half of the arguments after STREAMS.
 /// A command with an option that `release` lacks has no keys.
 pub fn read_keys(args: &[Vec<u8>], release: Release) -> Option<Range<usize>> {
-    let mut at = 1;
-    loop {
-        let word = args.get(at)?;
-        let is = |name| is_keyword(word, name);
-        at += match () {
-            () if is("streams") => break,
-            () if is("noack") => 1,
-            () if is("block") || is("count") => 2,
-            () if is("claim") && HAS_CLAIM.is_in(release) => 2,
-            () if (is("maxcount") || is("maxsize")) && HAS_REPLY_LIMITS.is_in(release) => 2,
-            () if is("group") => 3,
-            () => return None,
-        };
+    let mut index = 1;
+    while !is_keyword(args.get(index)?, "streams") {
+        index += 1 + value_count(&args[index], release)?;
     }
-    let count = args.len() - at - 1;
-    count.is_multiple_of(2).then_some(at + 1..at + 1 + count / 2)
+
+    let first_key = index + 1;
+    let remaining = args.len() - first_key;
+    if !remaining.is_multiple_of(2) {
+        return None;
+    }
+    Some(first_key..first_key + remaining / 2)
+}
+
+/// Returns the number of values that an option takes, or `None` if `release` lacks the option.
+fn value_count(option: &[u8], release: Release) -> Option<usize> {
+    if is_keyword(option, "noack") {
+        return Some(0);
+    }
+    if is_keyword(option, "group") {
+        return Some(2);
+    }
+
+    let is_reply_limit = is_keyword(option, "maxcount") || is_keyword(option, "maxsize");
+    let takes_one_value = is_keyword(option, "block")
+        || is_keyword(option, "count")
+        || (is_keyword(option, "claim") && HAS_CLAIM.is_in(release))
+        || (is_reply_limit && HAS_REPLY_LIMITS.is_in(release));
+    takes_one_value.then_some(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::args;
+
+    #[test]
+    fn keys_are_found_after_the_options() {
+        for (command, keys) in [
+            ("XREAD COUNT 2 STREAMS a b 0 0", Some(4..6)),
+            ("XREADGROUP GROUP streams streams NOACK STREAMS a >", Some(6..7)),
+            ("XREAD STREAMS a b 0", None),
+            ("XREAD MAXCOUNT 2 STREAMS a 0", None),
+            ("XREAD COUNT", None),
+        ] {
+            assert_eq!(
+                read_keys(&args(command.split(' ')), Release::Redis(6, 2, 3)),
+                keys,
+                "{command}"
+            );
+        }
+    }
 }

@@ -19,18 +19,20 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Parses the option at index `at`, if the release has it.
-    pub(super) fn named(db: &Db<'_>, at: usize) -> Option<Comparison> {
-        let options = [
-            ("ifeq", HAS_IFEQ, true, false),
-            ("ifne", HAS_OTHER_COMPARISONS, false, false),
-            ("ifdeq", HAS_OTHER_COMPARISONS, true, true),
-            ("ifdne", HAS_OTHER_COMPARISONS, false, true),
-        ];
-        let (_, _, wants_equal, uses_digest) = options
-            .into_iter()
-            .find(|(name, since, ..)| db.is(at, name) && since.is_in(db.release))?;
-        Some(Comparison { wants_equal, uses_digest })
+    /// Parses the option at `index`, if the release has it.
+    pub(super) fn named(db: &Db<'_>, index: usize) -> Option<Comparison> {
+        let has_all = HAS_OTHER_COMPARISONS.is_in(db.release);
+        if db.is(index, "ifeq") && HAS_IFEQ.is_in(db.release) {
+            Some(Comparison { wants_equal: true, uses_digest: false })
+        } else if db.is(index, "ifne") && has_all {
+            Some(Comparison { wants_equal: false, uses_digest: false })
+        } else if db.is(index, "ifdeq") && has_all {
+            Some(Comparison { wants_equal: true, uses_digest: true })
+        } else if db.is(index, "ifdne") && has_all {
+            Some(Comparison { wants_equal: false, uses_digest: true })
+        } else {
+            None
+        }
     }
 
     /// Evaluates the comparison. A missing value differs from every operand.
@@ -72,6 +74,8 @@ pub fn delex(db: &mut Db<'_>) -> CommandResult {
         [_, _, _, operand] => (db.key(1), operand),
         _ => return Err(CommandError::arity(db.name)),
     };
+
+    // An invalid condition is only reported if the key holds a string.
     let comparison = Comparison::named(db, 2)
         .ok_or(CommandError::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE"));
     let matches = match db.read(key) {
@@ -88,7 +92,8 @@ pub fn delex(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `DELIFEQ key value`.
 pub fn delifeq(db: &mut Db<'_>) -> CommandResult {
-    let (key, operand) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let operand = db.arg(2);
     let matches = write(db, key)?.is_some_and(|value| value[..] == *operand);
     Ok(delete_if(db, key, matches))
 }

@@ -1,7 +1,5 @@
 //! INCREX, which increments a number within bounds and sets its TTL.
 
-use std::cmp::Ordering;
-
 use crate::commands::string::options::Expiry;
 use crate::commands::string::write;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
@@ -39,8 +37,8 @@ struct Incremented {
 }
 
 fn integer(word: &[u8], name: &str) -> Result<i64, CommandError> {
-    let invalid = || CommandError::err(format_args!("{name} is not an integer or out of range"));
-    number::parse(word).ok_or_else(invalid)
+    number::parse(word)
+        .ok_or_else(|| CommandError::err(format_args!("{name} is not an integer or out of range")))
 }
 
 /// Parses a float, and returns `None` for an infinite one.
@@ -52,45 +50,73 @@ fn float(word: &[u8], name: &str) -> Result<Option<LongDouble>, CommandError> {
     }
 }
 
+/// The LBOUND or UBOUND of a float increment.
+#[derive(Debug, Clone, Copy)]
+enum IncrexBound {
+    MinusInfinity,
+    Finite(LongDouble),
+    PlusInfinity,
+}
+
+impl IncrexBound {
+    fn parse(word: Option<&[u8]>, name: &str, default: LongDouble) -> Result<Self, CommandError> {
+        let Some(word) = word else { return Ok(IncrexBound::Finite(default)) };
+        Ok(match float(word, name)? {
+            Some(number) => IncrexBound::Finite(number),
+            None if word.starts_with(b"-") => IncrexBound::MinusInfinity,
+            None => IncrexBound::PlusInfinity,
+        })
+    }
+}
+
+fn double_reply(number: LongDouble) -> Reply {
+    Reply::Double(number.print())
+}
+
 impl<'a> IncrexOptions<'a> {
+    /// Parses the options. None may be repeated, and ENX cannot be combined with PERSIST.
     fn parse(db: &Db<'a>) -> Result<IncrexOptions<'a>, CommandError> {
         let mut options = IncrexOptions::default();
-        let mut at = 2;
-        while at < db.args.len() {
-            at += 1 + options.take(db, at)?;
+        let mut index = 2;
+        while index < db.args.len() {
+            let has_expiry = options.expiry != Expiry::Unspecified;
+            let has_persist = options.expiry == Expiry::Keyword;
+
+            match db.arg(index).to_ascii_lowercase().as_slice() {
+                b"saturate" if !options.saturates => options.saturates = true,
+                b"enx" if !options.keeps_ttl && !has_persist => options.keeps_ttl = true,
+                b"persist" if !options.keeps_ttl && !has_expiry => options.expiry = Expiry::Keyword,
+                name => {
+                    index += 1;
+                    options.parse_value(db, name, index)?;
+                }
+            }
+            index += 1;
         }
         Ok(options)
     }
 
-    /// Parses the option at index `at` and returns the number of values it consumed.
-    fn take(&mut self, db: &Db<'a>, at: usize) -> Result<usize, CommandError> {
-        let has_no_expiry = self.expiry == Expiry::Unspecified;
-        let value = db.args.get(at + 1).map(Vec::as_slice);
-        let mut consumed = 1;
-        match (db.arg(at).to_ascii_lowercase().as_slice(), value) {
-            (b"byint", Some(step)) if self.step.is_none() => {
-                self.step = Some(IncrexStep::Integer(integer(step, "Increment")?));
+    /// Parses the argument at `index` as the value of the option `name`.
+    fn parse_value(&mut self, db: &Db<'a>, name: &[u8], index: usize) -> Result<(), CommandError> {
+        let value = db.args.get(index).ok_or(CommandError::SYNTAX)?;
+        match name {
+            b"byint" if self.step.is_none() => {
+                self.step = Some(IncrexStep::Integer(integer(value, "Increment")?));
             }
-            (b"byfloat", Some(step)) if self.step.is_none() => {
-                let infinite = CommandError::fixed("ERR BYFLOAT increment cannot be Infinity");
-                self.step = Some(IncrexStep::Float(float(step, "Increment")?.ok_or(infinite)?));
+            b"byfloat" if self.step.is_none() => {
+                let step = float(value, "Increment")?
+                    .ok_or(CommandError::fixed("ERR BYFLOAT increment cannot be Infinity"))?;
+                self.step = Some(IncrexStep::Float(step));
             }
-            (b"lbound", Some(_)) if self.lower.is_none() => self.lower = value,
-            (b"ubound", Some(_)) if self.upper.is_none() => self.upper = value,
-            (b"saturate", _) if !self.saturates => (self.saturates, consumed) = (true, 0),
-            (b"enx", _) if !self.keeps_ttl && self.expiry != Expiry::Keyword => {
-                (self.keeps_ttl, consumed) = (true, 0);
-            }
-            (b"persist", _) if has_no_expiry && !self.keeps_ttl => {
-                (self.expiry, consumed) = (Expiry::Keyword, 0);
-            }
-            (word, Some(_)) if has_no_expiry => {
-                let unit = TimeUnit::named(word).ok_or(CommandError::SYNTAX)?;
-                self.expiry = Expiry::At { word: at + 1, unit };
+            b"lbound" if self.lower.is_none() => self.lower = Some(value),
+            b"ubound" if self.upper.is_none() => self.upper = Some(value),
+            _ if self.expiry == Expiry::Unspecified => {
+                let unit = TimeUnit::named(name).ok_or(CommandError::SYNTAX)?;
+                self.expiry = Expiry::At { word: index, unit };
             }
             _ => return Err(CommandError::SYNTAX),
         }
-        Ok(consumed)
+        Ok(())
     }
 
     /// Validates the TTL options and returns the current value of the key.
@@ -108,9 +134,11 @@ impl<'a> IncrexOptions<'a> {
         if lower > upper {
             return Err(CROSSED_BOUNDS);
         }
+
         let before = integer(self.current(db)?, "value")?;
         let after = before.saturating_add(step).clamp(lower, upper);
-        if !self.saturates && before.checked_add(step) != Some(after) {
+        let is_clamped = before.checked_add(step) != Some(after);
+        if is_clamped && !self.saturates {
             return Ok(Incremented { stored: None, reply: [before, 0].map(Reply::Int) });
         }
         let overflow = CommandError::fixed("ERR applied increment would overflow");
@@ -118,58 +146,76 @@ impl<'a> IncrexOptions<'a> {
         Ok(Incremented { stored: Some(after.to_string()), reply: [after, applied].map(Reply::Int) })
     }
 
+    /// Returns the lower and the upper bound. An open end becomes the most extreme finite number.
     fn float_bounds(&self) -> Result<(LongDouble, LongDouble), CommandError> {
-        let (least, greatest) = (LongDouble::MAX.negated(), LongDouble::MAX);
-        let lower = self.lower.map_or(Ok(Some(least)), |word| float(word, "LBOUND"))?;
-        let upper = self.upper.map_or(Ok(Some(greatest)), |word| float(word, "UBOUND"))?;
-        let is_negative = |word: Option<&[u8]>| word.is_some_and(|word| word.starts_with(b"-"));
-        if (lower, upper) == (None, None) && is_negative(self.lower) == is_negative(self.upper) {
-            return Err(CommandError::not_modelled("increx with equal infinite bounds"));
+        use IncrexBound::{Finite, MinusInfinity, PlusInfinity};
+
+        let min = LongDouble::MAX.negated();
+        let max = LongDouble::MAX;
+        let lower = IncrexBound::parse(self.lower, "LBOUND", min)?;
+        let upper = IncrexBound::parse(self.upper, "UBOUND", max)?;
+
+        match (lower, upper) {
+            (Finite(lower), Finite(upper)) if lower.compare(upper).is_le() => Ok((lower, upper)),
+            (Finite(lower), PlusInfinity) => Ok((lower, max)),
+            (MinusInfinity, Finite(upper)) => Ok((min, upper)),
+            (MinusInfinity, PlusInfinity) => Ok((min, max)),
+            (MinusInfinity, MinusInfinity) | (PlusInfinity, PlusInfinity) => {
+                Err(CommandError::not_modelled("increx with equal infinite bounds"))
+            }
+            _ => Err(CROSSED_BOUNDS),
         }
-        let lower = lower.or(is_negative(self.lower).then_some(least));
-        let upper = upper.or((!is_negative(self.upper)).then_some(greatest));
-        lower
-            .zip(upper)
-            .filter(|(lower, upper)| lower.compare(*upper).is_le())
-            .ok_or(CROSSED_BOUNDS)
     }
 
+    /// Computes the result of BYFLOAT, without storing it.
     fn add_float(&self, db: &mut Db<'_>, step: LongDouble) -> Result<Incremented, CommandError> {
         let (lower, upper) = self.float_bounds()?;
-        let infinite = CommandError::fixed("ERR value cannot be Infinity");
-        let before = float(self.current(db)?, "value")?.ok_or(infinite)?;
-        let (after, is_within) = match before.plus(step) {
-            Some(sum) if sum.compare(lower) == Ordering::Less => (lower, false),
-            Some(sum) if sum.compare(upper) == Ordering::Greater => (upper, false),
-            Some(sum) => (sum, true),
-            None => (if step.compare(LongDouble::ZERO).is_lt() { lower } else { upper }, false),
+        let before = float(self.current(db)?, "value")?
+            .ok_or(CommandError::fixed("ERR value cannot be Infinity"))?;
+
+        let (after, is_clamped) = match before.plus(step) {
+            Some(sum) if sum.compare(lower).is_lt() => (lower, true),
+            Some(sum) if sum.compare(upper).is_gt() => (upper, true),
+            Some(sum) => (sum, false),
+            // The sum has overflowed in the direction of the step.
+            None if step.compare(LongDouble::ZERO).is_lt() => (lower, true),
+            None => (upper, true),
         };
-        let shown = |number: LongDouble| Reply::Double(number.print());
-        if !is_within && !self.saturates {
-            return Ok(Incremented { stored: None, reply: [before, LongDouble::ZERO].map(shown) });
+        if is_clamped && !self.saturates {
+            let reply = [before, LongDouble::ZERO].map(double_reply);
+            return Ok(Incremented { stored: None, reply });
         }
-        let overflow = CommandError::fixed("ERR applied increment would be Infinity");
-        let applied = after.plus(before.negated()).ok_or(overflow)?;
-        Ok(Incremented { stored: Some(after.print()), reply: [after, applied].map(shown) })
+
+        let applied = after
+            .plus(before.negated())
+            .ok_or(CommandError::fixed("ERR applied increment would be Infinity"))?;
+        Ok(Incremented { stored: Some(after.print()), reply: [after, applied].map(double_reply) })
     }
 
     /// Stores the new value, applies the TTL options and propagates the result as a SET.
     fn store(&self, db: &mut Db<'_>, value: &[u8], event: &str) -> Result<(), CommandError> {
         let key = db.key(1);
-        let keeps_ttl = self.keeps_ttl && db.deadline_of(key).is_some();
-        let deadline = self.expiry.deadline(db)?.filter(|_| !keeps_ttl);
+        let mut deadline = self.expiry.deadline(db)?;
+        // ENX never replaces an existing TTL.
+        if self.keeps_ttl && db.deadline_of(key).is_some() {
+            deadline = None;
+        }
         if deadline.is_some_and(|deadline| db.has_passed(deadline)) {
             db.expire_now(key);
             return Ok(());
         }
+
         db.update_string(key, value);
         db.modified(&key, EventClass::STRING, event);
+
         if let Some(deadline) = deadline {
             db.expire_at(key, deadline);
             let deadline = deadline.to_string();
             db.propagate_instead([b"SET", key.bytes, value, b"PXAT", deadline.as_bytes()]);
         } else if self.expiry == Expiry::Keyword {
-            if db.keys_mut().set_expiry(key, None).is_some() {
+            // For INCREX, the keyword is PERSIST.
+            let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
+            if had_ttl {
                 db.notify(EventClass::GENERIC, "persist", &key);
             }
             db.propagate_instead([b"SET", key.bytes, value]);

@@ -33,8 +33,10 @@ impl Expiry {
     pub(super) fn deadline(self, db: &Db<'_>) -> Result<Option<Millis>, CommandError> {
         let Expiry::At { word, unit } = self else { return Ok(None) };
         let number = db.integer(word)?;
-        let deadline = unit.deadline(number, db.now).filter(|_| number > 0);
-        deadline.map(Some).ok_or_else(|| db.invalid_expire_time())
+        match unit.deadline(number, db.now) {
+            Some(deadline) if number > 0 => Ok(Some(deadline)),
+            _ => Err(db.invalid_expire_time()),
+        }
     }
 
     pub(super) fn is_absolute(self) -> bool {
@@ -62,41 +64,46 @@ pub(super) struct SetOptions<'a> {
 }
 
 impl<'a> SetOptions<'a> {
-    /// Parses the options starting at index `at`. If an option is repeated, the last value wins.
+    /// Parses the options starting at `index`. If an option is repeated, the last value wins.
     pub(super) fn parse(
         db: &Db<'a>,
-        mut at: usize,
+        mut index: usize,
         command: StringCommand,
     ) -> Result<SetOptions<'a>, CommandError> {
+        let is_set = command == StringCommand::Set;
+        let is_getex = command == StringCommand::GetEx;
+        let ttl_keyword = if is_getex { "persist" } else { "keepttl" };
+
         let mut options = SetOptions::default();
-        let (sets, is_set) = (command != StringCommand::GetEx, command == StringCommand::Set);
-        while at < db.args.len() {
-            let has_value = at + 1 < db.args.len();
-            if sets && db.is(at, "nx") {
-                options.require(SetCondition::Absent)?;
-            } else if sets && db.is(at, "xx") {
-                options.require(SetCondition::Present)?;
-            } else if is_set && db.is(at, "get") {
+        while index < db.args.len() {
+            let has_value = index + 1 < db.args.len();
+            if !is_getex && db.is(index, "nx") {
+                options.set_condition(SetCondition::Absent)?;
+            } else if !is_getex && db.is(index, "xx") {
+                options.set_condition(SetCondition::Present)?;
+            } else if is_set && db.is(index, "get") {
                 options.get = true;
-            } else if db.is(at, if sets { "keepttl" } else { "persist" })
-                && !matches!(options.expiry, Expiry::At { .. })
+            } else if db.is(index, ttl_keyword) {
+                options.set_expiry(Expiry::Keyword)?;
+            } else if has_value && let Some(unit) = TimeUnit::named(db.arg(index)) {
+                index += 1;
+                options.set_expiry(Expiry::At { word: index, unit })?;
+            } else if is_set
+                && has_value
+                && let Some(comparison) = Comparison::named(db, index)
             {
-                options.expiry = Expiry::Keyword;
-            } else if let Some(unit) = TimeUnit::named(db.arg(at)).filter(|_| has_value) {
-                at += 1;
-                options.expire_in(at, unit)?;
-            } else if let Some(comparison) = Comparison::named(db, at)
-                && (is_set && has_value)
-                && (options.condition.is_none() || ALLOWS_REPEATED_COMPARISON.is_in(db.release))
-            {
-                at += 1;
-                options.require(SetCondition::Value(comparison))?;
-                options.operand = db.arg(at);
+                if options.condition.is_some() && !ALLOWS_REPEATED_COMPARISON.is_in(db.release) {
+                    return Err(CommandError::SYNTAX);
+                }
+                index += 1;
+                options.set_condition(SetCondition::Value(comparison))?;
+                options.operand = db.arg(index);
             } else {
                 return Err(CommandError::SYNTAX);
             }
-            at += 1;
+            index += 1;
         }
+
         let is_nx_get = options.get && options.condition == Some(SetCondition::Absent);
         if is_nx_get && !ALLOWS_NX_WITH_GET.is_in(db.release) {
             return Err(CommandError::SYNTAX);
@@ -104,18 +111,23 @@ impl<'a> SetOptions<'a> {
         Ok(options)
     }
 
-    fn require(&mut self, condition: SetCondition) -> Result<(), CommandError> {
-        match self.condition.replace(condition) {
-            Some(other) if other != condition => Err(CommandError::SYNTAX),
-            _ => Ok(()),
+    /// Sets the condition. Fails if a different one was given before.
+    fn set_condition(&mut self, condition: SetCondition) -> Result<(), CommandError> {
+        if self.condition.is_some_and(|earlier| earlier != condition) {
+            return Err(CommandError::SYNTAX);
         }
+        self.condition = Some(condition);
+        Ok(())
     }
 
-    fn expire_in(&mut self, word: usize, unit: TimeUnit) -> Result<(), CommandError> {
-        match std::mem::replace(&mut self.expiry, Expiry::At { word, unit }) {
-            Expiry::Unspecified => Ok(()),
-            Expiry::At { unit: other, .. } if other == unit => Ok(()),
-            _ => Err(CommandError::SYNTAX),
+    /// Sets the TTL option. Fails if a different one was given before.
+    fn set_expiry(&mut self, expiry: Expiry) -> Result<(), CommandError> {
+        match (self.expiry, expiry) {
+            (Expiry::Unspecified, _) | (Expiry::Keyword, Expiry::Keyword) => {}
+            (Expiry::At { unit: old, .. }, Expiry::At { unit: new, .. }) if old == new => {}
+            _ => return Err(CommandError::SYNTAX),
         }
+        self.expiry = expiry;
+        Ok(())
     }
 }

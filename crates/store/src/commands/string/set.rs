@@ -37,7 +37,7 @@ fn may_set(db: &mut Db<'_>, key: Key<'_>, options: &SetOptions<'_>) -> Result<bo
 
 /// Sets a key to a string, and keeps its TTL if `expiry` is KEEPTTL.
 fn replace(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
-    let kept = (expiry == Expiry::Keyword && db.exists(key)).then(|| db.deadline_of(key)).flatten();
+    let kept = if expiry == Expiry::Keyword && db.exists(key) { db.deadline_of(key) } else { None };
     db.replace_string(key, value);
     if kept.is_some() {
         db.keys_mut().set_expiry(key, kept);
@@ -46,36 +46,54 @@ fn replace(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
 
 /// Implements `SET key value [condition] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
 pub fn set(db: &mut Db<'_>) -> CommandResult {
-    let (key, value) = (db.key(1), db.arg(2));
+    let key = db.key(1);
+    let value = db.arg(2);
+
+    // Fast path for a SET without options.
     if db.args.len() == 3 {
         db.put_string(key, value);
         return Ok(Reply::ok());
     }
+
     let options = SetOptions::parse(db, 3, StringCommand::Set)?;
     let deadline = options.expiry.deadline(db)?;
-    if options.get && !GET_PRECEDES_CONDITION.is_in(db.release) && !may_set(db, key, &options)? {
-        return Ok(Reply::Nil);
+
+    let mut old_value = None;
+    if options.get {
+        // Redis 6.2 does not return the old value if the condition fails.
+        if !GET_PRECEDES_CONDITION.is_in(db.release) && !may_set(db, key, &options)? {
+            return Ok(Reply::Nil);
+        }
+        old_value = Some(bulk_or_nil(read(db, key)?));
     }
-    let old = options.get.then(|| read(db, key).map(bulk_or_nil)).transpose()?;
     if !may_set(db, key, &options)? {
-        return Ok(old.unwrap_or(Reply::Nil));
+        return Ok(old_value.unwrap_or(Reply::Nil));
     }
+
     if let Some(deadline) = deadline {
         set_until(db, key, value, options.expiry, deadline);
     } else {
         replace(db, key, value, options.expiry);
         db.notify(EventClass::STRING, "set", &key);
-        if let Some(SetCondition::Value(_)) = options.condition {
-            // The operand could be mistaken for GET, and a replica does not need the condition.
-            let keep = (options.expiry == Expiry::Keyword).then_some(b"KEEPTTL".as_slice());
-            db.propagate_instead([b"SET", key.bytes, value].into_iter().chain(keep));
-        } else if options.get {
-            let is_get = |word: &&Vec<u8>| word.eq_ignore_ascii_case(b"get");
-            let (start, rest) = db.args.split_at(3);
-            db.propagate_instead(start.iter().chain(rest.iter().filter(|word| !is_get(word))));
-        }
+        rewrite_for_replicas(db, &options);
     }
-    Ok(old.unwrap_or_else(Reply::ok))
+    Ok(old_value.unwrap_or_else(Reply::ok))
+}
+
+/// Removes GET and any comparison from a SET without a deadline before it is propagated.
+fn rewrite_for_replicas(db: &mut Db<'_>, options: &SetOptions<'_>) {
+    if let Some(SetCondition::Value(_)) = options.condition {
+        // The operand could be mistaken for GET, and a replica does not need the condition.
+        if options.expiry == Expiry::Keyword {
+            db.propagate_instead([b"SET", db.arg(1), db.arg(2), b"KEEPTTL"]);
+        } else {
+            db.propagate_instead([b"SET", db.arg(1), db.arg(2)]);
+        }
+    } else if options.get {
+        let (command, option_args) = db.args.split_at(3);
+        let without_get = option_args.iter().filter(|word| !word.eq_ignore_ascii_case(b"get"));
+        db.propagate_instead(command.iter().chain(without_get));
+    }
 }
 
 /// Sets a key with a TTL, and propagates the TTL in milliseconds. Before Redis 7, relative TTLs are
@@ -83,15 +101,16 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
 fn set_until(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry, deadline: Millis) {
     if SKIPS_EXPIRED_VALUE.is_in(db.release) && db.has_passed(deadline) {
         db.expire_if_needed(key);
-        return db.expire_now(key);
+        db.expire_now(key);
+        return;
     }
+
     db.put_string(key, value);
     db.expire_at(key, deadline);
-    let (keyword, number) = match expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release)
-    {
-        true => ("PXAT", deadline),
-        false => ("PX", deadline - db.now),
-    };
+
+    let is_absolute = expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release);
+    let (keyword, number) =
+        if is_absolute { ("PXAT", deadline) } else { ("PX", deadline - db.now) };
     let number = number.to_string();
     db.propagate_instead([b"SET", key.bytes, value, keyword.as_bytes(), number.as_bytes()]);
 }
@@ -128,11 +147,14 @@ pub fn getset(db: &mut Db<'_>) -> CommandResult {
 pub fn getex(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let expiry = SetOptions::parse(db, 2, StringCommand::GetEx)?.expiry;
+
+    // Some releases reject an invalid TTL even if the key is missing.
     if GETEX_CHECKS_TTL_FIRST.is_in(db.release) {
         expiry.deadline(db)?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Nil) };
     let reply = Reply::bulk(bytes);
+
     match expiry.deadline(db)? {
         Some(deadline) if db.has_passed(deadline) => db.expire_now(key),
         Some(deadline) => {
@@ -143,9 +165,13 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
                 if is_absolute { ("PEXPIREAT", deadline) } else { ("PEXPIRE", deadline - db.now) };
             db.propagate_instead([command.as_bytes(), key.bytes, number.to_string().as_bytes()]);
         }
-        None if expiry == Expiry::Keyword && db.keys_mut().set_expiry(key, None).is_some() => {
-            db.modified(&key, EventClass::GENERIC, "persist");
-            db.propagate_instead([b"PERSIST", key.bytes]);
+        // For GETEX, the keyword is PERSIST.
+        None if expiry == Expiry::Keyword => {
+            let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
+            if had_ttl {
+                db.modified(&key, EventClass::GENERIC, "persist");
+                db.propagate_instead([b"PERSIST", key.bytes]);
+            }
         }
         None => {}
     }
@@ -154,10 +180,13 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
 
 /// Returns the key-value arguments of MSET or MSETNX, checking that they come in pairs.
 fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
-    match db.args.len().is_multiple_of(2) {
-        false => Ok(&db.args[1..]),
-        true if QUOTES_COMMAND_NAME.is_in(db.release) => Err(CommandError::arity(db.name)),
-        true => Err(CommandError::fixed("ERR wrong number of arguments for MSET")),
+    let pairs = &db.args[1..];
+    if pairs.len().is_multiple_of(2) {
+        Ok(pairs)
+    } else if QUOTES_COMMAND_NAME.is_in(db.release) {
+        Err(CommandError::arity(db.name))
+    } else {
+        Err(CommandError::fixed("ERR wrong number of arguments for MSET"))
     }
 }
 
@@ -180,34 +209,49 @@ pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `MSETEX numkeys key value [key value …] [NX|XX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
 pub fn msetex(db: &mut Db<'_>) -> CommandResult {
-    let [invalid_count, too_few] = MSETEX_ERRORS.get(db.release).map(CommandError::fixed);
-    let count = number::parse(db.arg(1)).filter(|count| (1..=i32::MAX.into()).contains(count));
-    let end = usize::try_from(2 + 2 * count.ok_or(invalid_count)?).unwrap_or(usize::MAX);
-    let pairs = db.args.get(2..end).ok_or(too_few)?.chunks_exact(2);
-    let options = SetOptions::parse(db, end, StringCommand::MsetEx)?;
+    let pairs = counted_pairs(db)?;
+    let first_option = 2 + 2 * pairs.len();
+    let options = SetOptions::parse(db, first_option, StringCommand::MsetEx)?;
     let deadline = options.expiry.deadline(db)?;
-    for pair in pairs.clone() {
-        if !may_set(db, Key::from(&pair[0]), &options)? {
+
+    // Nothing is set unless every key meets the condition.
+    for [key, _] in pairs {
+        if !may_set(db, Key::from(key), &options)? {
             return Ok(Reply::Int(0));
         }
     }
-    let expires_first = MSETEX_REPORTS_EXPIRE_FIRST.is_in(db.release);
-    for pair in pairs {
-        let key = Key::from(&pair[0]);
-        replace(db, key, &pair[1], options.expiry);
-        if !expires_first {
+
+    // Redis and Valkey publish the `set` and `expire` events in opposite orders.
+    let reports_expire_first = MSETEX_REPORTS_EXPIRE_FIRST.is_in(db.release);
+    for [key, value] in pairs {
+        let key = Key::from(key);
+        replace(db, key, value, options.expiry);
+        if !reports_expire_first {
             db.notify(EventClass::STRING, "set", &key);
         }
         if let Some(deadline) = deadline {
             db.expire_at(key, deadline);
         }
-        if expires_first {
+        if reports_expire_first {
             db.notify(EventClass::STRING, "set", &key);
         }
     }
+
     if let Some(deadline) = deadline {
         let ttl = [b"PXAT".to_vec(), deadline.to_string().into_bytes()];
-        db.propagate_instead(db.args[..end].iter().chain(&ttl));
+        db.propagate_instead(db.args[..first_option].iter().chain(&ttl));
     }
     Ok(Reply::Int(1))
+}
+
+/// Parses the `numkeys key value [key value …]` arguments of MSETEX.
+fn counted_pairs<'a>(db: &Db<'a>) -> Result<&'a [[Vec<u8>; 2]], CommandError> {
+    let [invalid_count, too_few] = MSETEX_ERRORS.get(db.release).map(CommandError::fixed);
+    let count = match number::parse(db.arg(1)) {
+        Some(count) if (1..=i32::MAX.into()).contains(&count) => count as usize,
+        _ => return Err(invalid_count),
+    };
+
+    let (pairs, _) = db.args[2..].as_chunks();
+    pairs.get(..count).ok_or(too_few)
 }
