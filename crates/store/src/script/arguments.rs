@@ -26,40 +26,40 @@ impl NativeArgs {
     }
 
     /// Returns an argument unless it is nil or missing.
-    pub(super) fn given(&self, at: usize) -> Option<&Value> {
-        self.0.get(at - 1).filter(|value| !value.is_nil())
+    pub(super) fn given(&self, position: usize) -> Option<&Value> {
+        self.0.get(position - 1).filter(|value| !value.is_nil())
     }
 
-    pub(super) fn number(&self, lua: &Lua, at: usize) -> Result<f64> {
-        let value = self.given(at).cloned().unwrap_or(Value::Nil);
-        lua.coerce_number(value)?.ok_or_else(|| self.wrong_type(lua, at, "number"))
+    pub(super) fn number(&self, lua: &Lua, position: usize) -> Result<f64> {
+        let value = self.given(position).cloned().unwrap_or(Value::Nil);
+        lua.coerce_number(value)?.ok_or_else(|| self.wrong_type(lua, position, "number"))
     }
 
-    pub(super) fn integer(&self, lua: &Lua, at: usize) -> Result<i64> {
-        self.number(lua, at).map(numbers::truncated)
+    pub(super) fn integer(&self, lua: &Lua, position: usize) -> Result<i64> {
+        self.number(lua, position).map(numbers::truncated)
     }
 
-    pub(super) fn integer_or(&self, lua: &Lua, at: usize, default: i64) -> Result<i64> {
-        self.given(at).map_or(Ok(default), |_| self.integer(lua, at))
+    pub(super) fn integer_or(&self, lua: &Lua, position: usize, default: i64) -> Result<i64> {
+        self.given(position).map_or(Ok(default), |_| self.integer(lua, position))
     }
 
-    pub(super) fn string(&self, lua: &Lua, at: usize) -> Result<LuaString> {
-        let value = self.given(at).cloned().unwrap_or(Value::Nil);
-        lua.coerce_string(value)?.ok_or_else(|| self.wrong_type(lua, at, "string"))
+    pub(super) fn string(&self, lua: &Lua, position: usize) -> Result<LuaString> {
+        let value = self.given(position).cloned().unwrap_or(Value::Nil);
+        lua.coerce_string(value)?.ok_or_else(|| self.wrong_type(lua, position, "string"))
     }
 
-    fn wrong_type(&self, lua: &Lua, at: usize, expected: &str) -> Error {
-        let found = match self.0.get(at - 1) {
+    fn wrong_type(&self, lua: &Lua, position: usize, expected: &str) -> Error {
+        let found = match self.0.get(position - 1) {
             None => "no value",
             Some(Value::LightUserData(_)) => "userdata",
             Some(value) => value.type_name(),
         };
-        invalid(lua, at, &format!("{expected} expected, got {found}"))
+        invalid(lua, position, &format!("{expected} expected, got {found}"))
     }
 }
 
 /// Creates a "bad argument" error that names the running function as its caller does.
-pub(super) fn invalid(lua: &Lua, at: usize, reason: &str) -> Error {
+pub(super) fn invalid(lua: &Lua, position: usize, reason: &str) -> Error {
     let name = lua.inspect_stack(0, |frame| frame.names().name.map(String::from)).flatten();
-    error::argument(lua, at, name.as_deref().unwrap_or("?"), reason)
+    error::argument(lua, position, name.as_deref().unwrap_or("?"), reason)
 }

@@ -78,13 +78,21 @@ impl<'a> HostJournal<'a> {
 
     /// Returns `None` if the request differs from the recorded one.
     fn respond(&mut self, request: HostRequest, heap: u64) -> Option<HostResponse> {
-        if !self.is_recording {
-            return match self.responses.front() {
-                None => Some(self.execute(request, heap)),
-                Some((fingerprint, _)) if *fingerprint != request.fingerprint() => None,
-                Some(_) => self.responses.pop_front().map(|(_, response)| response),
-            };
+        if self.is_recording {
+            return Some(self.execute_and_record(request, heap));
         }
+
+        let Some((fingerprint, _)) = self.responses.front() else {
+            // The script is past the point at which the first attempt ended.
+            return Some(self.execute(request, heap));
+        };
+        if *fingerprint != request.fingerprint() {
+            return None;
+        }
+        self.responses.pop_front().map(|(_, response)| response)
+    }
+
+    fn execute_and_record(&mut self, request: HostRequest, heap: u64) -> HostResponse {
         let fingerprint = request.fingerprint();
         let recorded = self.execute(request, heap);
         let response = match &recorded.reply {
@@ -94,13 +102,16 @@ impl<'a> HostJournal<'a> {
             }
             _ => recorded.clone(),
         };
+
         self.responses.push_back((fingerprint, recorded));
-        Some(response)
+        response
     }
 
     fn execute(&mut self, request: HostRequest, heap: u64) -> HostResponse {
         let host = &mut *self.host;
+        // Report the heap size first, so that it counts against the command's memory budget.
         host.heap_allowance(heap);
+
         let reply = match request {
             HostRequest::Command(command) => host.call(command),
             HostRequest::AclCheck(command) => host.allows(&command).map(Reply::Boolean),
@@ -113,7 +124,9 @@ impl<'a> HostJournal<'a> {
                 Ok(Reply::Nil)
             }
         };
-        let heap_allowance = (!host.is_out_of_memory()).then(|| host.heap_allowance(heap));
+
+        let heap_allowance =
+            if host.is_out_of_memory() { None } else { Some(host.heap_allowance(heap)) };
         HostResponse { reply, processed_bytes: host.take_processed_bytes(), heap_allowance }
     }
 }
@@ -139,9 +152,15 @@ impl HostBridge {
         lua.scope(|scope| {
             let relay = scope.create_function_mut(|lua, ()| {
                 let heap = lua.used_memory().saturating_sub(SMALL_HEAP) as u64;
-                self.response.set(self.request.take().and_then(|it| journal.respond(it, heap)));
+                let response = match self.request.take() {
+                    Some(request) => journal.respond(request, heap),
+                    None => None,
+                };
+                self.response.set(response);
                 Ok(())
             })?;
+
+            // The relay borrows the journal, so it must not be kept beyond this scope.
             self.relay.replace(Some(relay));
             let result = body();
             self.relay.take();
@@ -162,7 +181,10 @@ impl ScriptRun {
             relay.call::<()>(())?;
         }
         let response = self.host.response.take().ok_or_else(|| ScriptError::plain(DIVERGED))?;
-        let allowance = response.heap_allowance.ok_or_else(|| self.budget.run_out_of_memory())?;
+
+        let Some(allowance) = response.heap_allowance else {
+            return Err(self.budget.run_out_of_memory());
+        };
         self.budget.limit_heap(lua, allowance)?;
         let processed = usize::try_from(response.processed_bytes).unwrap_or(usize::MAX);
         self.budget.spend(processed / COPIED_BYTES)?;

@@ -136,10 +136,10 @@ impl ScriptBudget {
 
     /// Checks that a buffer outside the Lua heap also fits within the heap limit.
     pub(super) fn check_buffer(&self, lua: &Lua, bytes: usize) -> Result<()> {
-        match lua.used_memory().saturating_add(bytes) <= self.heap_limit.get() {
-            true => Ok(()),
-            false => Err(self.run_out_of_memory()),
+        if lua.used_memory().saturating_add(bytes) > self.heap_limit.get() {
+            return Err(self.run_out_of_memory());
         }
+        Ok(())
     }
 
     /// Ends the script because an allocation has failed.

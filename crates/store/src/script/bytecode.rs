@@ -133,14 +133,24 @@ impl LuaInstruction {
     fn bx(self) -> u32 {
         self.0 >> 14
     }
+
+    /// Converts a tail call to one of the [`WRAPPED`] functions into an ordinary call. The compiler
+    /// always follows a tail call with a RETURN instruction that returns all results.
+    fn without_wrapper_tail_call(self, holds_wrapper: &[bool; 256]) -> LuaInstruction {
+        if self.op() == op::TAILCALL && holds_wrapper[self.a() as usize] {
+            LuaInstruction::new(op::CALL, self.a(), self.b(), 0)
+        } else {
+            self
+        }
+    }
 }
 
 /// A compiled function.
 #[derive(Default)]
 struct LuaPrototype<'a> {
     source: &'a [u8],
-    /// The first and last source line of the function.
-    span: [usize; 2],
+    first_line: usize,
+    last_line: usize,
     upvalues: u8,
     parameters: u8,
     vararg_flags: u8,
@@ -151,9 +161,50 @@ struct LuaPrototype<'a> {
     children: Vec<LuaPrototype<'a>>,
     /// The source line of each instruction.
     lines: Vec<usize>,
-    /// The local variables, as `(name, start pc, end pc)`.
-    locals: Vec<(&'a [u8], usize, usize)>,
+    locals: Vec<LuaLocal<'a>>,
     upvalue_names: Vec<&'a [u8]>,
+}
+
+/// A local variable, and the instructions for which it is in scope.
+struct LuaLocal<'a> {
+    name: &'a [u8],
+    start_pc: usize,
+    end_pc: usize,
+}
+
+/// The code of a function with the metering calls inserted.
+#[derive(Default)]
+struct MeteredCode {
+    code: Vec<LuaInstruction>,
+    lines: Vec<usize>,
+    /// The new position of each original instruction, and of the end of the code. If metering calls
+    /// were inserted before an instruction, this is the position of the first call.
+    new_pcs: Vec<usize>,
+    jumps: Vec<MovedJump>,
+}
+
+struct MovedJump {
+    old_pc: usize,
+    new_pc: usize,
+}
+
+impl MeteredCode {
+    /// Points each jump at the new position of its target. Returns `None` if that is out of reach.
+    fn retarget_jumps(&mut self) -> Option<()> {
+        for &MovedJump { old_pc, new_pc } in &self.jumps {
+            // Offsets are relative to the instruction after the jump.
+            let jump = self.code[new_pc];
+            let old_target = old_pc as i64 + 1 + i64::from(jump.bx()) - JUMP_BIAS;
+            let new_target = *self.new_pcs.get(usize::try_from(old_target).ok()?)?;
+
+            let offset = new_target as i64 - (new_pc as i64 + 1);
+            if offset.abs() > JUMP_BIAS {
+                return None;
+            }
+            self.code[new_pc] = jump.with_bx((offset + JUMP_BIAS) as u32);
+        }
+        Some(())
+    }
 }
 
 const BOOLEAN: u8 = 1;
@@ -173,11 +224,14 @@ pub(super) struct InstrumentedChunk {
 pub(super) fn instrument(chunk: &[u8]) -> Option<InstrumentedChunk> {
     let (header, body) = chunk.split_at_checked(HEADER_BYTES)?;
     let mut main = ChunkReader(body).prototype()?;
+
     let has_empty_loop = main.has_empty_loop();
     let last_meter = if has_empty_loop { OperandMeter::EmptyLoop } else { OperandMeter::Vararg };
     let meters = last_meter as u32 + 1;
     main.instrument(meters)?;
 
+    // The outer function receives the meters in its first registers. It creates the closure of
+    // `main` in the next register, captures each meter with a MOVE, and returns the closure.
     let mut code = vec![LuaInstruction::new(op::CLOSURE, meters, 0, 0)];
     code.extend((0..meters).map(|meter| LuaInstruction::new(op::MOVE, 0, meter, 0)));
     code.push(LuaInstruction::new(op::RETURN, meters, 2, 0));
@@ -188,6 +242,7 @@ pub(super) fn instrument(chunk: &[u8]) -> Option<InstrumentedChunk> {
         children: vec![main],
         ..LuaPrototype::default()
     };
+
     let mut writer = ChunkWriter(header.to_vec());
     writer.prototype(&outer);
     Some(InstrumentedChunk { bytes: writer.0, has_empty_loop })
@@ -199,99 +254,138 @@ impl LuaPrototype<'_> {
             || self.children.iter().any(LuaPrototype::has_empty_loop)
     }
 
+    /// Adds metering calls to this function and those nested in it. Returns `None` if the result
+    /// would exceed one of Lua's limits.
     fn instrument(&mut self, meters: u32) -> Option<()> {
-        let (mut code, mut lines) = (Vec::new(), Vec::new());
-        // The new position of each original instruction. If metering calls were inserted before the
-        // instruction, this is the position of the first call.
-        let mut moved = Vec::new();
-        let mut jumps = Vec::new();
-        // Tracks which registers were last loaded with one of the functions named in `WRAPPED`.
-        let mut is_wrapped = [false; 256];
-        while let Some(&instruction) = self.code.get(moved.len()) {
-            let at = moved.len();
-            moved.push(code.len());
-            self.call_meters(instruction, &mut code);
-            code.push(instruction);
-            let last = code.len() - 1;
-            let (a, mut data_words) = (instruction.a(), 0);
-            match instruction.op() {
-                op::JMP | op::FORLOOP | op::FORPREP => jumps.push((at, last)),
-                op::SETLIST if instruction.c() == 0 => data_words = 1,
-                op::CLOSURE => {
-                    data_words = self.children.get(instruction.bx() as usize)?.upvalues.into();
-                }
-                op::GETGLOBAL => is_wrapped[a as usize] = self.names_wrapper(instruction.bx()),
-                op::GETTABLE | op::SELF => {
-                    let constant = instruction.c().checked_sub(CONSTANT_BIT);
-                    is_wrapped[a as usize] = constant.is_some_and(|it| self.names_wrapper(it));
-                }
-                op::MOVE | op::GETUPVAL | op::CALL => is_wrapped[a as usize] = false,
-                // The compiler always follows a tail call with a RETURN instruction that returns
-                // all results.
-                op::TAILCALL if is_wrapped[a as usize] => {
-                    code[last] = LuaInstruction::new(op::CALL, a, instruction.b(), 0);
-                }
-                _ => {}
-            }
-            for &word in self.code.get(at + 1..at + 1 + data_words)? {
-                moved.push(code.len());
-                code.push(word);
-            }
-            if instruction.op() == op::CLOSURE {
-                code.extend((0..meters).map(|meter| self.load_meter(0, meter)));
-            }
-            lines.resize(code.len(), *self.lines.get(at)?);
+        let mut metered = self.metered_code(meters)?;
+        metered.retarget_jumps()?;
+        for local in &mut self.locals {
+            local.start_pc = *metered.new_pcs.get(local.start_pc)?;
+            local.end_pc = *metered.new_pcs.get(local.end_pc)?;
         }
-        moved.push(code.len());
-        for (old, new) in jumps {
-            let target = old as i64 + 1 + i64::from(self.code[old].bx()) - JUMP_BIAS;
-            let offset = *moved.get(usize::try_from(target).ok()?)? as i64 - (new as i64 + 1);
-            let biased = (offset.abs() <= JUMP_BIAS).then_some(offset + JUMP_BIAS)?;
-            code[new] = code[new].with_bx(biased as u32);
-        }
-        for (_, start, end) in &mut self.locals {
-            (*start, *end) = (*moved.get(*start)?, *moved.get(*end)?);
-        }
-        (self.code, self.lines) = (code, lines);
+        self.code = metered.code;
+        self.lines = metered.lines;
+
+        // The calls need scratch registers, and an unnamed upvalue for each meter.
         self.registers = self.registers.checked_add(EXTRA_REGISTERS)?;
-        self.upvalues += meters as u8;
-        self.upvalue_names.extend((0..meters).map(|_| &b"?\0"[..]));
-        (self.registers <= REGISTERS_MAX).then_some(())?;
-        self.children.iter_mut().try_for_each(|child| child.instrument(meters))
+        if self.registers > REGISTERS_MAX {
+            return None;
+        }
+        for _ in 0..meters {
+            self.upvalues += 1;
+            self.upvalue_names.push(b"?\0");
+        }
+
+        for child in &mut self.children {
+            child.instrument(meters)?;
+        }
+        Some(())
+    }
+
+    /// Copies the code, inserting metering calls. Jumps still have their original offsets.
+    fn metered_code(&self, meters: u32) -> Option<MeteredCode> {
+        let mut out = MeteredCode::default();
+        let mut holds_wrapper = [false; 256];
+
+        let mut pc = 0;
+        while let Some(&instruction) = self.code.get(pc) {
+            out.new_pcs.push(out.code.len());
+            self.call_meters(instruction, &mut out.code);
+
+            if matches!(instruction.op(), op::JMP | op::FORLOOP | op::FORPREP) {
+                out.jumps.push(MovedJump { old_pc: pc, new_pc: out.code.len() });
+            }
+            self.track_wrappers(instruction, &mut holds_wrapper);
+            out.code.push(instruction.without_wrapper_tail_call(&holds_wrapper));
+
+            // Words that hold the instruction's data are copied without being interpreted.
+            let next_pc = pc + 1 + self.data_words(instruction)?;
+            for &word in self.code.get(pc + 1..next_pc)? {
+                out.new_pcs.push(out.code.len());
+                out.code.push(word);
+            }
+
+            // A nested function captures the meters after its own upvalues.
+            if instruction.op() == op::CLOSURE {
+                out.code.extend((0..meters).map(|meter| self.load_meter(0, meter)));
+            }
+
+            // All of the emitted code belongs to the source line of the original instruction.
+            out.lines.resize(out.code.len(), *self.lines.get(pc)?);
+            pc = next_pc;
+        }
+
+        out.new_pcs.push(out.code.len());
+        Some(out)
+    }
+
+    /// Returns the number of words after `instruction` that are its operands.
+    fn data_words(&self, instruction: LuaInstruction) -> Option<usize> {
+        match instruction.op() {
+            op::SETLIST if instruction.c() == 0 => Some(1),
+            op::CLOSURE => Some(self.children.get(instruction.bx() as usize)?.upvalues.into()),
+            _ => Some(0),
+        }
+    }
+
+    /// Tracks which registers were last loaded with one of the functions named in [`WRAPPED`].
+    fn track_wrappers(&self, instruction: LuaInstruction, holds_wrapper: &mut [bool; 256]) {
+        let loads_wrapper = match instruction.op() {
+            op::GETGLOBAL => self.names_wrapper(instruction.bx()),
+            op::GETTABLE | op::SELF => {
+                let constant = instruction.c().checked_sub(CONSTANT_BIT);
+                constant.is_some_and(|constant| self.names_wrapper(constant))
+            }
+            op::MOVE | op::GETUPVAL | op::CALL => false,
+            _ => return,
+        };
+        holds_wrapper[instruction.a() as usize] = loads_wrapper;
     }
 
     /// Emits any metering calls needed before `instruction`.
     fn call_meters(&self, instruction: LuaInstruction, code: &mut Vec<LuaInstruction>) {
-        let base = u32::from(self.registers);
-        let mut call = |meter: OperandMeter, operands: &[u32]| {
-            code.push(self.load_meter(base, meter as u32));
-            for (register, &operand) in (base + 1..).zip(operands) {
-                code.push(match operand.checked_sub(CONSTANT_BIT) {
-                    Some(constant) => {
-                        LuaInstruction::new(op::LOADK, register, 0, 0).with_bx(constant)
-                    }
-                    None => LuaInstruction::new(op::MOVE, register, operand, 0),
-                });
-            }
-            // CALL expects the number of arguments plus one. Zero means that the arguments extend
-            // to the top of the stack.
-            let mut count = operands.len() as u32 + 1;
-            if matches!(meter, OperandMeter::Vararg) {
-                code.push(LuaInstruction::new(op::VARARG, base + 1, 0, 0));
-                count = 0;
-            }
-            code.push(LuaInstruction::new(op::CALL, base, count, 1));
-        };
-        let (b, c) = (instruction.b(), instruction.c());
+        let b = instruction.b();
+        let c = instruction.c();
         match instruction.op() {
-            op::CONCAT => (b..=c).for_each(|operand| call(OperandMeter::Concat, &[operand])),
-            op::LT | op::LE if !self.is_short_constant(b) && !self.is_short_constant(c) => {
-                call(OperandMeter::Compare, &[b, c]);
+            op::CONCAT => {
+                // CONCAT joins the registers from B to C.
+                for register in b..=c {
+                    self.call_meter(OperandMeter::Concat, &[register], code);
+                }
             }
-            op::JMP if instruction.jumps_to_itself() => call(OperandMeter::EmptyLoop, &[]),
-            op::VARARG if b == 0 => call(OperandMeter::Vararg, &[]),
+            op::LT | op::LE if !self.is_short_constant(b) && !self.is_short_constant(c) => {
+                self.call_meter(OperandMeter::Compare, &[b, c], code);
+            }
+            op::JMP if instruction.jumps_to_itself() => {
+                self.call_meter(OperandMeter::EmptyLoop, &[], code)
+            }
+            // With B = 0, VARARG copies all the values instead of a fixed number.
+            op::VARARG if b == 0 => self.call_meter(OperandMeter::Vararg, &[], code),
             _ => {}
         }
+    }
+
+    /// Emits a call to `meter`. Each operand is a register or a constant.
+    fn call_meter(&self, meter: OperandMeter, operands: &[u32], code: &mut Vec<LuaInstruction>) {
+        // The meter and its arguments go into the registers above the function's own.
+        let base = u32::from(self.registers);
+        code.push(self.load_meter(base, meter as u32));
+        for (register, &operand) in (base + 1..).zip(operands) {
+            let load = match operand.checked_sub(CONSTANT_BIT) {
+                Some(constant) => LuaInstruction::new(op::LOADK, register, 0, 0).with_bx(constant),
+                None => LuaInstruction::new(op::MOVE, register, operand, 0),
+            };
+            code.push(load);
+        }
+
+        // CALL expects the number of arguments plus one. Zero means that the arguments extend to
+        // the top of the stack.
+        let mut count = operands.len() as u32 + 1;
+        if matches!(meter, OperandMeter::Vararg) {
+            code.push(LuaInstruction::new(op::VARARG, base + 1, 0, 0));
+            count = 0;
+        }
+        code.push(LuaInstruction::new(op::CALL, base, count, 1));
     }
 
     fn load_meter(&self, register: u32, meter: u32) -> LuaInstruction {
@@ -352,21 +446,34 @@ impl<'a> ChunkReader<'a> {
         Some((tag, content))
     }
 
+    fn instruction(&mut self) -> Option<LuaInstruction> {
+        Some(LuaInstruction(u32::from_ne_bytes(self.array()?)))
+    }
+
+    fn local(&mut self) -> Option<LuaLocal<'a>> {
+        Some(LuaLocal { name: self.string()?, start_pc: self.int()?, end_pc: self.int()? })
+    }
+
+    /// Reads a function. The fields are listed in the order of the dump format.
     fn prototype(&mut self) -> Option<LuaPrototype<'a>> {
-        let (source, span) = (self.string()?, [self.int()?, self.int()?]);
+        let source = self.string()?;
+        let first_line = self.int()?;
+        let last_line = self.int()?;
         let [upvalues, parameters, vararg_flags, registers] = self.array()?;
+
         Some(LuaPrototype {
             source,
-            span,
+            first_line,
+            last_line,
             upvalues,
             parameters,
             vararg_flags,
             registers,
-            code: self.list(|reader| Some(LuaInstruction(u32::from_ne_bytes(reader.array()?))))?,
+            code: self.list(Self::instruction)?,
             constants: self.list(Self::constant)?,
             children: self.list(Self::prototype)?,
             lines: self.list(Self::int)?,
-            locals: self.list(|reader| Some((reader.string()?, reader.int()?, reader.int()?)))?,
+            locals: self.list(Self::local)?,
             upvalue_names: self.list(Self::string)?,
         })
     }
@@ -386,29 +493,39 @@ impl ChunkWriter {
 
     fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
         self.int(items.len());
-        items.iter().for_each(|item| write(self, item));
+        for item in items {
+            write(self, item);
+        }
+    }
+
+    fn constant(&mut self, tag: u8, content: &[u8]) {
+        self.0.push(tag);
+        match tag {
+            STRING => self.string(content),
+            _ => self.0.extend_from_slice(content),
+        }
+    }
+
+    fn local(&mut self, local: &LuaLocal<'_>) {
+        self.string(local.name);
+        self.int(local.start_pc);
+        self.int(local.end_pc);
     }
 
     fn prototype(&mut self, function: &LuaPrototype<'_>) {
         self.string(function.source);
-        function.span.into_iter().for_each(|line| self.int(line));
+        self.int(function.first_line);
+        self.int(function.last_line);
         let LuaPrototype { upvalues, parameters, vararg_flags, registers, .. } = *function;
         self.0.extend([upvalues, parameters, vararg_flags, registers]);
+
         self.list(&function.code, |writer, word| writer.0.extend(word.0.to_ne_bytes()));
-        self.list(&function.constants, |writer, &(tag, content)| {
-            writer.0.push(tag);
-            match tag {
-                STRING => writer.string(content),
-                _ => writer.0.extend_from_slice(content),
-            }
-        });
+        self.list(&function.constants, |writer, &(tag, content)| writer.constant(tag, content));
         self.list(&function.children, Self::prototype);
+
+        // Debug information.
         self.list(&function.lines, |writer, line| writer.int(*line));
-        self.list(&function.locals, |writer, &(name, start, end)| {
-            writer.string(name);
-            writer.int(start);
-            writer.int(end);
-        });
+        self.list(&function.locals, Self::local);
         self.list(&function.upvalue_names, |writer, name| writer.string(name));
     }
 }

@@ -24,7 +24,9 @@ pub(super) struct CompiledScript {
 /// Checks the syntax of a script, and returns the compiler's message if it is invalid.
 pub(super) fn check_syntax(text: &[u8], name: &str) -> std::result::Result<(), String> {
     let lua = Lua::new_with(StdLib::NONE, LuaOptions::new()).map_err(message)?;
-    lua.set_memory_limit(HEAP_MAX).and_then(|_| parse(&lua, text, name)).map(drop).map_err(message)
+    lua.set_memory_limit(HEAP_MAX).map_err(message)?;
+    parse(&lua, text, name).map_err(message)?;
+    Ok(())
 }
 
 /// Compiles and instruments Lua source code. If the source has a syntax error, the inner `Result`
@@ -37,12 +39,14 @@ pub(super) fn metered(
 ) -> Result<std::result::Result<CompiledScript, String>> {
     /// The peak memory needed to instrument a chunk, as a multiple of the chunk's size.
     const EXPANSION: usize = 16;
+
     let budget = ScriptBudget::of(lua);
     budget.spend(text.len().saturating_mul(SOURCE_BYTE_COST).saturating_add(name.len()))?;
     let chunk = match parse(lua, text, name) {
         Err(error @ Error::SyntaxError { .. }) => return Ok(Err(message(error))),
         parsed => parsed?.dump(false),
     };
+
     budget.spend(chunk.len() * SOURCE_BYTE_COST)?;
     budget.check_buffer(lua, chunk.len() * EXPANSION)?;
     let is_isolated = bytecode::is_isolated(&chunk);
@@ -59,6 +63,8 @@ pub(super) fn metered(
         })?;
         meters.push_back(Value::Function(exhaust));
     }
+
+    // Calling the instrumented chunk with the meters returns the script's main function.
     let function = lua.load(chunk.bytes).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
     Ok(Ok(CompiledScript { function, is_isolated }))
 }

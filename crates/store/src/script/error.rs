@@ -46,7 +46,7 @@ impl From<&Error> for ScriptError {
             Error::CallbackError { cause, .. } => return ScriptError::from(&**cause),
             Error::MemoryError(_) => OUT_OF_MEMORY.to_owned(),
             _ => match error.downcast_ref::<ScriptError>() {
-                Some(own) => return own.clone(),
+                Some(original) => return original.clone(),
                 None => error.to_string().lines().next().unwrap_or_default().to_owned(),
             },
         };
@@ -55,6 +55,6 @@ impl From<&Error> for ScriptError {
 }
 
 /// Creates a "bad argument" error, like `luaL_argerror`.
-pub(super) fn argument(lua: &Lua, at: usize, function: &str, reason: &str) -> Error {
-    ScriptError::located(lua, &format!("bad argument #{at} to '{function}' ({reason})"))
+pub(super) fn argument(lua: &Lua, position: usize, function: &str, reason: &str) -> Error {
+    ScriptError::located(lua, &format!("bad argument #{position} to '{function}' ({reason})"))
 }

@@ -7,15 +7,14 @@ use mlua::{
     FromLuaMulti, Function, IntoLuaMulti, Lua, LuaOptions, LuaString, StdLib, Table, Value,
 };
 
-use super::arguments::NativeArgs;
 use super::bridge::HostJournal;
-use super::budget::{self, CALL_COST, COPIED_BYTES, OUT_OF_MEMORY, SMALL_HEAP, ScriptBudget};
+use super::budget::{self, COPIED_BYTES, OUT_OF_MEMORY, SMALL_HEAP, ScriptBudget};
 use super::compile::{self, CompiledScript, OperandMeters, SandboxChunk};
 use super::error::ScriptError;
 use super::state::ScriptRun;
 use super::{
     ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, bits, json, library, msgpack, numbers,
-    packed, pattern, server, stack, values,
+    packed, pattern, server, values,
 };
 use crate::keys::library::LibraryFunction;
 use crate::resp3::Reply;
@@ -56,6 +55,8 @@ impl LuaInterpreter {
         let run = Rc::new(ScriptRun::new(release));
         run.budget.install(&lua)?;
         lua.set_app_data(release);
+
+        // `native` passes everything that is implemented in Rust to the sandbox's Lua code.
         let native = lua.create_table()?;
         let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
         if STRICT_SANDBOX.is_in(release) {
@@ -63,11 +64,14 @@ impl LuaInterpreter {
         }
         native.raw_set("removed", removed)?;
         native.raw_set("null", Value::NULL)?;
+
         install_replacements(&run, &lua, &native)?;
         let meters = install_meters(&lua, &native)?;
         native.raw_set("library", budget::function(&lua, bundled_library)?)?;
         native.raw_set("globals", server::globals(&run, &lua)?)?;
         library::install(&run, &lua, &native)?;
+
+        // Running the sandbox's code sets up the environment, and returns its two entry points.
         let (protected_call, prepare) = SANDBOX.load(&lua)?.call(native)?;
         let describe = bind(&run, &lua, |run, lua, error: Value| Ok(run.describe(lua, &error)))?;
         Ok(LuaInterpreter { run, meters, protected_call, prepare, describe, lua })
@@ -89,17 +93,24 @@ impl LuaInterpreter {
         random: ScriptRandom,
     ) -> ScriptOutcome {
         self.run.begin(call, call.work, random);
-        let compiled = (self.run.budget.limit_heap(&self.lua, journal.first_heap_allowance))
-            .and_then(|()| self.compile(call));
-        let reply = compiled.and_then(|compiled| match compiled {
-            Ok(script) => {
-                self.postpone_collection()?;
-                self.execute(call, &script.function, journal)
-            }
-            Err(error) if call.mode == ScriptMode::Script => Ok(Reply::err(error)),
-            Err(error) => Ok(Reply::err(format!("Error compiling function: {error}"))),
-        });
+        let reply = self.compile_and_execute(call, journal);
         self.outcome(reply, journal)
+    }
+
+    fn compile_and_execute(
+        &self,
+        call: ScriptCall<'_>,
+        journal: &mut HostJournal<'_>,
+    ) -> mlua::Result<Reply> {
+        self.run.budget.limit_heap(&self.lua, journal.first_heap_allowance)?;
+        let script = match self.compile(call)? {
+            Ok(script) => script,
+            Err(error) if call.mode == ScriptMode::Script => return Ok(Reply::err(error)),
+            Err(error) => return Ok(Reply::err(format!("Error compiling function: {error}"))),
+        };
+
+        self.postpone_collection()?;
+        self.execute(call, &script.function, journal)
     }
 
     /// Schedules the next garbage collection for when the heap reaches [`SMALL_HEAP`]. A collection
@@ -107,15 +118,17 @@ impl LuaInterpreter {
     /// collects during a call.
     fn postpone_collection(&self) -> mlua::Result<()> {
         const DEFAULT_PAUSE: usize = 200;
-        let set_pause = |percent: usize| {
-            self.lua.gc_set_mode(GcMode::Incremental(GcIncParams::default().pause(percent as _)));
-        };
+
         // The pause is relative to the live heap, and takes effect at the end of a cycle.
         self.lua.gc_collect()?;
-        set_pause((SMALL_HEAP * 100 / self.lua.used_memory()).max(DEFAULT_PAUSE));
+        self.set_gc_pause((SMALL_HEAP * 100 / self.lua.used_memory()).max(DEFAULT_PAUSE));
         self.lua.gc_collect()?;
-        set_pause(DEFAULT_PAUSE);
+        self.set_gc_pause(DEFAULT_PAUSE);
         Ok(())
+    }
+
+    fn set_gc_pause(&self, percent: usize) {
+        self.lua.gc_set_mode(GcMode::Incremental(GcIncParams::default().pause(percent as _)));
     }
 
     /// Runs a compiled script or function library.
@@ -125,25 +138,28 @@ impl LuaInterpreter {
         script: &Function,
         journal: &mut HostJournal<'_>,
     ) -> mlua::Result<Reply> {
-        let (lua, run) = (&self.lua, &self.run);
+        let LuaInterpreter { lua, run, .. } = self;
         let keys = server::sequence(lua, call.keys)?;
         let arguments = server::sequence(lua, call.arguments)?;
-        let name = (call.mode != ScriptMode::Script).then_some(call.digest);
-        let main: Function = self.prepare.call((script, keys, arguments, name))?;
-        let outcome: (bool, Value) =
+        let function_name = if call.mode == ScriptMode::Script { None } else { Some(call.digest) };
+        let main: Function = self.prepare.call((script, keys, arguments, function_name))?;
+
+        let (succeeded, result): (bool, Value) =
             run.host.connect(lua, journal, || self.protected_call.call((main, &self.describe)))?;
-        // The error handler is not called for a failed allocation.
-        if let (false, Value::String(error)) = &outcome {
+        if succeeded {
+            return values::reply(lua, &result, call.release, run.uses_resp3.get());
+        }
+
+        // The error handler is not called for a failed allocation, so record that in the budget here.
+        if let Value::String(error) = &result {
             let _ = run.check_limits(&error.as_bytes());
         }
-        Ok(match outcome {
-            (true, value) => values::reply(lua, &value, call.release, run.uses_resp3.get())?,
-            _ if run.budget.is_out_of_memory() => Reply::err(OUT_OF_MEMORY),
-            (false, Value::String(error)) => {
-                Reply::Error(error.to_string_lossy().replace(['\r', '\n'], " "))
-            }
-            (false, _) => Reply::err("the script failed"),
-        })
+        if run.budget.is_out_of_memory() {
+            return Ok(Reply::err(OUT_OF_MEMORY));
+        }
+
+        let Value::String(error) = result else { return Ok(Reply::err("the script failed")) };
+        Ok(Reply::Error(error.to_string_lossy().replace(['\r', '\n'], " ")))
     }
 
     /// Collects the results of the call that has just ended.
@@ -152,14 +168,19 @@ impl LuaInterpreter {
         reply: mlua::Result<Reply>,
         journal: &HostJournal<'_>,
     ) -> ScriptOutcome {
-        let (run, budget) = (&self.run, &self.run.budget);
-        let reply = reply.unwrap_or_else(|error| {
-            let error = ScriptError::from(&error);
-            // Outside a protected call, an error can only come from an exceeded limit or a failed
-            // allocation.
-            let _ = run.check_limits(error.text.as_bytes());
-            Reply::err(error.text)
-        });
+        let run = &self.run;
+        let budget = &self.run.budget;
+        let reply = match reply {
+            Ok(reply) => reply,
+            Err(error) => {
+                // Outside a protected call, an error can only come from an exceeded limit or a
+                // failed allocation. Record it in the budget, which determines the ending.
+                let error = ScriptError::from(&error);
+                let _ = run.check_limits(error.text.as_bytes());
+                Reply::err(error.text)
+            }
+        };
+
         let is_heap_over_budget = budget.is_out_of_memory() && budget.is_heap_reduced();
         let ending = if is_heap_over_budget || journal.is_out_of_memory() {
             ScriptEnding::OutOfMemory
@@ -168,7 +189,11 @@ impl LuaInterpreter {
         } else {
             ScriptEnding::Finished
         };
-        let functions = run.refusal.take().map_or_else(|| Ok(run.registered.take()), Err);
+
+        let functions = match run.refusal.take() {
+            Some(refusal) => Err(refusal),
+            None => Ok(run.registered.take()),
+        };
         ScriptOutcome { reply, ending, random: run.random.get(), functions }
     }
 }
@@ -185,24 +210,11 @@ pub(super) fn bind<A: FromLuaMulti, R: IntoLuaMulti>(
 
 /// Defines the native functions with which the sandbox replaces parts of the standard library.
 fn install_replacements(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> mlua::Result<()> {
-    let locate = |run: &ScriptRun, lua: &Lua, error: Value| {
-        let message: LuaString = lua.unpack(run.caught(lua, error)?)?;
-        lua.create_string(stack::locate(lua, &message.as_bytes()))
-    };
-    native.raw_set("locate", bind(run, lua, locate)?)?;
+    native.raw_set("locate", bind(run, lua, ScriptRun::locate)?)?;
     native.raw_set("random", bind(run, lua, |run, lua, args| run.random(lua, &args))?)?;
-    let seed = |run: &ScriptRun, lua: &Lua, args: NativeArgs| {
-        run.budget.spend(CALL_COST)?;
-        run.random.set(ScriptRandom::seeded(args.integer(lua, 1)?));
-        Ok(())
-    };
-    native.raw_set("randomseed", bind(run, lua, seed)?)?;
+    native.raw_set("randomseed", bind(run, lua, ScriptRun::seed_random)?)?;
     native.raw_set("caught", bind(run, lua, ScriptRun::caught)?)?;
-    let protect = |run: &ScriptRun, _: &Lua, table: Table| {
-        run.protected.borrow_mut().insert(table.to_pointer() as usize);
-        Ok(())
-    };
-    native.raw_set("protect", bind(run, lua, protect)?)?;
+    native.raw_set("protect", bind(run, lua, ScriptRun::protect)?)?;
     native.raw_set("rep", bind(run, lua, ScriptRun::repeat)?)?;
     native.raw_set("rawset", bind(run, lua, ScriptRun::raw_set)?)?;
     native.raw_set("setmetatable", bind(run, lua, ScriptRun::set_metatable)?)
@@ -218,18 +230,22 @@ fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     let to_int = |_: &Lua, number: f64| Ok(numbers::truncated(number) as i32);
     native.raw_set("to_int", budget::function(lua, to_int)?)?;
     pattern::register(lua, native)?;
+
     let meters: OperandMeters = METERED.load(lua)?.call(native)?;
-    let shared = meters.clone();
-    let compile = move |lua: &Lua, (text, name): (LuaString, LuaString)| {
+    native.raw_set("compile", compile_function(lua, meters.clone())?)?;
+    Ok(meters)
+}
+
+/// Creates the function with which scripts compile more code, so that this code is metered too.
+fn compile_function(lua: &Lua, meters: OperandMeters) -> mlua::Result<Function> {
+    budget::function(lua, move |lua, (text, name): (LuaString, LuaString)| {
         let name = name.to_string_lossy();
         // Lua treats the chunk name as a C string, so truncate it at the first NUL.
         let name = name.split('\0').next().unwrap_or_default();
         // A syntax error is returned to the script as `nil, message`.
-        let compiled = compile::metered(lua, &text.as_bytes(), name, shared.clone())?;
+        let compiled = compile::metered(lua, &text.as_bytes(), name, meters.clone())?;
         Ok(compiled.map(|script| script.function))
-    };
-    native.raw_set("compile", budget::function(lua, compile)?)?;
-    Ok(meters)
+    })
 }
 
 /// Builds a library (`bit`, `cjson`, `cmsgpack` or `struct`) on first use.

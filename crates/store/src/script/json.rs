@@ -7,7 +7,7 @@ mod settings;
 use std::cell::Cell;
 use std::rc::Rc;
 
-use mlua::{Lua, Result, Table, Value};
+use mlua::{Function, Lua, Result, Table, Value};
 
 use self::settings::JsonSettings;
 use super::arguments::{self, NativeArgs};
@@ -26,28 +26,33 @@ fn has_array_marks(lua: &Lua) -> bool {
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     ScriptBudget::of(lua).spend(10 * TABLE_COST)?;
-    let table = lua.create_table()?;
     let settings = Rc::new(Cell::new(JsonSettings::default()));
-    let shared = Rc::clone(&settings);
-    let encode = move |lua: &Lua, args: NativeArgs| {
-        check_single(lua, &args)?;
-        let text = encode::encode(lua, args.given(1).unwrap_or(&Value::Nil), &shared.get())?;
-        lua.create_string(text)
-    };
-    table.raw_set("encode", budget::function(lua, encode)?)?;
-    let shared = Rc::clone(&settings);
-    let decode = move |lua: &Lua, args: NativeArgs| {
-        check_single(lua, &args)?;
-        let text = args.string(lua, 1)?;
-        decode::decode(lua, &text.as_bytes(), &shared.get())
-    };
-    table.raw_set("decode", budget::function(lua, decode)?)?;
+
+    let table = lua.create_table()?;
+    table.raw_set("encode", encode_function(lua, Rc::clone(&settings))?)?;
+    table.raw_set("decode", decode_function(lua, Rc::clone(&settings))?)?;
     table.raw_set("null", Value::NULL)?;
     table.raw_set("_NAME", "cjson")?;
     table.raw_set("_VERSION", "2.1.0")?;
     table.raw_set("new", budget::function(lua, |lua, ()| library(lua))?)?;
     settings::register(lua, &table, &settings)?;
     Ok(table)
+}
+
+fn encode_function(lua: &Lua, settings: Rc<Cell<JsonSettings>>) -> Result<Function> {
+    budget::function(lua, move |lua, args: NativeArgs| {
+        check_single(lua, &args)?;
+        let text = encode::encode(lua, args.given(1).unwrap_or(&Value::Nil), &settings.get())?;
+        lua.create_string(text)
+    })
+}
+
+fn decode_function(lua: &Lua, settings: Rc<Cell<JsonSettings>>) -> Result<Function> {
+    budget::function(lua, move |lua, args: NativeArgs| {
+        check_single(lua, &args)?;
+        let text = args.string(lua, 1)?;
+        decode::decode(lua, &text.as_bytes(), &settings.get())
+    })
 }
 
 fn check_single(lua: &Lua, args: &NativeArgs) -> Result<()> {

@@ -21,19 +21,22 @@ const VALIDATES_AFTER_LOADING: Since = Since::VALKEY;
 
 /// Returns true if `name` is a valid library or function name.
 pub fn is_name(name: &str) -> bool {
-    let is_good = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    !name.is_empty() && name.bytes().all(is_good)
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Returns an error message if the function name is invalid or already taken.
 fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
-    let what = INVALID_NAME_SUBJECT.get(release);
-    match is_name(name) {
-        false => Some(format!(
-            "ERR {what} names can only contain letters, numbers, or underscores(_) and must be at least one character long"
-        )),
-        true => is_duplicate.then(|| "ERR Function already exists in the library".to_owned()),
+    if !is_name(name) {
+        let subject = INVALID_NAME_SUBJECT.get(release);
+        return Some(format!(
+            "ERR {subject} names can only contain letters, numbers, or underscores(_) and must be \
+             at least one character long"
+        ));
     }
+    if is_duplicate {
+        return Some("ERR Function already exists in the library".to_owned());
+    }
+    None
 }
 
 /// Builds `native.api`, the restricted `redis` table that a library sees while loading. Registered
@@ -45,12 +48,14 @@ pub(super) fn install(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> Result<
         run.register(args, &shared.raw_get("callbacks")?)
     };
     redis.raw_set("register_function", bind(run, lua, register)?)?;
+
     // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
     let log = |run: &ScriptRun, lua: &Lua, args: MultiValue| match run.mode.get() {
         ScriptMode::Library => run.log(lua, args),
         _ => run.budget.spend(CALL_COST).map(|()| Value::Nil),
     };
     redis.raw_set("log", bind(run, lua, log)?)?;
+
     server::set_constants(&redis, run.release)?;
     native.raw_set("api", redis)
 }
@@ -62,16 +67,17 @@ impl ScriptRun {
         let mut registered = self.registered.borrow_mut();
         let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
         self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
+
         let is_duplicate = registered.iter().any(|other| other.name == function.name);
         if let Some(refusal) = refusal(&function.name, is_duplicate, self.release) {
-            return match VALIDATES_AFTER_LOADING.is_in(self.release) {
-                true => {
-                    self.refusal.borrow_mut().get_or_insert(refusal);
-                    Ok(())
-                }
-                false => Err(ScriptError::coded(refusal)),
-            };
+            if VALIDATES_AFTER_LOADING.is_in(self.release) {
+                // The library keeps running, and the first error is reported afterwards.
+                self.refusal.borrow_mut().get_or_insert(refusal);
+                return Ok(());
+            }
+            return Err(ScriptError::coded(refusal));
         }
+
         callbacks.raw_set(function.name.as_str(), callback)?;
         registered.push(function);
         Ok(())
@@ -79,67 +85,87 @@ impl ScriptRun {
 
     /// Parses the arguments of `redis.register_function`, either positional or as a table.
     fn registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
-        let own = format!("{}.register_function", self.api_name());
-        let wrong = |text: String| Err(ScriptError::coded(format!("ERR {text}")));
+        let api = format!("{}.register_function", self.api_name());
         let args: Vec<Value> = args.into_iter().collect();
-        let (function, callback) = match &args[..] {
-            [Value::Table(named)] => named_arguments(named, &own)?,
-            [_] => {
-                return wrong(format!(
-                    "calling {own} with a single argument is only applicable to Lua table (representing named arguments)."
-                ));
-            }
-            [name, callback] => {
-                let Some(name) = text(name) else {
-                    return wrong(format!("first argument to {own} must be a string"));
-                };
-                let Value::Function(callback) = callback else {
-                    return wrong(format!("second argument to {own} must be a function"));
-                };
-                let name = String::from_utf8_lossy(&name).into_owned();
-                (LibraryFunction { name, description: None, flags: Vec::new() }, callback.clone())
-            }
-            _ => return wrong(format!("wrong number of arguments to {own}")),
-        };
-        Ok((function, callback))
+        match &args[..] {
+            [Value::Table(named)] => named_arguments(named, &api),
+            [name, callback] => positional_arguments(name, callback, &api),
+            [_] => fail(format!(
+                "calling {api} with a single argument is only applicable to Lua table \
+                 (representing named arguments)."
+            )),
+            _ => fail(format!("wrong number of arguments to {api}")),
+        }
     }
 }
 
-fn named_arguments(named: &Table, own: &str) -> Result<(LibraryFunction, Function)> {
-    let wrong = |text: String| ScriptError::coded(format!("ERR {text}"));
-    let (mut name, mut callback, mut description, mut flags) = (None, None, None, Vec::new());
+/// Fails with the error code `ERR`.
+fn fail<T>(message: String) -> Result<T> {
+    Err(ScriptError::coded(format!("ERR {message}")))
+}
+
+fn positional_arguments(
+    name: &Value,
+    callback: &Value,
+    api: &str,
+) -> Result<(LibraryFunction, Function)> {
+    let Some(name) = text(name) else {
+        return fail(format!("first argument to {api} must be a string"));
+    };
+    let Value::Function(callback) = callback else {
+        return fail(format!("second argument to {api} must be a function"));
+    };
+
+    let name = String::from_utf8_lossy(&name).into_owned();
+    Ok((LibraryFunction { name, description: None, flags: Vec::new() }, callback.clone()))
+}
+
+/// Parses the table form of `register_function`. `api` is that function's name in error messages.
+fn named_arguments(named: &Table, api: &str) -> Result<(LibraryFunction, Function)> {
+    let mut name = None;
+    let mut callback = None;
+    let mut description = None;
+    let mut flags = Vec::new();
+
     for field in named.pairs::<Value, Value>() {
         let (key, value) = field?;
         let Value::String(key) = key else {
-            return Err(wrong(format!("named argument key given to {own} is not a string")));
-        };
-        let must_be = |what: &str| {
-            wrong(format!("{} argument given to {own} must be {what}", key.to_string_lossy()))
+            return fail(format!("named argument key given to {api} is not a string"));
         };
         match &*key.as_bytes() {
-            b"function_name" => name = Some(text(&value).ok_or_else(|| must_be("a string"))?),
-            b"description" => {
-                description = Some(text(&value).ok_or_else(|| must_be("a string"))?);
+            b"function_name" => name = Some(string_argument(&value, "function_name", api)?),
+            b"description" => description = Some(string_argument(&value, "description", api)?),
+            b"callback" => {
+                let Value::Function(function) = value else {
+                    return fail(format!("callback argument given to {api} must be a function"));
+                };
+                callback = Some(function);
             }
-            b"callback" => match value {
-                Value::Function(function) => callback = Some(function),
-                _ => return Err(must_be("a function")),
-            },
-            b"flags" => match value {
-                Value::Table(names) => flags = flags_of(&names)?,
-                _ => {
-                    return Err(wrong(format!(
-                        "flags argument to {own} must be a table representing function flags"
-                    )));
-                }
-            },
-            _ => return Err(wrong(format!("unknown argument given to {own}"))),
+            b"flags" => {
+                let Value::Table(names) = value else {
+                    return fail(format!(
+                        "flags argument to {api} must be a table representing function flags"
+                    ));
+                };
+                flags = flags_of(&names)?;
+            }
+            _ => return fail(format!("unknown argument given to {api}")),
         }
     }
-    let name = name.ok_or_else(|| wrong(format!("{own} must get a function name argument")))?;
-    let callback = callback.ok_or_else(|| wrong(format!("{own} must get a callback argument")))?;
+
+    let Some(name) = name else { return fail(format!("{api} must get a function name argument")) };
+    let Some(callback) = callback else {
+        return fail(format!("{api} must get a callback argument"));
+    };
     let name = String::from_utf8_lossy(&name).into_owned();
     Ok((LibraryFunction { name, description, flags }, callback))
+}
+
+fn string_argument(value: &Value, name: &str, api: &str) -> Result<Vec<u8>> {
+    match text(value) {
+        Some(text) => Ok(text),
+        None => fail(format!("{name} argument given to {api} must be a string")),
+    }
 }
 
 /// Converts a Lua string or number to bytes.
@@ -161,5 +187,5 @@ fn flags_of(names: &Table) -> Result<Vec<&'static str>> {
     }
     given.sort_unstable();
     given.dedup();
-    Ok(given.into_iter().map(|at| FLAGS[at]).collect())
+    Ok(given.into_iter().map(|index| FLAGS[index]).collect())
 }

@@ -164,6 +164,8 @@ fn run_in_new_interpreter(
             functions: Ok(Vec::new()),
         },
     });
+
+    // A script that ends without repeating every recorded request has taken another path.
     if outcome.ending == ScriptEnding::Finished && !journal.is_replayed() {
         outcome.reply = Reply::err(bridge::DIVERGED);
     }

@@ -8,11 +8,14 @@ pub(super) fn general(number: f64, digits: usize) -> String {
     if number.is_infinite() {
         return if number > 0.0 { "inf" } else { "-inf" }.to_owned();
     }
+
     let digits = digits.max(1);
     // Most numbers in scripts are small integers, which are much faster to format.
     if digits >= 10 && number != 0.0 && f64::from(number as i32) == number {
         return (number as i32).to_string();
     }
+
+    // `%g` chooses the notation by the exponent that the number has after rounding.
     let scientific = format!("{number:.*e}", digits - 1);
     // Rust always writes the exponent.
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
@@ -21,15 +24,13 @@ pub(super) fn general(number: f64, digits: usize) -> String {
         let sign = if exponent < 0 { '-' } else { '+' };
         return format!("{}e{sign}{:02}", without_zeros(mantissa), exponent.abs());
     }
+
     let places = usize::try_from(digits as i32 - 1 - exponent).unwrap_or_default();
     without_zeros(&format!("{number:.places$}")).to_owned()
 }
 
 fn without_zeros(number: &str) -> &str {
-    match number.contains('.') {
-        true => number.trim_end_matches('0').trim_end_matches('.'),
-        false => number,
-    }
+    if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
 /// Converts a float to an integer like x86 does: out-of-range values and NaN become `i64::MIN`.

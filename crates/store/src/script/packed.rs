@@ -40,60 +40,66 @@ impl<'a> PackedFormat<'a> {
         Ok(PackedFormat { lua, function, rest: format, is_little: true, alignment: 1 })
     }
 
+    /// Parses the optional number after a format letter.
     fn count(&mut self, default: usize) -> Result<usize> {
-        let digits = self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let (number, rest) = self.rest.split_at(digits);
-        self.rest = rest;
-        let digit =
-            |number: i32, byte: &u8| number.checked_mul(10)?.checked_add((byte - b'0').into());
-        match number.iter().try_fold(0, digit) {
-            Some(count) => Ok(if digits == 0 { default } else { count as usize }),
-            None => Err(ScriptError::located(self.lua, "integral size overflow")),
+        if !self.rest.first().is_some_and(u8::is_ascii_digit) {
+            return Ok(default);
         }
-    }
 
-    fn next(&mut self) -> Result<Option<PackedPart>> {
-        loop {
-            let Some((&letter, rest)) = self.rest.split_first() else { return Ok(None) };
+        let mut count = 0_i64;
+        while let [digit @ b'0'..=b'9', rest @ ..] = self.rest {
             self.rest = rest;
-            let integer =
-                |size| PackedPart::Integer { size, is_signed: letter.is_ascii_lowercase() };
-            return Ok(Some(match letter {
-                b'b' | b'B' => integer(1),
-                b'h' | b'H' => integer(2),
-                b'l' | b'L' | b'T' => integer(8),
-                b'i' | b'I' => {
-                    let size = self.count(4)?;
-                    if !(1..=32).contains(&size) {
-                        let text = format!("integral size {size} is larger than limit of 32");
-                        return Err(ScriptError::located(self.lua, &text));
-                    }
-                    integer(size)
+            count = count * 10 + i64::from(digit - b'0');
+            if count > i32::MAX.into() {
+                return Err(ScriptError::located(self.lua, "integral size overflow"));
+            }
+        }
+        Ok(count as usize)
+    }
+
+    /// Returns the next item, after applying any byte order and alignment options before it.
+    fn next(&mut self) -> Result<Option<PackedPart>> {
+        while let Some(&letter) = self.rest.split_off_first() {
+            match letter {
+                b'<' => self.is_little = true,
+                b'>' => self.is_little = false,
+                b'!' => self.alignment = self.count(8)?,
+                b' ' => {}
+                _ => return self.part(letter).map(Some),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Parses the item that starts with `letter`.
+    fn part(&mut self, letter: u8) -> Result<PackedPart> {
+        let is_signed = letter.is_ascii_lowercase();
+        match letter {
+            b'b' | b'B' => Ok(PackedPart::Integer { size: 1, is_signed }),
+            b'h' | b'H' => Ok(PackedPart::Integer { size: 2, is_signed }),
+            b'l' | b'L' | b'T' => Ok(PackedPart::Integer { size: 8, is_signed }),
+            b'i' | b'I' => {
+                let size = self.count(4)?;
+                if !(1..=32).contains(&size) {
+                    let text = format!("integral size {size} is larger than limit of 32");
+                    return Err(ScriptError::located(self.lua, &text));
                 }
-                b'f' => PackedPart::Float,
-                b'd' => PackedPart::Double,
-                b'x' => PackedPart::Padding,
-                b's' => PackedPart::Terminated,
-                b'c' => PackedPart::Text(self.count(1)?),
-                b'>' | b'<' => {
-                    self.is_little = letter == b'<';
-                    continue;
-                }
-                b'!' => {
-                    self.alignment = self.count(8)?;
-                    continue;
-                }
-                b' ' => continue,
-                _ => {
-                    let text = format!("invalid format option '{}'", char::from(letter));
-                    return Err(error::argument(self.lua, 1, self.function, &text));
-                }
-            }));
+                Ok(PackedPart::Integer { size, is_signed })
+            }
+            b'f' => Ok(PackedPart::Float),
+            b'd' => Ok(PackedPart::Double),
+            b'x' => Ok(PackedPart::Padding),
+            b's' => Ok(PackedPart::Terminated),
+            b'c' => Ok(PackedPart::Text(self.count(1)?)),
+            _ => {
+                let text = format!("invalid format option '{}'", char::from(letter));
+                Err(error::argument(self.lua, 1, self.function, &text))
+            }
         }
     }
 
-    /// Returns the padding needed to align `part` at offset `at`.
-    fn gap(&self, part: PackedPart, at: usize) -> usize {
+    /// Returns the padding needed to align `part` at `offset`.
+    fn gap(&self, part: PackedPart, offset: usize) -> usize {
         let size = match part {
             PackedPart::Integer { size, .. } => size,
             PackedPart::Float => 4,
@@ -101,7 +107,7 @@ impl<'a> PackedFormat<'a> {
             _ => 1,
         };
         let to = size.min(self.alignment.max(1));
-        at.next_multiple_of(to) - at
+        offset.next_multiple_of(to) - offset
     }
 
     /// Converts between little-endian and the format's byte order.
@@ -110,6 +116,98 @@ impl<'a> PackedFormat<'a> {
             bytes.reverse();
         }
         bytes
+    }
+
+    /// Appends one item to `out`, taking its value from the argument at `position`.
+    fn write(
+        &self,
+        part: PackedPart,
+        args: &NativeArgs,
+        position: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
+        let lua = self.lua;
+        match part {
+            PackedPart::Padding => out.push(0),
+            PackedPart::Integer { size, .. } => {
+                // Truncate or sign-extend the number to the requested size.
+                let number = args.number(lua, position)? as i64;
+                let mut bytes = number.to_le_bytes().to_vec();
+                bytes.resize(size, if number < 0 { 0xFF } else { 0 });
+                out.extend(self.ordered(bytes));
+            }
+            PackedPart::Float => {
+                let number = args.number(lua, position)? as f32;
+                out.extend(self.ordered(number.to_le_bytes().to_vec()));
+            }
+            PackedPart::Double => {
+                let number = args.number(lua, position)?;
+                out.extend(self.ordered(number.to_le_bytes().to_vec()));
+            }
+            PackedPart::Terminated => {
+                let text = charged_string(lua, args, position, out.len())?;
+                out.extend_from_slice(&text.as_bytes());
+                out.push(0);
+            }
+            PackedPart::Text(length) => {
+                let text = charged_string(lua, args, position, out.len())?;
+                let bytes = text.as_bytes();
+                if bytes.len() < length {
+                    return Err(error::argument(lua, position, "pack", "string too short"));
+                }
+                // A length of 0 stands for the whole string.
+                let length = if length == 0 { bytes.len() } else { length };
+                out.extend_from_slice(&bytes[..length]);
+            }
+        }
+        Ok(())
+    }
+
+    /// Decodes one item from the start of `data` and appends it to `values`. Returns the number of
+    /// bytes consumed.
+    fn read(&self, part: PackedPart, data: &[u8], values: &mut Vec<Value>) -> Result<usize> {
+        let lua = self.lua;
+        match part {
+            PackedPart::Padding => Ok(1),
+            PackedPart::Integer { size, is_signed } => {
+                let bytes = self.little_endian(data, size)?;
+                values.push(Value::Number(integer(&bytes, is_signed)));
+                Ok(size)
+            }
+            PackedPart::Float => {
+                let bytes = self.little_endian(data, 4)?.try_into().unwrap_or_default();
+                values.push(Value::Number(f32::from_le_bytes(bytes).into()));
+                Ok(4)
+            }
+            PackedPart::Double => {
+                let bytes = self.little_endian(data, 8)?.try_into().unwrap_or_default();
+                values.push(Value::Number(f64::from_le_bytes(bytes)));
+                Ok(8)
+            }
+            PackedPart::Terminated => {
+                let end = data.iter().position(|byte| *byte == 0);
+                ScriptBudget::of(lua).spend(end.unwrap_or(data.len()))?;
+                let Some(end) = end else {
+                    return Err(ScriptError::located(lua, "unfinished string in data"));
+                };
+                values.push(Value::String(lua.create_string(&data[..end])?));
+                Ok(end + 1)
+            }
+            PackedPart::Text(length) => {
+                // With a length of 0, the previous value gives the length.
+                let length = if length == 0 { pop_length(lua, values)? } else { length };
+                let bytes = data.get(..length).ok_or_else(|| data_too_short(lua))?;
+                values.push(Value::String(lua.create_string(bytes)?));
+                ScriptBudget::of(lua).spend(length / COPIED_BYTES)?;
+                Ok(length)
+            }
+        }
+    }
+
+    /// Returns the first `size` bytes of `data` in little-endian order.
+    fn little_endian(&self, data: &[u8], size: usize) -> Result<Vec<u8>> {
+        let bytes = data.get(..size).ok_or_else(|| data_too_short(self.lua))?;
+        Ok(self.ordered(bytes.to_vec()))
     }
 }
 
@@ -121,124 +219,83 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
+/// Implements `struct.pack`.
 fn pack(lua: &Lua, mut args: NativeArgs) -> Result<LuaString> {
     let format = args.string(lua, 1)?;
     let format = format.as_bytes();
     let mut format = PackedFormat::new(lua, "pack", &format)?;
     // The real library pushes a nil, so a missing value is reported as nil.
     args.push_nil();
-    let mut at = 1;
-    let mut out: Vec<u8> = Vec::new();
+
+    let mut out = Vec::new();
+    let mut next_arg = 2;
     while let Some(part) = format.next()? {
-        out.resize(out.len() + format.gap(part, out.len()), 0);
-        if part == PackedPart::Padding {
-            out.push(0);
-            continue;
-        }
-        at += 1;
-        let number = || args.number(lua, at);
-        let written = out.len();
-        let text = || {
-            let text = args.string(lua, at)?;
-            let (budget, length) = (ScriptBudget::of(lua), text.as_bytes().len());
-            budget.spend(2 * length / COPIED_BYTES)?;
-            budget.check_buffer(lua, written + length).map(|()| text)
-        };
-        match part {
-            PackedPart::Integer { size, .. } => {
-                let number = number()? as i64;
-                let filled = if number < 0 { 0xFF } else { 0 };
-                let mut bytes = number.to_le_bytes().to_vec();
-                bytes.resize(size.max(8), filled);
-                bytes.truncate(size);
-                out.extend(format.ordered(bytes));
-            }
-            PackedPart::Float => {
-                out.extend(format.ordered((number()? as f32).to_le_bytes().to_vec()));
-            }
-            PackedPart::Double => out.extend(format.ordered(number()?.to_le_bytes().to_vec())),
-            PackedPart::Terminated => {
-                out.extend_from_slice(&text()?.as_bytes());
-                out.push(0);
-            }
-            PackedPart::Text(length) => {
-                let text = text()?;
-                let text = text.as_bytes();
-                let length = if length == 0 { text.len() } else { length };
-                let shown = text.get(..length);
-                let short = || error::argument(lua, at, "pack", "string too short");
-                out.extend_from_slice(shown.ok_or_else(short)?);
-            }
-            PackedPart::Padding => {}
+        let gap = format.gap(part, out.len());
+        out.resize(out.len() + gap, 0);
+        format.write(part, &args, next_arg, &mut out)?;
+        if part != PackedPart::Padding {
+            next_arg += 1;
         }
     }
     lua.create_string(out)
+}
+
+/// Returns a string argument, and charges for appending it to an output of `written` bytes.
+fn charged_string(
+    lua: &Lua,
+    args: &NativeArgs,
+    position: usize,
+    written: usize,
+) -> Result<LuaString> {
+    let text = args.string(lua, position)?;
+    let length = text.as_bytes().len();
+
+    let budget = ScriptBudget::of(lua);
+    budget.spend(2 * length / COPIED_BYTES)?;
+    budget.check_buffer(lua, written + length)?;
+    Ok(text)
 }
 
 /// Implements `struct.unpack`, which returns the values followed by the next read position.
 fn unpack(lua: &Lua, args: NativeArgs) -> Result<MultiValue> {
     let format = args.string(lua, 1)?;
     let data = args.string(lua, 2)?;
-    let from = args.integer_or(lua, 3, 1)?;
-    if from == 0 {
+    let start = args.integer_or(lua, 3, 1)?;
+    if start == 0 {
         return Err(error::argument(lua, 3, "unpack", "offset must be 1 or greater"));
     }
 
-    let (format, data) = (format.as_bytes(), data.as_bytes());
+    let format = format.as_bytes();
+    let data = data.as_bytes();
     let mut format = PackedFormat::new(lua, "unpack", &format)?;
-    let short = || error::argument(lua, 2, "unpack", "data string too short");
-    let mut at = usize::try_from(from.saturating_sub(1)).map_err(|_| short())?;
-    let budget = ScriptBudget::of(lua);
-    let mut values: Vec<Value> = Vec::new();
+    // Positions in Lua start at 1.
+    let mut offset = usize::try_from(start.saturating_sub(1)).map_err(|_| data_too_short(lua))?;
+
+    let mut values = Vec::new();
     while let Some(part) = format.next()? {
         if values.len() == RESULTS_MAX {
             return Err(ScriptError::located(lua, "stack overflow (too many results)"));
         }
-        at += format.gap(part, at);
-        let rest = data.get(at..).ok_or_else(short)?;
-        let bytes = |count: usize| rest.get(..count).ok_or_else(short);
-        let ordered = |count| Ok::<_, mlua::Error>(format.ordered(bytes(count)?.to_vec()));
-        match part {
-            PackedPart::Padding => at += 1,
-            PackedPart::Integer { size, is_signed } => {
-                values.push(Value::Number(integer(&ordered(size)?, is_signed)));
-                at += size;
-            }
-            PackedPart::Float => {
-                let bytes = ordered(4)?.try_into().unwrap_or_default();
-                values.push(Value::Number(f32::from_le_bytes(bytes).into()));
-                at += 4;
-            }
-            PackedPart::Double => {
-                let bytes = ordered(8)?.try_into().unwrap_or_default();
-                values.push(Value::Number(f64::from_le_bytes(bytes)));
-                at += 8;
-            }
-            PackedPart::Terminated => {
-                let end = rest.iter().position(|byte| *byte == 0);
-                budget.spend(end.unwrap_or(rest.len()))?;
-                let unfinished = || ScriptError::located(lua, "unfinished string in data");
-                let end = end.ok_or_else(unfinished)?;
-                values.push(Value::String(lua.create_string(&rest[..end])?));
-                at += end + 1;
-            }
-            PackedPart::Text(length) => {
-                let length = match length {
-                    0 => {
-                        let before = lua.coerce_number(values.pop().unwrap_or(Value::Nil))?;
-                        let text = "format 'c0' needs a previous size";
-                        before.ok_or_else(|| ScriptError::located(lua, text))? as usize
-                    }
-                    length => length,
-                };
-                values.push(Value::String(lua.create_string(bytes(length)?)?));
-                budget.spend(length / COPIED_BYTES)?;
-                at += length;
-            }
-        }
+        offset += format.gap(part, offset);
+        let rest = data.get(offset..).ok_or_else(|| data_too_short(lua))?;
+        offset += format.read(part, rest, &mut values)?;
     }
-    values.push(Value::Integer(at as i64 + 1));
+
+    values.push(Value::Integer(offset as i64 + 1));
     Ok(values.into_iter().collect())
+}
+
+fn data_too_short(lua: &Lua) -> mlua::Error {
+    error::argument(lua, 2, "unpack", "data string too short")
+}
+
+/// Removes the last unpacked value, which is the length of a `c0` string.
+fn pop_length(lua: &Lua, values: &mut Vec<Value>) -> Result<usize> {
+    let previous = values.pop().unwrap_or(Value::Nil);
+    match lua.coerce_number(previous)? {
+        Some(length) => Ok(length as usize),
+        None => Err(ScriptError::located(lua, "format 'c0' needs a previous size")),
+    }
 }
 
 /// Decodes a little-endian integer as a Lua number.
@@ -251,10 +308,12 @@ fn integer(bytes: &[u8], is_signed: bool) -> f64 {
     ((number << unused) as i64 >> unused) as f64
 }
 
+/// Implements `struct.size`, which returns the packed size of a format, including alignment.
 fn size(lua: &Lua, args: NativeArgs) -> Result<usize> {
     let format = args.string(lua, 1)?;
     let format = format.as_bytes();
     let mut format = PackedFormat::new(lua, "size", &format)?;
+
     let mut size = 0;
     while let Some(part) = format.next()? {
         size += format.gap(part, size);

@@ -17,50 +17,82 @@ const STEP_COST: usize = 4;
 
 /// Registers the pattern cost functions with the sandbox.
 pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
-    // Charges the cost of `string.find` or `string.match` to the script.
-    let find =
-        |lua: &Lua, (text, pattern, init, plain): (LuaString, LuaString, f64, Option<bool>)| {
-            let (text, pattern) = (text.as_bytes(), pattern.as_bytes());
-            let init = super::numbers::truncated(init);
-            let init = if init < 0 { init.saturating_add(text.len() as i64 + 1) } else { init };
-            let from = usize::try_from(init.max(1) - 1).unwrap_or(usize::MAX).min(text.len());
-            charge(lua, &text, &pattern, |search| {
-                let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
-                // `string.match` does not pass the `plain` flag, because it never searches for
-                // plain text.
-                match plain.is_some_and(|plain| plain || !search.pattern.iter().any(is_special)) {
-                    true => search.plain(&pattern, from),
-                    false => search.first(from, search.is_anchored()).map(drop),
-                }
-            })
+    native.raw_set("charge_find", budget::function(lua, charge_find)?)?;
+    native.raw_set("charge_gmatch", budget::function(lua, charge_gmatch)?)?;
+    native.raw_set("charge_gsub", budget::function(lua, charge_gsub)?)
+}
+
+/// Charges the cost of `string.find` or `string.match` to the script.
+fn charge_find(
+    lua: &Lua,
+    (text, pattern, init, plain): (LuaString, LuaString, f64, Option<bool>),
+) -> Result<()> {
+    let text = text.as_bytes();
+    let pattern = pattern.as_bytes();
+    let from = start_offset(init, text.len());
+
+    charge(lua, &text, &pattern, |search| {
+        let is_plain = match plain {
+            Some(plain) => plain || !search.has_special_characters(),
+            // `string.match` does not pass the flag, because it never searches for plain text.
+            None => false,
         };
-    native.raw_set("charge_find", budget::function(lua, find)?)?;
-    // Charges the cost of one `string.gmatch` iteration to the script, and returns the next offset.
-    let gmatch = |lua: &Lua, (text, pattern, mut from): (LuaString, LuaString, usize)| {
-        charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
-            if let Some((start, end)) = search.first(from, false)? {
-                from = end.max(start + 1);
+        if is_plain {
+            return search.plain(&pattern, from);
+        }
+        search.first(from, search.is_anchored())?;
+        Ok(())
+    })
+}
+
+/// Converts a Lua position, which starts at 1 or counts from the end, to an offset up to `len`.
+fn start_offset(position: f64, len: usize) -> usize {
+    let mut position = super::numbers::truncated(position);
+    if position < 0 {
+        position = position.saturating_add(len as i64 + 1);
+    }
+    usize::try_from(position.max(1) - 1).unwrap_or(usize::MAX).min(len)
+}
+
+/// Charges the cost of one `string.gmatch` iteration to the script, and returns the next offset.
+fn charge_gmatch(
+    lua: &Lua,
+    (text, pattern, mut from): (LuaString, LuaString, usize),
+) -> Result<usize> {
+    charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
+        if let Some((start, end)) = search.first(from, false)? {
+            from = end.max(start + 1);
+        }
+        Ok(())
+    })?;
+    Ok(from)
+}
+
+/// Charges the cost of `string.gsub` to the script. Returns the number of matches and their total
+/// length.
+fn charge_gsub(
+    lua: &Lua,
+    (text, pattern, max_matches): (LuaString, LuaString, i64),
+) -> Result<(i64, usize)> {
+    let mut matches = 0;
+    let mut matched_bytes = 0;
+
+    charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
+        let is_anchored = search.is_anchored();
+        let mut from = 0;
+        while matches < max_matches {
+            let Some((start, end)) = search.first(from, is_anchored)? else { break };
+            matches += 1;
+            matched_bytes += end - start;
+            if is_anchored {
+                break;
             }
-            Ok(())
-        })?;
-        Ok(from)
-    };
-    native.raw_set("charge_gmatch", budget::function(lua, gmatch)?)?;
-    // Charges the cost of `string.gsub` to the script. Returns the number of matches and their
-    // total length.
-    let gsub = |lua: &Lua, (text, pattern, most): (LuaString, LuaString, i64)| {
-        let (mut matches, mut length, mut from) = (0, 0, 0);
-        charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
-            let is_anchored = search.is_anchored();
-            while matches < most && !(is_anchored && matches > 0) {
-                let Some((start, end)) = search.first(from, is_anchored)? else { break };
-                (matches, length, from) = (matches + 1, length + end - start, end.max(start + 1));
-            }
-            Ok(())
-        })?;
-        Ok((matches, length))
-    };
-    native.raw_set("charge_gsub", budget::function(lua, gsub)?)
+            // An empty match still advances by one byte.
+            from = end.max(start + 1);
+        }
+        Ok(())
+    })?;
+    Ok((matches, matched_bytes))
 }
 
 /// Runs a search and charges its steps to the script.
@@ -80,11 +112,13 @@ fn charge(
         cost: length,
         limit: usize::try_from(budget.left()).unwrap_or(usize::MAX),
     };
+
     let outcome = run(&mut search);
     budget.spend(search.cost)?;
     match outcome {
         // Use the same error message as Lua 5.2, which introduced this limit.
         Err(SearchStop::TooDeep) => Err(ScriptError::plain("pattern too complex")),
+        // The C matcher reports a malformed pattern, and `spend` has rejected an expensive one.
         _ => Ok(()),
     }
 }
@@ -124,6 +158,10 @@ impl PatternSearch<'_> {
         self.pattern.first() == Some(&b'^')
     }
 
+    fn has_special_characters(&self) -> bool {
+        self.pattern.iter().any(|byte| b"^$*+?.([%-".contains(byte))
+    }
+
     /// Searches for plain text. Like the C function, this compares the rest of the needle at every
     /// position where the first byte matches.
     fn plain(&mut self, needle: &[u8], mut from: usize) -> SearchResult<()> {
@@ -142,11 +180,11 @@ impl PatternSearch<'_> {
         Ok(())
     }
 
-    /// Compares the text at offset `at` with `expected`. Only the bytes up to the first difference
+    /// Compares the text at `offset` with `expected`. Only the bytes up to the first difference
     /// are charged to the budget.
-    fn continues_with(&mut self, at: usize, expected: &[u8]) -> SearchResult<bool> {
+    fn continues_with(&mut self, offset: usize, expected: &[u8]) -> SearchResult<bool> {
         const CHUNK: usize = 8 * COPIED_BYTES;
-        let Some(found) = self.text.get(at..at + expected.len()) else { return Ok(false) };
+        let Some(found) = self.text.get(offset..offset + expected.len()) else { return Ok(false) };
         for (found, expected) in found.chunks(CHUNK).zip(expected.chunks(CHUNK)) {
             self.spend(STEP_COST + found.len() / COPIED_BYTES)?;
             if found != expected {
@@ -170,89 +208,130 @@ impl PatternSearch<'_> {
         Ok(None)
     }
 
-    /// Matches the pattern from offset `item` against the text from offset `at`, and returns the end of the match.
+    /// Matches the pattern from index `item` against the text from `offset`, and returns the end of
+    /// the match.
     fn match_at(
         &mut self,
-        mut at: usize,
+        mut offset: usize,
         mut item: usize,
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         if depth > DEPTH_MAX {
             return Err(SearchStop::TooDeep);
         }
+
+        // Items that may have to backtrack match the rest of the pattern recursively. The others
+        // advance `offset` and `item`.
         loop {
             self.spend(STEP_COST)?;
-            let (next, length) = match self.pattern[item..] {
-                [] => return Ok(Some(at)),
-                [b'$'] => return Ok((at == self.text.len()).then_some(at)),
+            match self.pattern[item..] {
+                [] => return Ok(Some(offset)),
+                [b'$'] if offset == self.text.len() => return Ok(Some(offset)),
+                [b'$'] => return Ok(None),
+
+                // Captures.
                 [b'(', b')', ..] => {
-                    return self.open(PatternCapture::Position, at, item + 2, depth);
+                    return self.open(PatternCapture::Position, offset, item + 2, depth);
                 }
-                [b'(', ..] => return self.open(PatternCapture::Open(at), at, item + 1, depth),
-                [b')', ..] => return self.close(at, item + 1, depth),
-                [b'%', b'b', open, close, ..] => (self.balanced(at, open, close)?, 4),
+                [b'(', ..] => {
+                    return self.open(PatternCapture::Open(offset), offset, item + 1, depth);
+                }
+                [b')', ..] => return self.close(offset, item + 1, depth),
+
+                // Balanced pairs, frontiers and back references.
+                [b'%', b'b', open, close, ..] => {
+                    let Some(end) = self.balanced(offset, open, close)? else { return Ok(None) };
+                    offset = end;
+                    item += 4;
+                }
                 [b'%', b'f', b'[', ..] => {
-                    let end = self.class_end(item + 2)?;
-                    let before = at.checked_sub(1).map_or(0, |before| self.text[before]);
-                    let set = &self.pattern[item + 2..end];
-                    let here = self.text.get(at).copied().unwrap_or(0);
-                    ((!in_class(set, before) && in_class(set, here)).then_some(at), end - item)
+                    let set_end = self.class_end(item + 2)?;
+                    if !self.is_frontier(offset, &self.pattern[item + 2..set_end]) {
+                        return Ok(None);
+                    }
+                    item = set_end;
                 }
                 [b'%', b'b' | b'f', ..] => return Err(SearchStop::Malformed),
-                [b'%', digit @ b'0'..=b'9', ..] => (self.back_reference(at, digit)?, 2),
+                [b'%', digit @ b'0'..=b'9', ..] => {
+                    let Some(end) = self.back_reference(offset, digit)? else { return Ok(None) };
+                    offset = end;
+                    item += 2;
+                }
+
+                // A character class, with an optional quantifier.
                 _ => {
-                    let end = self.class_end(item)?;
-                    let matches = self.accepts(at, item, end)?;
-                    match self.pattern.get(end) {
+                    let class_end = self.class_end(item)?;
+                    let matches = self.accepts(offset, item, class_end)?;
+                    match self.pattern.get(class_end) {
                         Some(b'?') => {
+                            // Try with the character first, then continue without it.
+                            item = class_end + 1;
                             if matches
-                                && let Some(end) = self.match_at(at + 1, end + 1, depth + 1)?
+                                && let Some(end) = self.match_at(offset + 1, item, depth + 1)?
                             {
                                 return Ok(Some(end));
                             }
-                            (Some(at), end + 1 - item)
                         }
-                        Some(b'+') if !matches => return Ok(None),
-                        Some(b'+') => return self.longest(at + 1, item, end, depth),
-                        Some(b'*') => return self.longest(at, item, end, depth),
-                        Some(b'-') => return self.shortest(at, item, end, depth),
-                        _ => (matches.then_some(at + 1), end - item),
+                        Some(b'*') => return self.longest(offset, item, class_end, depth),
+                        Some(b'-') => return self.shortest(offset, item, class_end, depth),
+                        _ if !matches => return Ok(None),
+                        Some(b'+') => return self.longest(offset + 1, item, class_end, depth),
+                        _ => {
+                            offset += 1;
+                            item = class_end;
+                        }
                     }
                 }
-            };
-            let Some(next) = next else { return Ok(None) };
-            (at, item) = (next, item + length);
+            }
         }
+    }
+
+    /// Returns true if the byte at `offset` is in `set` and the previous one is not (`%f[set]`).
+    /// Both ends of the text count as a zero byte.
+    fn is_frontier(&self, offset: usize, set: &[u8]) -> bool {
+        let previous = if offset == 0 { 0 } else { self.text[offset - 1] };
+        let current = self.text.get(offset).copied().unwrap_or(0);
+        !in_class(set, previous) && in_class(set, current)
     }
 
     /// Returns the end of the character class that starts at `item`.
     fn class_end(&mut self, item: usize) -> SearchResult<usize> {
-        let mut end = item + 1;
-        match self.pattern[item] {
-            b'%' => end += 1,
+        let end = match self.pattern[item] {
+            b'%' => item + 2,
             b'[' => {
-                end += usize::from(self.pattern.get(end) == Some(&b'^'));
-                // A `]` at the start of the set is a literal character.
-                while let Some(&member) = self.pattern.get(end) {
-                    end += if member == b'%' { 2 } else { 1 };
-                    if self.pattern.get(end) == Some(&b']') {
-                        break;
-                    }
-                }
-                end += 1;
+                let end = self.closing_bracket(item) + 1;
                 self.spend(end - item)?;
+                end
             }
-            _ => {}
-        }
+            _ => item + 1,
+        };
         if end <= self.pattern.len() { Ok(end) } else { Err(SearchStop::Malformed) }
     }
 
-    /// Tests the byte at `at` against the class `item..end`.
-    fn accepts(&mut self, at: usize, item: usize, end: usize) -> SearchResult<bool> {
-        self.spend(1 + end - item)?;
-        Ok(at < self.text.len() && in_class(&self.pattern[item..end], self.text[at]))
+    /// Returns the index of the `]` for the `[` at `open`, or an index past the end of the pattern.
+    fn closing_bracket(&self, open: usize) -> usize {
+        let mut index = open + 1;
+        if self.pattern.get(index) == Some(&b'^') {
+            index += 1;
+        }
+
+        // A `]` at the start of the set is a literal character.
+        while let Some(&member) = self.pattern.get(index) {
+            index += if member == b'%' { 2 } else { 1 };
+            if self.pattern.get(index) == Some(&b']') {
+                break;
+            }
+        }
+        index
     }
 
+    /// Tests the byte at `offset` against the class `item..end`.
+    fn accepts(&mut self, offset: usize, item: usize, end: usize) -> SearchResult<bool> {
+        self.spend(1 + end - item)?;
+        Ok(offset < self.text.len() && in_class(&self.pattern[item..end], self.text[offset]))
+    }
+
+    /// Repeats the class `item..end` as often as the rest of the pattern allows (`*` and `+`).
     fn longest(
         &mut self,
         from: usize,
@@ -264,34 +343,36 @@ impl PatternSearch<'_> {
         while self.accepts(last, item, end)? {
             last += 1;
         }
-        for at in (from..last + 1).rev() {
-            if let Some(end) = self.match_at(at, end + 1, depth + 1)? {
+        for offset in (from..last + 1).rev() {
+            if let Some(end) = self.match_at(offset, end + 1, depth + 1)? {
                 return Ok(Some(end));
             }
         }
         Ok(None)
     }
 
+    /// Repeats the class `item..end` only until the rest of the pattern matches (`-`).
     fn shortest(
         &mut self,
-        mut at: usize,
+        mut offset: usize,
         item: usize,
         end: usize,
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         loop {
-            let found = self.match_at(at, end + 1, depth + 1)?;
-            if found.is_some() || !self.accepts(at, item, end)? {
+            let found = self.match_at(offset, end + 1, depth + 1)?;
+            if found.is_some() || !self.accepts(offset, item, end)? {
                 return Ok(found);
             }
-            at += 1;
+            offset += 1;
         }
     }
 
+    /// Starts a capture and matches the rest of the pattern. A failed match undoes the capture.
     fn open(
         &mut self,
         capture: PatternCapture,
-        at: usize,
+        offset: usize,
         item: usize,
         depth: usize,
     ) -> SearchResult<Option<usize>> {
@@ -299,28 +380,36 @@ impl PatternSearch<'_> {
             return Err(SearchStop::Malformed);
         }
         self.captures.push(capture);
-        let found = self.match_at(at, item, depth + 1)?;
+        let found = self.match_at(offset, item, depth + 1)?;
         if found.is_none() {
             self.captures.pop();
         }
         Ok(found)
     }
 
-    fn close(&mut self, at: usize, item: usize, depth: usize) -> SearchResult<Option<usize>> {
-        let open = |(index, capture): (usize, &PatternCapture)| match capture {
-            PatternCapture::Open(start) => Some((index, *start)),
-            _ => None,
-        };
-        let innermost = self.captures.iter().enumerate().rev().find_map(open);
-        let (index, start) = innermost.ok_or(SearchStop::Malformed)?;
+    /// Ends the innermost open capture and matches the rest of the pattern. A failed match reopens
+    /// the capture.
+    fn close(&mut self, offset: usize, item: usize, depth: usize) -> SearchResult<Option<usize>> {
+        let (index, start) = self.innermost_open_capture().ok_or(SearchStop::Malformed)?;
         // The C function copies each capture of a match.
-        self.spend((at - start) / (8 * COPIED_BYTES))?;
-        self.captures[index] = PatternCapture::Closed(start, at);
-        let found = self.match_at(at, item, depth + 1)?;
+        self.spend((offset - start) / (8 * COPIED_BYTES))?;
+
+        self.captures[index] = PatternCapture::Closed(start, offset);
+        let found = self.match_at(offset, item, depth + 1)?;
         if found.is_none() {
             self.captures[index] = PatternCapture::Open(start);
         }
         Ok(found)
+    }
+
+    /// Returns the index of the capture and its start in the text.
+    fn innermost_open_capture(&self) -> Option<(usize, usize)> {
+        for (index, capture) in self.captures.iter().enumerate().rev() {
+            if let PatternCapture::Open(start) = *capture {
+                return Some((index, start));
+            }
+        }
+        None
     }
 
     /// Matches a balanced pair (`%bxy`).
@@ -329,10 +418,10 @@ impl PatternSearch<'_> {
             return Ok(None);
         }
         let mut level = 1;
-        for at in from + 1..self.text.len() {
+        for offset in from + 1..self.text.len() {
             self.spend(2)?;
-            match self.text[at] {
-                byte if byte == close && level == 1 => return Ok(Some(at + 1)),
+            match self.text[offset] {
+                byte if byte == close && level == 1 => return Ok(Some(offset + 1)),
                 byte if byte == close => level -= 1,
                 byte if byte == open => level += 1,
                 _ => {}
@@ -342,11 +431,11 @@ impl PatternSearch<'_> {
     }
 
     /// Matches a back reference (`%1` to `%9`).
-    fn back_reference(&mut self, at: usize, digit: u8) -> SearchResult<Option<usize>> {
+    fn back_reference(&mut self, offset: usize, digit: u8) -> SearchResult<Option<usize>> {
         let text = self.text;
         match digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index))) {
             Some(&PatternCapture::Closed(start, end)) => {
-                Ok(self.continues_with(at, &text[start..end])?.then_some(at + end - start))
+                Ok(self.continues_with(offset, &text[start..end])?.then_some(offset + end - start))
             }
             Some(PatternCapture::Position) => Ok(None),
             Some(PatternCapture::Open(_)) | None => Err(SearchStop::Malformed),

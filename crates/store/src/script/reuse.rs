@@ -67,20 +67,33 @@ pub(super) fn attempt(
     if call.work < WORK_MAX || call.text.len() > SOURCE_MAX {
         return None;
     }
-    let attempt = |all: &RefCell<Vec<KeptInterpreter>>| {
-        let mut all = all.try_borrow_mut().ok()?;
-        // The interpreter is removed while it runs, so that a panic or a failure discards it.
-        let mut kept = match all.iter().position(|it| it.interpreter.run.release == call.release) {
-            Some(at) => all.swap_remove(at),
-            None => KeptInterpreter::new(call).ok()?,
-        };
-        let outcome = kept.run(call, journal, random);
-        if kept.collect_if_due().is_ok() {
-            all.push(kept);
-        }
-        outcome
+
+    stacker::maybe_grow(STACK_NEEDED, STACK_BYTES, || {
+        KEPT.try_with(|pool| attempt_in_pool(pool, call, journal, random)).ok().flatten()
+    })
+}
+
+/// Runs a script in the pool's interpreter for its release, which is created if necessary.
+fn attempt_in_pool(
+    pool: &RefCell<Vec<KeptInterpreter>>,
+    call: ScriptCall<'_>,
+    journal: &mut HostJournal<'_>,
+    random: ScriptRandom,
+) -> Option<ScriptOutcome> {
+    let mut pool = pool.try_borrow_mut().ok()?;
+
+    // The interpreter is removed while it runs, so that a panic or a failure discards it.
+    let mut kept = match pool.iter().position(|kept| kept.interpreter.run.release == call.release) {
+        Some(index) => pool.swap_remove(index),
+        None => KeptInterpreter::new(call).ok()?,
     };
-    stacker::maybe_grow(STACK_NEEDED, STACK_BYTES, || KEPT.try_with(attempt).ok().flatten())
+    let outcome = kept.run(call, journal, random);
+
+    let is_reusable = kept.collect_if_due().is_ok();
+    if is_reusable {
+        pool.push(kept);
+    }
+    outcome
 }
 
 impl KeptInterpreter {
@@ -92,9 +105,11 @@ impl KeptInterpreter {
             live_heap: 0,
             interpreter: LuaInterpreter::new(call.release)?,
         };
-        kept.collect().map(|()| kept)
+        kept.collect()?;
+        Ok(kept)
     }
 
+    /// Runs a script within the limits of an attempt. Returns `None` if the attempt is abandoned.
     fn run(
         &mut self,
         call: ScriptCall<'_>,
@@ -103,34 +118,49 @@ impl KeptInterpreter {
     ) -> Option<ScriptOutcome> {
         /// More than any allocation whose failure native code ignores.
         const HEADROOM: usize = 16 << 10;
+
         let script = self.compiled(call, random)?;
         let LuaInterpreter { lua, run, .. } = &self.interpreter;
         let heap_limit = (lua.used_memory() + GROWTH_MAX).min(ATTEMPT_HEAP);
         run.begin(call, ATTEMPT_WORK, random);
         run.budget.limit_attempt(lua, heap_limit).ok()?;
+
         let reply = self.interpreter.execute(call, &script, journal).ok()?;
         let outcome = self.interpreter.outcome(Ok(reply), journal);
+
+        // Close to the heap limit, an allocation may have failed without ending the script.
         let has_headroom = lua.used_memory() + HEADROOM < heap_limit;
-        (outcome.ending == ScriptEnding::Finished && has_headroom).then_some(outcome)
+        if outcome.ending != ScriptEnding::Finished || !has_headroom {
+            return None;
+        }
+        Some(outcome)
     }
 
-    /// Returns the compiled script from the cache, compiling it if necessary.
+    /// Returns the compiled script from the cache, compiling it if necessary. Returns `None` if the
+    /// script needs a new interpreter, and caches that result too.
     fn compiled(&mut self, call: ScriptCall<'_>, random: ScriptRandom) -> Option<Function> {
         /// The approximate size of a cache entry without its source.
         const ENTRY_BYTES: usize = 64;
+
         let LuaInterpreter { lua, run, .. } = &self.interpreter;
         let cache = match call.mode {
             ScriptMode::Script => &mut self.scripts,
             ScriptMode::Library | ScriptMode::Function => &mut self.libraries,
         };
-        if let Some(known) = cache.get(call.text) {
-            return lua.registry_value(known.as_ref()?).ok();
+        if let Some(cached) = cache.get(call.text) {
+            let key = cached.as_ref()?;
+            return lua.registry_value(key).ok();
         }
+
         run.begin(call, ATTEMPT_WORK, random);
         run.budget.limit_attempt(lua, ATTEMPT_HEAP).ok()?;
-        let script = self.interpreter.compile(call).ok().and_then(Result::ok);
-        let function = script.filter(|script| script.is_isolated).map(|script| script.function);
-        // mlua has a fixed number of slots for handles, which scripts need for their arguments.
+        let function = match self.interpreter.compile(call) {
+            Ok(Ok(script)) if script.is_isolated => Some(script.function),
+            _ => None,
+        };
+
+        // Cache a registry key instead of the handle: mlua has a fixed number of slots for handles,
+        // which scripts need for their arguments.
         let key = function.as_ref().and_then(|function| lua.create_registry_value(function).ok());
         cache.insert(call.text.into(), key);
         self.source_bytes += call.text.len() + ENTRY_BYTES;

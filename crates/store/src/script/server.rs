@@ -59,8 +59,8 @@ type NativeFunction = fn(&ScriptRun, &Lua, MultiValue) -> Result<Value>;
 const FUNCTIONS: [(&str, NativeFunction); 11] = [
     ("call", |run, lua, args| run.call(lua, args, true)),
     ("pcall", |run, lua, args| run.call(lua, args, false)),
-    ("error_reply", |run, lua, args| run.single(lua, &args, "err")),
-    ("status_reply", |run, lua, args| run.single(lua, &args, "ok")),
+    ("error_reply", |run, lua, args| run.text_reply(lua, &args, "err")),
+    ("status_reply", |run, lua, args| run.text_reply(lua, &args, "ok")),
     ("sha1hex", |run, lua, args| run.digest(lua, args)),
     ("log", |run, lua, args| run.log(lua, args)),
     ("setresp", |run, lua, args| run.set_protocol(lua, args)),
@@ -74,6 +74,7 @@ const FUNCTIONS: [(&str, NativeFunction); 11] = [
 pub(super) fn globals(run: &Rc<ScriptRun>, lua: &Lua) -> Result<Table> {
     let globals = lua.create_table()?;
     let redis = lua.create_table()?;
+
     for (name, function) in FUNCTIONS {
         let function = bind(run, lua, move |run, lua, args| {
             run.budget.spend(budget::call_cost(&args))?;
@@ -84,18 +85,21 @@ pub(super) fn globals(run: &Rc<ScriptRun>, lua: &Lua) -> Result<Table> {
     for (name, flags) in REPLICATION {
         redis.raw_set(name, flags)?;
     }
+
     let release = run.release;
     set_constants(&redis, release)?;
     if HAS_ACL_CHECK.is_in(release) {
         let allows = bind(run, lua, |run, lua, args| run.allows(lua, &args))?;
         redis.raw_set("acl_check_cmd", allows)?;
     }
+
     globals.raw_set("redis", &redis)?;
     if HAS_SERVER_API.is_in(release) {
         globals.raw_set("server", &redis)?;
     }
     if HAS_OS_CLOCK.is_in(release) {
         let os = lua.create_table()?;
+        // The clock stands still, which keeps scripts deterministic.
         os.raw_set("clock", budget::function(lua, |_, ()| Ok(0))?)?;
         globals.raw_set("os", os)?;
     }
@@ -110,7 +114,9 @@ fn conversion_cost(reply: &Reply) -> usize {
         | Reply::Set(items)
         | Reply::Push(items)
         | Reply::Map(items)
-        | Reply::PairedMap(items) => items.iter().map(|it| VALUE_COST + conversion_cost(it)).sum(),
+        | Reply::PairedMap(items) => {
+            items.iter().map(|item| VALUE_COST + conversion_cost(item)).sum()
+        }
         _ => 2 * reply.footprint() as usize / COPIED_BYTES,
     }
 }
@@ -118,33 +124,44 @@ fn conversion_cost(reply: &Reply) -> usize {
 /// Converts byte strings to a Lua array.
 pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     let table = lua.create_table_with_capacity(words.len(), 0)?;
-    for (at, word) in words.iter().enumerate() {
-        table.raw_set(at + 1, lua.create_string(word)?)?;
+    for (index, word) in words.iter().enumerate() {
+        table.raw_set(index + 1, lua.create_string(word)?)?;
     }
     Ok(table)
 }
 
 /// Defines the constants for the log levels and the server version.
 pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
-    for (at, (name, _)) in LEVELS.iter().enumerate() {
-        redis.raw_set(*name, at)?;
+    for (index, (name, _)) in LEVELS.iter().enumerate() {
+        redis.raw_set(*name, index)?;
     }
     if HAS_VERSION_CONSTANTS.is_in(release) { set_versions(redis, release) } else { Ok(()) }
 }
 
 fn set_versions(redis: &Table, release: Release) -> Result<()> {
-    let set = |name: &str, (major, minor, patch): (u8, u8, u8)| {
-        redis.raw_set(format!("{name}_VERSION"), format!("{major}.{minor}.{patch}"))?;
-        let number = i64::from(major) << 16 | i64::from(minor) << 8 | i64::from(patch);
-        redis.raw_set(format!("{name}_VERSION_NUM"), number)
-    };
     if !HAS_SERVER_API.is_in(release) {
-        return set("REDIS", release.number());
+        return set_version(redis, "REDIS", release.number());
     }
+
     // Valkey reports the Redis version from which it was forked.
-    set("REDIS", (7, 2, 4))?;
-    set("VALKEY", release.number())?;
+    set_version(redis, "REDIS", (7, 2, 4))?;
+    set_version(redis, "VALKEY", release.number())?;
     redis.raw_set("SERVER_NAME", "valkey")
+}
+
+fn set_version(redis: &Table, product: &str, (major, minor, patch): (u8, u8, u8)) -> Result<()> {
+    redis.raw_set(format!("{product}_VERSION"), format!("{major}.{minor}.{patch}"))?;
+    let number = i64::from(major) << 16 | i64::from(minor) << 8 | i64::from(patch);
+    redis.raw_set(format!("{product}_VERSION_NUM"), number)
+}
+
+/// Formats a Lua number as the argument of a command.
+fn number_argument(number: f64, release: Release) -> Vec<u8> {
+    if number.is_nan() || !PASSES_SHORTEST_NUMBERS.is_in(release) {
+        return general(number, 17).into_bytes();
+    }
+    // Negative zero loses its sign.
+    if number == 0.0 { b"0".to_vec() } else { float::shortest(number).into_bytes() }
 }
 
 impl ScriptRun {
@@ -164,9 +181,10 @@ impl ScriptRun {
 
     /// Creates an API error without a line number, even in Redis 6.2.
     fn api_error(&self, text: &str) -> mlua::Error {
-        match STRUCTURED_ERRORS.is_in(self.release) {
-            true => ScriptError::coded(format!("ERR {text}")),
-            false => ScriptError::plain(text),
+        if STRUCTURED_ERRORS.is_in(self.release) {
+            ScriptError::coded(format!("ERR {text}"))
+        } else {
+            ScriptError::plain(text)
         }
     }
 
@@ -177,24 +195,39 @@ impl ScriptRun {
         // mlua can only hold references to 8,000 values at once, so release the arguments before
         // converting the reply.
         drop(args);
-        let reply = match command {
+
+        // `Err` means that the command was refused without being executed.
+        let response = match command {
             Ok(command) => self.request(lua, HostRequest::Command(command))?,
-            Err(text) => Err(text),
+            Err(reason) => Err(reason),
         };
-        if let Ok(reply) = &reply {
+        if let Ok(reply) = &response {
             self.budget.spend(conversion_cost(reply))?;
         }
-        let (error, is_coded) = match reply {
-            Ok(Reply::Error(error)) => (error, true),
-            Ok(reply) if self.uses_resp3.get() => return values::to_lua(lua, reply, &Value::Nil),
-            Ok(reply) => {
-                return values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false));
-            }
-            Err(text) => (self.refusal(lua, &text), STRUCTURED_ERRORS.is_in(self.release)),
+
+        let error = match response {
+            Ok(Reply::Error(text)) => ScriptError { text, is_coded: true },
+            Ok(reply) => return self.reply_to_lua(lua, reply),
+            Err(reason) => ScriptError {
+                text: self.refusal(lua, &reason),
+                is_coded: STRUCTURED_ERRORS.is_in(self.release),
+            },
         };
-        match raises {
-            true => Err(mlua::Error::external(ScriptError { text: error, is_coded })),
-            false => values::field(lua, "err", error),
+
+        // `redis.call` raises the error, while `redis.pcall` returns it as a table.
+        if raises {
+            Err(mlua::Error::external(error))
+        } else {
+            values::field(lua, "err", error.text)
+        }
+    }
+
+    /// Converts a reply according to the protocol that the script has selected.
+    fn reply_to_lua(&self, lua: &Lua, reply: Reply) -> Result<Value> {
+        if self.uses_resp3.get() {
+            values::to_lua(lua, reply, &Value::Nil)
+        } else {
+            values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false))
         }
     }
 
@@ -209,27 +242,26 @@ impl ScriptRun {
 
     /// Converts Lua arguments to a command.
     fn command_args(&self, args: &MultiValue) -> std::result::Result<Args, String> {
-        let release = self.release;
         if args.is_empty() {
-            return Err(NO_ARGUMENTS.get(release).to_owned());
+            return Err(NO_ARGUMENTS.get(self.release).to_owned());
         }
-        let format = |number: f64| match PASSES_SHORTEST_NUMBERS.is_in(release) {
-            true if number == 0.0 => b"0".to_vec(),
-            true if !number.is_nan() => float::shortest(number).into_bytes(),
-            _ => general(number, 17).into_bytes(),
-        };
-        let word = |value: &Value| match value {
-            Value::Number(number) => Ok(format(*number)),
-            // Format integers as doubles, which is how Lua 5.1 stores them.
-            Value::Integer(number) => Ok(format(*number as f64)),
-            Value::String(text) => Ok(text.as_bytes().to_vec()),
-            _ => Err(INVALID_ARGUMENT.get(release).to_owned()),
-        };
-        args.iter().map(word).collect()
+
+        let mut command = Vec::with_capacity(args.len());
+        for value in args {
+            let word = match value {
+                Value::String(text) => text.as_bytes().to_vec(),
+                Value::Number(number) => number_argument(*number, self.release),
+                // Format integers as doubles, which is how Lua 5.1 stores them.
+                Value::Integer(number) => number_argument(*number as f64, self.release),
+                _ => return Err(INVALID_ARGUMENT.get(self.release).to_owned()),
+            };
+            command.push(word);
+        }
+        Ok(command)
     }
 
     /// Implements `redis.error_reply` and `redis.status_reply`.
-    fn single(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
+    fn text_reply(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
         let (Some(Value::String(text)), 1) = (args.front(), args.len()) else {
             let text = self.refusal(lua, "wrong number or type of arguments");
             return values::field(lua, "err", text);
@@ -268,35 +300,43 @@ impl ScriptRun {
         // Log lines stay in memory until the simulation ends, so they cost more than a plain copy.
         let bytes = self.charge_copy(lua, &args)?;
         self.budget.spend(COMMAND_COST + 2 * bytes)?;
-        let args: Vec<Value> = args.into_iter().collect();
-        let [level, words @ ..] = &args[..] else { return Err(self.log_needs_more()) };
-        if words.is_empty() {
-            return Err(self.log_needs_more());
+
+        if args.len() < 2 {
+            let text = format!("{}.log() requires two arguments or more.", self.api_name());
+            return Err(self.api_error(&text));
         }
-        let Some(level) = lua.coerce_number(level.clone())?.map(truncated) else {
-            return Err(self.api_error("First argument must be a number (log level)."));
-        };
-        let Some((_, level)) = usize::try_from(level).ok().and_then(|level| LEVELS.get(level))
-        else {
-            return Err(self.api_error(INVALID_LEVEL.get(self.release)));
-        };
-        let words = words.iter().filter_map(|word| lua.coerce_string(word.clone()).ok().flatten());
-        let words: Vec<Vec<u8>> = words.map(|word| word.as_bytes().to_vec()).collect();
-        let _ = self.request(lua, HostRequest::Log(*level, words.join(&b' ')))?;
+        let level = self.log_level(lua, &args[0])?;
+
+        // Arguments that cannot be converted to a string are skipped.
+        let mut words = Vec::new();
+        for value in args.iter().skip(1) {
+            if let Ok(Some(word)) = lua.coerce_string(value.clone()) {
+                words.push(word.as_bytes().to_vec());
+            }
+        }
+
+        let _ = self.request(lua, HostRequest::Log(level, words.join(&b' ')))?;
         Ok(Value::Nil)
     }
 
-    fn log_needs_more(&self) -> mlua::Error {
-        self.api_error(&format!("{}.log() requires two arguments or more.", self.api_name()))
+    fn log_level(&self, lua: &Lua, value: &Value) -> Result<Level> {
+        let Some(number) = lua.coerce_number(value.clone())?.map(truncated) else {
+            return Err(self.api_error("First argument must be a number (log level)."));
+        };
+        match usize::try_from(number).ok().and_then(|index| LEVELS.get(index)) {
+            Some(&(_, level)) => Ok(level),
+            None => Err(self.api_error(INVALID_LEVEL.get(self.release))),
+        }
     }
 
     /// Implements `redis.setresp`.
     fn set_protocol(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
-        let (Some(version), 1) = (args.front(), args.len()) else {
+        if args.len() != 1 {
             let text = format!("{}.setresp() requires one argument.", self.api_name());
             return Err(self.api_error(&text));
-        };
-        match lua.coerce_number(version.clone())?.map(truncated) {
+        }
+
+        match lua.coerce_number(args[0].clone())?.map(truncated) {
             Some(version @ (2 | 3)) => self.uses_resp3.set(version == 3),
             _ => return Err(self.api_error("RESP version must be 2 or 3.")),
         }
@@ -306,7 +346,8 @@ impl ScriptRun {
     /// Implements `redis.set_repl`.
     fn set_replication(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         if args.len() != 1 {
-            let (api, expected) = (self.api_name(), SET_REPL_ARITY.get(self.release));
+            let api = self.api_name();
+            let expected = SET_REPL_ARITY.get(self.release);
             return Err(self.api_error(&format!("{api}.set_repl() requires {expected}.")));
         }
         // `lua_tonumber` converts any other value to 0.

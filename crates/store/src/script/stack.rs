@@ -34,7 +34,9 @@ fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
     const FRAMES_MAX: usize = 32;
     (1..FRAMES_MAX).map_while(|level| {
         lua.inspect_stack(level, |frame| {
-            let (source, names, line) = (frame.source(), frame.names(), frame.current_line());
+            let source = frame.source();
+            let names = frame.names();
+            let line = frame.current_line();
             let short = source.short_src.unwrap_or_default();
             CallFrame {
                 kind: source.what,
@@ -50,14 +52,22 @@ fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
 
 /// Returns the source and line where the current error was raised.
 pub(super) fn error_location(lua: &Lua) -> String {
-    let (mut may_be_native, mut in_sandbox) = (true, false);
+    let mut has_skipped_native = false;
+    let mut has_seen_sandbox = false;
     for frame in frames(lua) {
-        in_sandbox |= frame.is_sandbox();
-        if frame.kind == "C" && may_be_native {
-            may_be_native = false;
-        } else if frame.is_script() || !in_sandbox {
-            return format!("{}:{}", frame.source, frame.line.map_or(-1, |line| line as i64));
+        has_seen_sandbox |= frame.is_sandbox();
+
+        // An error from a native function, such as `error`, is attributed to its caller.
+        if frame.kind == "C" && !has_skipped_native {
+            has_skipped_native = true;
+            continue;
         }
+        // Hide all frames between the sandbox and the script that called into it.
+        if has_seen_sandbox && !frame.is_script() {
+            continue;
+        }
+
+        return format!("{}:{}", frame.source, frame.line.map_or(-1, |line| line as i64));
     }
     "@user_script:-1".to_owned()
 }
@@ -66,19 +76,39 @@ pub(super) fn error_location(lua: &Lua) -> String {
 /// source location, function name and argument number are changed to what Lua would normally
 /// report.
 pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
-    let mut frames = frames(lua).peekable();
-    let wrapper = std::iter::from_fn(|| frames.next_if(CallFrame::is_sandbox)).last();
-    let prefix = frames.next().map(|caller| caller.prefix).unwrap_or_default();
-    let renamed = wrapper.and_then(|wrapper| {
-        let rest = std::str::from_utf8(message).ok()?.strip_prefix("bad argument #")?;
-        let (number, reason) = rest.split_once(" to '?' ")?;
-        let name = wrapper.name?;
-        Some(match number.parse::<usize>().ok()?.checked_sub(wrapper.is_method.into())? {
-            0 => format!("calling '{name}' on bad self {reason}"),
-            number => format!("bad argument #{number} to '{name}' {reason}"),
-        })
-    });
-    [prefix.as_bytes(), renamed.as_ref().map_or(message, String::as_bytes)].concat()
+    // The outermost of the leading sandbox frames is the wrapper that the script has called.
+    let mut wrapper = None;
+    let mut prefix = String::new();
+    for frame in frames(lua) {
+        if !frame.is_sandbox() {
+            prefix = frame.prefix;
+            break;
+        }
+        wrapper = Some(frame);
+    }
+
+    let renamed = wrapper.and_then(|wrapper| name_wrapper(message, &wrapper));
+    let message = renamed.as_ref().map_or(message, String::as_bytes);
+    [prefix.as_bytes(), message].concat()
+}
+
+/// Inserts the wrapper's name into a "bad argument" message. Returns `None` for other messages.
+fn name_wrapper(message: &[u8], wrapper: &CallFrame) -> Option<String> {
+    let rest = std::str::from_utf8(message).ok()?.strip_prefix("bad argument #")?;
+    let (position, reason) = rest.split_once(" to '?' ")?;
+    let name = wrapper.name.as_ref()?;
+
+    // Lua does not count the `self` of a method call.
+    let mut position: usize = position.parse().ok()?;
+    if wrapper.is_method {
+        position = position.checked_sub(1)?;
+    }
+
+    if position == 0 {
+        Some(format!("calling '{name}' on bad self {reason}"))
+    } else {
+        Some(format!("bad argument #{position} to '{name}' {reason}"))
+    }
 }
 
 /// If an error message starts with a source location inside the sandbox, replaces that location
@@ -87,9 +117,12 @@ pub(super) fn without_sandbox(lua: &Lua, message: &[u8]) -> Option<Vec<u8>> {
     let rest = message.strip_prefix(&SANDBOX.as_bytes()[1..])?.strip_prefix(b":")?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let rest = rest[digits..].strip_prefix(b": ")?;
+
     // On a real server, `table.sort` compares elements in C code, so its comparison errors have no
     // source location.
-    let caller = frames(lua).find(CallFrame::is_script);
-    let caller = caller.filter(|_| !rest.starts_with(b"attempt to compare"));
-    Some([caller.map(|caller| caller.prefix).unwrap_or_default().as_bytes(), rest].concat())
+    let has_location = !rest.starts_with(b"attempt to compare");
+    match frames(lua).find(CallFrame::is_script) {
+        Some(caller) if has_location => Some([caller.prefix.as_bytes(), rest].concat()),
+        _ => Some(rest.to_vec()),
+    }
 }

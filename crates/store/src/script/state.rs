@@ -75,10 +75,10 @@ impl ScriptRun {
         if self.budget.is_attempt() && message.windows(5).any(|word| word == b"stack") {
             return Err(self.budget.run_out_of_memory());
         }
-        match message == OUT_OF_MEMORY.as_bytes() {
-            true => Err(self.budget.run_out_of_memory()),
-            false => self.budget.spend(COMMAND_COST + message.len() / COPIED_BYTES),
+        if message == OUT_OF_MEMORY.as_bytes() {
+            return Err(self.budget.run_out_of_memory());
         }
+        self.budget.spend(COMMAND_COST + message.len() / COPIED_BYTES)
     }
 
     /// Implements `string.rep`, which must be metered because one call can do unbounded work.
@@ -98,43 +98,71 @@ impl ScriptRun {
     /// Implements `math.random([from,] [to])`.
     pub(super) fn random(&self, lua: &Lua, args: &NativeArgs) -> mlua::Result<f64> {
         self.budget.spend(CALL_COST * (1 + args.len()))?;
-        let mut random = self.random.get();
-        let part = random.next();
-        self.random.set(random);
-        let bound = |at| args.integer(lua, at).map(|bound| f64::from(bound as i32));
+
+        // The generator advances even if the arguments are invalid.
+        let mut generator = self.random.get();
+        let fraction = generator.next();
+        self.random.set(generator);
+
         let (from, to) = match args.len() {
-            0 => return Ok(part),
-            1 => (1.0, bound(1)?),
-            2 => (bound(1)?, bound(2)?),
+            0 => return Ok(fraction),
+            1 => (1, args.integer(lua, 1)? as i32),
+            2 => (args.integer(lua, 1)? as i32, args.integer(lua, 2)? as i32),
             _ => return Err(ScriptError::located(lua, "wrong number of arguments")),
         };
-        match from <= to {
-            true => Ok((part * (to - from + 1.0)).floor() + from),
-            false => Err(error::argument(lua, args.len(), "random", "interval is empty")),
+        if from > to {
+            return Err(error::argument(lua, args.len(), "random", "interval is empty"));
         }
+
+        let width = f64::from(to) - f64::from(from) + 1.0;
+        Ok((fraction * width).floor() + f64::from(from))
+    }
+
+    /// Implements `math.randomseed`.
+    pub(super) fn seed_random(&self, lua: &Lua, args: NativeArgs) -> mlua::Result<()> {
+        self.budget.spend(CALL_COST)?;
+        self.random.set(ScriptRandom::seeded(args.integer(lua, 1)?));
+        Ok(())
     }
 
     /// Converts an error to the value that `pcall` returns to the script.
     pub(super) fn caught(&self, lua: &Lua, error: Value) -> mlua::Result<Value> {
-        let error = match (ScriptError::of(&error), &error) {
-            (Some(error), _) => {
-                self.budget.spend(TRACEBACK_COST)?;
-                Value::String(lua.create_string(error.text)?)
-            }
-            (None, Value::Table(table)) if STRUCTURED_ERRORS.is_in(self.release) => {
-                let text = table.raw_get::<Value>("err")?;
-                if text.is_string() { text } else { error }
-            }
-            (None, _) => error,
+        // Errors from native code, and tables with an `err` field, are reduced to their message.
+        let error = if let Some(native) = ScriptError::of(&error) {
+            self.budget.spend(TRACEBACK_COST)?;
+            Value::String(lua.create_string(native.text)?)
+        } else if let Value::Table(table) = &error
+            && STRUCTURED_ERRORS.is_in(self.release)
+        {
+            let text = table.raw_get::<Value>("err")?;
+            if text.is_string() { text } else { error }
+        } else {
+            error
         };
+
+        // A script that has exceeded a limit must not be able to catch the error and continue.
         let Value::String(message) = &error else {
-            return self.check_limits(&[]).map(|()| error);
+            self.check_limits(&[])?;
+            return Ok(error);
         };
         self.check_limits(&message.as_bytes())?;
+
         match stack::without_sandbox(lua, &message.as_bytes()) {
             Some(message) => lua.create_string(message).map(Value::String),
             None => Ok(error),
         }
+    }
+
+    /// Attributes an error from a wrapped C function to the script. See [`stack::locate`].
+    pub(super) fn locate(&self, lua: &Lua, error: Value) -> mlua::Result<LuaString> {
+        let message: LuaString = lua.unpack(self.caught(lua, error)?)?;
+        lua.create_string(stack::locate(lua, &message.as_bytes()))
+    }
+
+    /// Marks a table as read-only.
+    pub(super) fn protect(&self, _: &Lua, table: Table) -> mlua::Result<()> {
+        self.protected.borrow_mut().insert(table.to_pointer() as usize);
+        Ok(())
     }
 
     fn is_protected(&self, table: &Table) -> bool {
@@ -163,8 +191,9 @@ impl ScriptRun {
         if self.is_protected(&table) {
             return Err(ScriptError::plain("Attempt to modify a readonly table"));
         }
-        let before = table.metatable().map(|meta| meta.raw_get::<Value>("__metatable"));
-        if before.transpose()?.is_some_and(|protection| !protection.is_nil()) {
+        if let Some(current) = table.metatable()
+            && !current.raw_get::<Value>("__metatable")?.is_nil()
+        {
             return Err(ScriptError::located(lua, "cannot change a protected metatable"));
         }
         table.set_metatable(meta)?;
@@ -174,62 +203,66 @@ impl ScriptRun {
     /// Formats an uncaught script error for the client.
     pub(super) fn describe(&self, lua: &Lua, error: &Value) -> String {
         let location = stack::error_location(lua);
-        let text = match (ScriptError::of(error), error) {
-            (Some(own), _) => own,
-            (None, Value::String(text)) => {
-                let bytes = text.as_bytes();
-                let moved = stack::without_sandbox(lua, &bytes);
-                let text = String::from_utf8_lossy(moved.as_deref().unwrap_or(&bytes));
-                ScriptError { text: text.into_owned(), is_coded: false }
-            }
-            (None, error) => self.describe_value(error),
-        };
-        let _ = self.check_limits(text.text.as_bytes());
-        let digest = self.digest.borrow();
+        let ScriptError { text, is_coded } = self.error_message(lua, error);
+        // The script is already failing, so an exceeded limit only has to be recorded.
+        let _ = self.check_limits(text.as_bytes());
+
+        let code = if is_coded { "" } else { "ERR " };
         if self.mode.get() == ScriptMode::Library {
-            let code = if text.is_coded { "" } else { "ERR " };
-            return format!("ERR Error registering functions: {code}{}", text.text);
+            return format!("ERR Error registering functions: {code}{text}");
         }
+
+        let digest = self.digest.borrow();
         if !STRUCTURED_ERRORS.is_in(self.release) {
-            let location =
-                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &location };
-            return format!(
-                "ERR Error running script (call to f_{digest}): {location}: {}",
-                text.text
-            );
+            // Redis 6.2's error handler itself fails on these values.
+            let breaks_handler = matches!(error, Value::Table(_) | Value::Nil);
+            let location = if breaks_handler { HANDLER } else { &location };
+            return format!("ERR Error running script (call to f_{digest}): {location}: {text}");
         }
-        let code = if text.is_coded { "" } else { "ERR " };
-        let script = match REWORDED_ERRORS.is_in(self.release) {
-            true => String::new(),
-            false => format!("{digest}, "),
-        };
-        format!("{code}{} script: {script}on {location}.", text.text)
+
+        if REWORDED_ERRORS.is_in(self.release) {
+            format!("{code}{text} script: on {location}.")
+        } else {
+            format!("{code}{text} script: {digest}, on {location}.")
+        }
+    }
+
+    /// Converts any raised value to a message.
+    fn error_message(&self, lua: &Lua, error: &Value) -> ScriptError {
+        if let Some(native) = ScriptError::of(error) {
+            return native;
+        }
+        let Value::String(message) = error else { return self.describe_value(error) };
+
+        let message = message.as_bytes();
+        let relocated = stack::without_sandbox(lua, &message);
+        let text = String::from_utf8_lossy(relocated.as_deref().unwrap_or(&message));
+        ScriptError { text: text.into_owned(), is_coded: false }
     }
 
     /// Formats an error value that is not a string.
     fn describe_value(&self, error: &Value) -> ScriptError {
+        let kind = error.type_name();
+
+        // Redis 6.2's error handler expects a string, and reports its own failure instead.
         if !STRUCTURED_ERRORS.is_in(self.release) {
-            let kind = error.type_name();
-            let text =
-                format!("{}: attempt to concatenate local 'err' (a {kind} value)", &HANDLER[1..]);
+            let handler = HANDLER.trim_start_matches('@');
+            let text = format!("{handler}: attempt to concatenate local 'err' (a {kind} value)");
             return ScriptError { text, is_coded: false };
         }
+
         let text = match error {
-            Value::Table(table) => {
-                let text = table.raw_get::<Option<String>>("err").ok().flatten();
-                text.or_else(|| Some("ERR unknown error".to_owned()))
-            }
-            _ => None,
-        };
-        let is_coded = text.is_some();
-        let text = text.unwrap_or_else(|| match error {
+            Value::Table(table) => match table.raw_get::<Option<String>>("err") {
+                Ok(Some(text)) => text,
+                _ => "ERR unknown error".to_owned(),
+            },
             // Real addresses vary between runs.
             Value::Function(_) | Value::Thread(_) | Value::UserData(_) => {
-                format!("{}: 0x7f0000000000", error.type_name())
+                format!("{kind}: 0x7f0000000000")
             }
             _ => error.to_string().unwrap_or_default(),
-        });
-        ScriptError { text, is_coded }
+        };
+        ScriptError { text, is_coded: error.is_table() }
     }
 }
 

@@ -20,7 +20,6 @@ const DEPTH_MAX: usize = 500;
 /// Converts a command's reply to a Lua value. `null` is the value to use for null replies, which is
 /// `nil` in RESP3 and `false` in RESP2.
 pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
-    let convert = |reply| to_lua(lua, reply, null);
     match reply {
         Reply::Status(text) => field(lua, "ok", text),
         Reply::Error(text) => field(lua, "err", text),
@@ -39,21 +38,24 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
         Reply::Array(items) | Reply::Pairs(items) | Reply::Push(items) => {
             // Convert one element at a time, because mlua can only hold 8,000 references at once.
             let values = lua.create_table_with_capacity(items.len(), 0)?;
-            for (at, item) in items.into_iter().enumerate() {
-                values.raw_set(at + 1, convert(item)?)?;
+            for (index, item) in items.into_iter().enumerate() {
+                values.raw_set(index + 1, to_lua(lua, item, null)?)?;
             }
             Ok(Value::Table(values))
         }
         Reply::Map(items) | Reply::PairedMap(items) => {
-            let (values, mut items) = (lua.create_table()?, items.into_iter());
+            let values = lua.create_table()?;
+            let mut items = items.into_iter();
             while let (Some(name), Some(value)) = (items.next(), items.next()) {
-                values.raw_set(convert(name)?, convert(value)?)?;
+                values.raw_set(to_lua(lua, name, null)?, to_lua(lua, value, null)?)?;
             }
             field(lua, "map", values)
         }
         Reply::Set(items) => {
             let values = lua.create_table()?;
-            items.into_iter().try_for_each(|item| values.raw_set(convert(item)?, true))?;
+            for item in items {
+                values.raw_set(to_lua(lua, item, null)?, true)?;
+            }
             field(lua, "set", values)
         }
     }
@@ -94,6 +96,7 @@ struct ReplySizer<'a> {
 }
 
 impl ReplySizer<'_> {
+    /// Computes the size of the reply for `value`, without building it.
     fn size(&mut self, value: &Value, depth: usize) -> Result<ReplySize> {
         self.budget.spend(VALUE_COST)?;
         let table = match value {
@@ -103,10 +106,14 @@ impl ReplySizer<'_> {
             }
             _ => return Ok(ReplySize { values: 1, bytes: 0 }),
         };
+
+        // A table that is referenced many times is only measured once for each depth.
         let key = (table.to_pointer() as usize, depth);
         if let Some(size) = self.known.get(&key) {
             return Ok(*size);
         }
+
+        // Start with the cost of the table itself, and add its elements.
         self.budget.spend(TABLE_COST)?;
         let mut size = ReplySize { values: TABLE_COST / VALUE_COST, bytes: 0 };
         let reply = visit(table, self.release, &mut |element| {
@@ -115,6 +122,8 @@ impl ReplySizer<'_> {
             size.bytes = size.bytes.saturating_add(bytes);
             Ok(())
         })?;
+
+        // A table such as `{err = "…"}` has text instead of elements.
         let len = match reply {
             Reply::Error(text) | Reply::Status(text) | Reply::BigNumber(text) => text.len(),
             Reply::Verbatim(_, text) => text.len(),
@@ -122,11 +131,13 @@ impl ReplySizer<'_> {
         };
         self.budget.spend(len)?;
         size.bytes = size.bytes.saturating_add(len);
+
         self.known.insert(key, size);
         Ok(size)
     }
 }
 
+/// Converts a Lua value at the given nesting depth to a reply.
 fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Result<Reply> {
     Ok(match value {
         Value::String(text) => Reply::Bulk(text.as_bytes().to_vec()),
@@ -140,8 +151,11 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
         Value::Table(table) => {
             let mut elements = Vec::new();
             let mut reply = visit(table, release, &mut |element| {
-                convert(element, release, is_resp3, depth + 1).map(|element| elements.push(element))
+                elements.push(convert(element, release, is_resp3, depth + 1)?);
+                Ok(())
             })?;
+
+            // For a collection, `visit` only determines the type and leaves the reply empty.
             if let Reply::Array(items) | Reply::Map(items) | Reply::Set(items) = &mut reply {
                 *items = elements;
             }
@@ -158,53 +172,79 @@ fn visit(
     release: Release,
     each: &mut dyn FnMut(&Value) -> Result<()>,
 ) -> Result<Reply> {
-    let get = |name: &str| table.raw_get::<Value>(name);
-    if let Value::String(error) = get("err")? {
-        return Ok(Reply::Error(line(&error.as_bytes())));
+    if let Some(reply) = scalar_reply(table, release)? {
+        return Ok(reply);
     }
-    if let Value::String(status) = get("ok")? {
-        return Ok(Reply::Status(line(&status.as_bytes())));
-    }
-    let double = get("double")?;
-    if let Some(number) = double.as_number().or(double.as_integer().map(|number| number as f64)) {
-        return Ok(Reply::Double(match PRINTS_SHORTEST_DOUBLES.is_in(release) {
-            true if number.is_nan() => "nan".to_owned(),
-            true => float::shortest(number),
-            false => numbers::general(number, 17),
-        }));
-    }
-    if HAS_BIG_NUMBERS_AND_VERBATIM.is_in(release) {
-        if let Value::String(number) = get("big_number")? {
-            return Ok(Reply::BigNumber(line(&number.as_bytes())));
-        }
-        if let Value::Table(parts) = get("verbatim_string")?
-            && let Value::String(format) = parts.raw_get("format")?
-            && let Value::String(text) = parts.raw_get("string")?
-        {
-            let format = [0, 1, 2].map(|at| format.as_bytes().get(at).copied().unwrap_or(b' '));
-            return Ok(Reply::Verbatim(format, text.as_bytes().to_vec()));
-        }
-    }
-    if let Value::Table(map) = get("map")? {
+
+    if let Value::Table(map) = table.raw_get("map")? {
         // Unlike `for_each`, `pairs` does not count against Lua's limit of nested C calls.
         for field in map.pairs::<Value, Value>() {
             let (name, value) = field?;
             each(&name)?;
             each(&value)?;
         }
-        Ok(Reply::Map(Vec::new()))
-    } else if let Value::Table(set) = get("set")? {
-        set.pairs::<Value, Value>().try_for_each(|field| each(&field?.0))?;
-        Ok(Reply::Set(Vec::new()))
-    } else {
-        for at in 1_i64.. {
-            match table.raw_get::<Value>(at)? {
-                Value::Nil => break,
-                element => each(&element)?,
-            }
-        }
-        Ok(Reply::Array(Vec::new()))
+        return Ok(Reply::Map(Vec::new()));
     }
+
+    if let Value::Table(set) = table.raw_get("set")? {
+        for field in set.pairs::<Value, Value>() {
+            let (member, _) = field?;
+            each(&member)?;
+        }
+        return Ok(Reply::Set(Vec::new()));
+    }
+
+    // Any other table is an array, which ends at the first nil.
+    for index in 1_i64.. {
+        match table.raw_get(index)? {
+            Value::Nil => break,
+            element => each(&element)?,
+        }
+    }
+    Ok(Reply::Array(Vec::new()))
+}
+
+/// Converts a table that wraps a single value, such as `{ok = "PONG"}`. Returns `None` for a
+/// collection.
+fn scalar_reply(table: &Table, release: Release) -> Result<Option<Reply>> {
+    if let Value::String(error) = table.raw_get("err")? {
+        return Ok(Some(Reply::Error(line(&error.as_bytes()))));
+    }
+    if let Value::String(status) = table.raw_get("ok")? {
+        return Ok(Some(Reply::Status(line(&status.as_bytes()))));
+    }
+    match table.raw_get("double")? {
+        Value::Number(number) => return Ok(Some(double_reply(number, release))),
+        Value::Integer(number) => return Ok(Some(double_reply(number as f64, release))),
+        _ => {}
+    }
+
+    if !HAS_BIG_NUMBERS_AND_VERBATIM.is_in(release) {
+        return Ok(None);
+    }
+    if let Value::String(number) = table.raw_get("big_number")? {
+        return Ok(Some(Reply::BigNumber(line(&number.as_bytes()))));
+    }
+    if let Value::Table(parts) = table.raw_get("verbatim_string")?
+        && let Value::String(format) = parts.raw_get("format")?
+        && let Value::String(text) = parts.raw_get("string")?
+    {
+        // The format is truncated or padded to three bytes.
+        let format = [0, 1, 2].map(|index| format.as_bytes().get(index).copied().unwrap_or(b' '));
+        return Ok(Some(Reply::Verbatim(format, text.as_bytes().to_vec())));
+    }
+    Ok(None)
+}
+
+fn double_reply(number: f64, release: Release) -> Reply {
+    let text = if !PRINTS_SHORTEST_DOUBLES.is_in(release) {
+        numbers::general(number, 17)
+    } else if number.is_nan() {
+        "nan".to_owned()
+    } else {
+        float::shortest(number)
+    };
+    Reply::Double(text)
 }
 
 /// Replaces line breaks with spaces.

@@ -4,7 +4,7 @@
 //! script that never holds a reference to one of those tables can neither modify them nor observe
 //! their layout.
 
-use super::{CONSTANT_BIT, ChunkReader, HEADER_BYTES, LuaInstruction, LuaPrototype, op};
+use super::{CONSTANT_BIT, ChunkReader, HEADER_BYTES, LuaPrototype, op};
 
 /// The globals that belong to one call, and the functions that never return a shared table or
 /// compile code.
@@ -43,31 +43,48 @@ pub(in crate::script) fn is_isolated(chunk: &[u8]) -> bool {
 
 impl LuaPrototype<'_> {
     fn is_isolated(&self) -> bool {
-        let is_harmless = |(at, instruction): (usize, &LuaInstruction)| match instruction.op() {
-            op::SETGLOBAL => false,
-            op::GETGLOBAL => match self.string_constant(instruction.bx()).unwrap_or_default() {
-                // The other members of `cjson` change its settings.
-                "cjson" => matches!(self.member_read(at), Some("decode" | "encode" | "null")),
-                name if STATELESS.contains(&name) => self.member_read(at).is_some(),
-                name => HARMLESS.contains(&name),
-            },
-            _ => true,
-        };
-        self.code.iter().enumerate().all(is_harmless) && self.children.iter().all(Self::is_isolated)
+        for (pc, instruction) in self.code.iter().enumerate() {
+            match instruction.op() {
+                op::SETGLOBAL => return false,
+                op::GETGLOBAL if !self.is_harmless_read(pc) => return false,
+                _ => {}
+            }
+        }
+        self.children.iter().all(Self::is_isolated)
     }
 
-    /// Returns the member's name if the table loaded by instruction `at` is immediately overwritten
+    /// Returns true if the GETGLOBAL instruction at `pc` exposes no shared state.
+    fn is_harmless_read(&self, pc: usize) -> bool {
+        match self.string_constant(self.code[pc].bx()).unwrap_or_default() {
+            // The other members of `cjson` change its settings.
+            "cjson" => matches!(self.member_read(pc), Some("decode" | "encode" | "null")),
+            name if STATELESS.contains(&name) => self.member_read(pc).is_some(),
+            name => HARMLESS.contains(&name),
+        }
+    }
+
+    /// Returns the member's name if the table loaded by instruction `pc` is immediately overwritten
     /// with one of its members.
-    fn member_read(&self, at: usize) -> Option<&str> {
-        let (table, next) = (self.code.get(at)?.a(), *self.code.get(at + 1)?);
+    fn member_read(&self, pc: usize) -> Option<&str> {
+        let table_register = self.code.get(pc)?.a();
+        let next = *self.code.get(pc + 1)?;
+
         // Only the first 256 constants fit in an operand. Later ones are loaded into a register.
-        let (read, constant) = match next.op() {
-            op::LOADK if next.a() != table => {
-                (*self.code.get(at + 2).filter(|read| read.c() == next.a())?, next.bx())
+        let (read, name_constant) = if next.op() == op::LOADK && next.a() != table_register {
+            let name_register = next.a();
+            let read = *self.code.get(pc + 2)?;
+            if read.c() != name_register {
+                return None;
             }
-            _ => (next, next.c().checked_sub(CONSTANT_BIT)?),
+            (read, next.bx())
+        } else {
+            (next, next.c().checked_sub(CONSTANT_BIT)?)
         };
-        let overwrites = read.op() == op::GETTABLE && read.a() == table && read.b() == table;
-        self.string_constant(constant).filter(|_| overwrites)
+
+        // GETTABLE computes `A = B[C]`.
+        if read.op() != op::GETTABLE || read.a() != table_register || read.b() != table_register {
+            return None;
+        }
+        self.string_constant(name_constant)
     }
 }

@@ -11,16 +11,19 @@ pub(super) fn decode(lua: &Lua, text: &[u8], settings: &JsonSettings) -> Result<
     }
     let budget = ScriptBudget::of(lua);
     budget.spend(text.len())?;
+
     let depth_max = settings.decode_depth.min(DEPTH_MAX as i64);
     let marks_arrays = settings.marks_arrays;
     let mut decoder =
-        JsonDecoder { lua, budget: &budget, text, at: 0, depth: 0, depth_max, marks_arrays };
+        JsonDecoder { lua, budget: &budget, text, offset: 0, depth: 0, depth_max, marks_arrays };
     let first = decoder.token();
     let value = decoder.value(first)?;
-    match decoder.token() {
-        (_, JsonToken::End) => Ok(value),
-        other => Err(decoder.unexpected("the end", &other)),
+
+    let last = decoder.token();
+    if last.kind != JsonToken::End {
+        return Err(decoder.unexpected("the end", &last));
     }
+    Ok(value)
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -36,7 +39,10 @@ enum JsonToken {
 }
 
 /// A token and its byte offset.
-type SpannedToken = (usize, JsonToken);
+struct SpannedToken {
+    kind: JsonToken,
+    start: usize,
+}
 
 impl JsonToken {
     /// Returns the name that `cjson` error messages use for this token.
@@ -62,32 +68,34 @@ struct JsonDecoder<'a> {
     lua: &'a Lua,
     budget: &'a ScriptBudget,
     text: &'a [u8],
-    at: usize,
+    offset: usize,
     depth: i64,
     depth_max: i64,
     marks_arrays: bool,
 }
 
 impl JsonDecoder<'_> {
-    fn unexpected(&self, wanted: &str, (at, found): &SpannedToken) -> mlua::Error {
-        let found = found.name();
-        refuse(self.lua, format!("Expected {wanted} but found {found} at character {}", at + 1))
+    fn unexpected(&self, wanted: &str, token: &SpannedToken) -> mlua::Error {
+        let found = token.kind.name();
+        let position = token.start + 1;
+        refuse(self.lua, format!("Expected {wanted} but found {found} at character {position}"))
     }
 
-    fn deeper(&mut self) -> Result<()> {
+    fn enter_container(&mut self) -> Result<()> {
         self.budget.spend(TABLE_COST)?;
         self.depth += 1;
         if self.depth <= self.depth_max {
             return Ok(());
         }
-        let (depth, at) = (self.depth, self.at);
-        let text = format!("Found too many nested data structures ({depth}) at character {at}");
+        let depth = self.depth;
+        let offset = self.offset;
+        let text = format!("Found too many nested data structures ({depth}) at character {offset}");
         Err(refuse(self.lua, text))
     }
 
     fn value(&mut self, token: SpannedToken) -> Result<Value> {
         self.budget.spend(VALUE_COST)?;
-        match token.1 {
+        match token.kind {
             JsonToken::Text(text) => Ok(Value::String(self.lua.create_string(text)?)),
             JsonToken::Number(number) => Ok(Value::Number(number)),
             JsonToken::Boolean(value) => Ok(Value::Boolean(value)),
@@ -98,23 +106,28 @@ impl JsonDecoder<'_> {
         }
     }
 
+    /// Parses an object after its opening brace.
     fn object(&mut self) -> Result<Value> {
-        self.deeper()?;
+        self.enter_container()?;
         let table = self.lua.create_table()?;
+
         let mut token = self.token();
-        if token.1 != JsonToken::Punct(b'}') {
+        let is_empty = token.kind == JsonToken::Punct(b'}');
+        if !is_empty {
             loop {
-                let JsonToken::Text(name) = token.1 else {
+                let JsonToken::Text(name) = token.kind else {
                     return Err(self.unexpected("object key string", &token));
                 };
-                token = self.token();
-                if token.1 != JsonToken::Punct(b':') {
-                    return Err(self.unexpected("colon", &token));
+                let colon = self.token();
+                if colon.kind != JsonToken::Punct(b':') {
+                    return Err(self.unexpected("colon", &colon));
                 }
+
                 token = self.token();
                 table.raw_set(self.lua.create_string(name)?, self.value(token)?)?;
+
                 token = self.token();
-                match token.1 {
+                match token.kind {
                     JsonToken::Punct(b'}') => break,
                     JsonToken::Punct(b',') => token = self.token(),
                     _ => return Err(self.unexpected("comma or object end", &token)),
@@ -125,18 +138,22 @@ impl JsonDecoder<'_> {
         Ok(Value::Table(table))
     }
 
+    /// Parses an array after its opening bracket.
     fn array(&mut self) -> Result<Value> {
-        self.deeper()?;
+        self.enter_container()?;
         let table = self.lua.create_table()?;
         if self.marks_arrays {
             table.set_metatable(Some(self.lua.create_table_from([(ARRAY_MARK, true)])?))?;
         }
+
         let mut token = self.token();
-        if token.1 != JsonToken::Punct(b']') {
-            for at in 1.. {
-                table.raw_set(at, self.value(token)?)?;
+        let is_empty = token.kind == JsonToken::Punct(b']');
+        if !is_empty {
+            for index in 1.. {
+                table.raw_set(index, self.value(token)?)?;
+
                 token = self.token();
-                match token.1 {
+                match token.kind {
                     JsonToken::Punct(b']') => break,
                     JsonToken::Punct(b',') => token = self.token(),
                     _ => return Err(self.unexpected("comma or array end", &token)),
@@ -147,44 +164,50 @@ impl JsonDecoder<'_> {
         Ok(Value::Table(table))
     }
 
+    /// Skips whitespace and reads the next token.
     fn token(&mut self) -> SpannedToken {
-        while matches!(self.text.get(self.at), Some(b' ' | b'\t' | b'\n' | b'\r')) {
-            self.at += 1;
+        while matches!(self.text.get(self.offset), Some(b' ' | b'\t' | b'\n' | b'\r')) {
+            self.offset += 1;
         }
-        let begin = self.at;
-        let rest = &self.text[begin..];
-        for (word, token) in [
-            (&b"true"[..], JsonToken::Boolean(true)),
-            (b"false", JsonToken::Boolean(false)),
-            (b"null", JsonToken::Null),
-        ] {
-            if rest.starts_with(word) {
-                self.at += word.len();
-                return (begin, token);
-            }
-        }
-        let token = match rest.first() {
+
+        let start = self.offset;
+        let kind = match self.text.get(start) {
             None => JsonToken::End,
             Some(&sign @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
-                self.at += 1;
+                self.offset += 1;
                 JsonToken::Punct(sign)
             }
             Some(b'"') => {
-                self.at += 1;
+                self.offset += 1;
                 self.string().map_or_else(JsonToken::Bad, JsonToken::Text)
             }
             Some(b'-' | b'0'..=b'9') => self.number(),
-            Some(_) => JsonToken::Bad("invalid token"),
+            Some(_) => self.literal(),
         };
-        (begin, token)
+        SpannedToken { kind, start }
+    }
+
+    fn literal(&mut self) -> JsonToken {
+        let literals = [
+            ("true", JsonToken::Boolean(true)),
+            ("false", JsonToken::Boolean(false)),
+            ("null", JsonToken::Null),
+        ];
+        for (word, token) in literals {
+            if self.text[self.offset..].starts_with(word.as_bytes()) {
+                self.offset += word.len();
+                return token;
+            }
+        }
+        JsonToken::Bad("invalid token")
     }
 
     fn number(&mut self) -> JsonToken {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.offset..];
         let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
         let length = rest.iter().take_while(is_part).count();
         let number = std::str::from_utf8(&rest[..length]).ok().and_then(|text| text.parse().ok());
-        self.at += length;
+        self.offset += length;
         number.map_or(JsonToken::Bad("invalid number"), JsonToken::Number)
     }
 
@@ -192,8 +215,8 @@ impl JsonDecoder<'_> {
     fn string(&mut self) -> std::result::Result<Vec<u8>, &'static str> {
         let mut text = Vec::new();
         loop {
-            let byte = *self.text.get(self.at).ok_or("unexpected end of string")?;
-            self.at += 1;
+            let byte = *self.text.get(self.offset).ok_or("unexpected end of string")?;
+            self.offset += 1;
             match byte {
                 b'"' => return Ok(text),
                 b'\\' => self.escaped(&mut text)?,
@@ -203,8 +226,8 @@ impl JsonDecoder<'_> {
     }
 
     fn escaped(&mut self, text: &mut Vec<u8>) -> std::result::Result<(), &'static str> {
-        let byte = *self.text.get(self.at).ok_or("unexpected end of string")?;
-        self.at += 1;
+        let byte = *self.text.get(self.offset).ok_or("unexpected end of string")?;
+        self.offset += 1;
         text.push(match byte {
             b'"' | b'\\' | b'/' => byte,
             b'b' => 8,
@@ -228,18 +251,21 @@ impl JsonDecoder<'_> {
         if !(0xD800..0xDC00).contains(&high) {
             return char::from_u32(high);
         }
-        if self.text.get(self.at..self.at + 2)? != b"\\u" {
+        if self.text.get(self.offset..self.offset + 2)? != b"\\u" {
             return None;
         }
-        self.at += 2;
+        self.offset += 2;
         let low = self.four_digits()?.checked_sub(0xDC00).filter(|low| *low < 0x400)?;
         char::from_u32(0x1_0000 + ((high - 0xD800) << 10) + low)
     }
 
     fn four_digits(&mut self) -> Option<u32> {
-        let digits = std::str::from_utf8(self.text.get(self.at..self.at + 4)?).ok()?;
-        self.at += 4;
-        digits.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(())?;
+        let digits = std::str::from_utf8(self.text.get(self.offset..self.offset + 4)?).ok()?;
+        self.offset += 4;
+        // `from_str_radix` would also accept a sign.
+        if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return None;
+        }
         u32::from_str_radix(digits, 16).ok()
     }
 }

@@ -54,29 +54,26 @@ impl JsonEncoder<'_> {
         Ok(())
     }
 
+    /// Writes a quoted string with JSON escapes.
     fn string(&mut self, text: &[u8]) -> Result<()> {
         self.budget.spend(2 * text.len())?;
         self.budget.check_buffer(self.lua, self.out.len() + text.len())?;
+
         self.out.push(b'"');
         for &byte in text {
-            let short = match byte {
-                b'"' | b'\\' | b'/' => byte,
-                8 => b'b',
-                b'\t' => b't',
-                b'\n' => b'n',
-                12 => b'f',
-                b'\r' => b'r',
-                0..32 | 127 => {
+            match byte {
+                b'"' | b'\\' | b'/' => self.out.extend([b'\\', byte]),
+                b'\x08' => self.out.extend(b"\\b"),
+                b'\t' => self.out.extend(b"\\t"),
+                b'\n' => self.out.extend(b"\\n"),
+                b'\x0c' => self.out.extend(b"\\f"),
+                b'\r' => self.out.extend(b"\\r"),
+                _ if byte.is_ascii_control() => {
                     self.budget.spend(VALUE_COST)?;
                     self.out.extend(format!("\\u{byte:04x}").bytes());
-                    continue;
                 }
-                _ => {
-                    self.out.push(byte);
-                    continue;
-                }
-            };
-            self.out.extend([b'\\', short]);
+                _ => self.out.push(byte),
+            }
         }
         self.out.push(b'"');
         Ok(())
@@ -87,35 +84,44 @@ impl JsonEncoder<'_> {
         if depth > self.settings.encode_depth.min(DEPTH_MAX as i64) {
             return Err(refuse(self.lua, format!("Cannot serialise, excessive depth ({depth})")));
         }
-        let mark = table.metatable().filter(|_| has_array_marks(self.lua));
-        let length = match mark.map(|meta| meta.raw_get(ARRAY_MARK)).transpose()? {
-            Some(true) => Some(table.raw_len() as i64),
-            _ => self.length(table)?,
-        };
-        match length {
-            Some(length) => {
-                self.out.push(b'[');
-                for at in 1..=length {
-                    if at > 1 {
-                        self.out.push(b',');
-                    }
-                    self.value(&table.raw_get::<Value>(at)?, depth)?;
-                }
-                self.out.push(b']');
-            }
-            None => self.object(table, depth)?,
+
+        if self.is_marked_as_array(table)? {
+            return self.array(table, table.raw_len() as i64, depth);
         }
+        match self.array_length(table)? {
+            Some(length) => self.array(table, length, depth),
+            None => self.object(table, depth),
+        }
+    }
+
+    fn is_marked_as_array(&self, table: &Table) -> Result<bool> {
+        match table.metatable() {
+            Some(metatable) if has_array_marks(self.lua) => metatable.raw_get(ARRAY_MARK),
+            _ => Ok(false),
+        }
+    }
+
+    fn array(&mut self, table: &Table, length: i64, depth: i64) -> Result<()> {
+        self.out.push(b'[');
+        for index in 1..=length {
+            if index > 1 {
+                self.out.push(b',');
+            }
+            self.value(&table.raw_get::<Value>(index)?, depth)?;
+        }
+        self.out.push(b']');
         Ok(())
     }
 
     fn object(&mut self, table: &Table, depth: i64) -> Result<()> {
         self.out.push(b'{');
-        let mut is_first = true;
-        for field in table.pairs::<Value, Value>() {
+        for (index, field) in table.pairs::<Value, Value>().enumerate() {
             let (name, value) = field?;
-            if !std::mem::take(&mut is_first) {
+            if index > 0 {
                 self.out.push(b',');
             }
+
+            // JSON keys are strings, so a numeric key is quoted.
             match &name {
                 Value::String(text) => self.string(&text.as_bytes())?,
                 Value::Integer(_) | Value::Number(_) => {
@@ -137,22 +143,30 @@ impl JsonEncoder<'_> {
 
     /// Returns the array length if the table should be encoded as an array. All keys must be
     /// positive integers.
-    fn length(&self, table: &Table) -> Result<Option<i64>> {
-        let (mut last, mut count) = (0, 0_i64);
+    fn array_length(&self, table: &Table) -> Result<Option<i64>> {
+        let mut max_index = 0;
+        let mut count = 0_i64;
         for field in table.pairs::<Value, Value>() {
             self.budget.spend(VALUE_COST / 2)?;
-            match field?.0 {
-                Value::Integer(key) if key > 0 => (last, count) = (last.max(key), count + 1),
-                _ => return Ok(None),
-            }
+            let (Value::Integer(index @ 1..), _) = field? else { return Ok(None) };
+            max_index = max_index.max(index);
+            count += 1;
         }
+        // An empty table is encoded as an object.
+        if count == 0 {
+            return Ok(None);
+        }
+
         let JsonSettings { sparse_ratio, sparse_safe, converts_sparse, .. } = *self.settings;
-        let is_sparse =
-            sparse_ratio > 0 && last > count.saturating_mul(sparse_ratio) && last > sparse_safe;
-        match is_sparse {
-            true if converts_sparse => Ok(None),
-            true => Err(self.refuse("table", "excessively sparse array")),
-            false => Ok((last > 0).then_some(last)),
+        let is_sparse = sparse_ratio > 0
+            && max_index > count.saturating_mul(sparse_ratio)
+            && max_index > sparse_safe;
+        if !is_sparse {
+            Ok(Some(max_index))
+        } else if converts_sparse {
+            Ok(None)
+        } else {
+            Err(self.refuse("table", "excessively sparse array"))
         }
     }
 }

@@ -119,11 +119,11 @@ pub(super) fn register(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings
 fn set_integer(
     lua: &Lua,
     args: &NativeArgs,
-    at: usize,
+    position: usize,
     range: RangeInclusive<i32>,
     setting: &mut i64,
 ) -> Result<i64> {
-    let value = args.integer_or(lua, at, *setting)? as i32;
+    let value = args.integer_or(lua, position, *setting)? as i32;
     if !range.contains(&value) {
         // The real library always reports the first argument.
         let reason = format!("expected integer between {} and {}", range.start(), range.end());
@@ -144,22 +144,17 @@ fn set_flag(lua: &Lua, args: &NativeArgs, setting: &mut bool) -> Result<bool> {
 
 /// Parses the first argument, which is a Boolean or the name of a value.
 fn switch(lua: &Lua, args: &NativeArgs) -> Result<Option<JsonSwitch>> {
-    let value = match args.given(1) {
-        None => return Ok(None),
-        Some(Value::Boolean(false)) => JsonSwitch::Off,
-        Some(Value::Boolean(true)) => JsonSwitch::On,
-        Some(_) => {
-            let name = args.string(lua, 1)?;
-            budget::ScriptBudget::of(lua).spend(name.as_bytes().len())?;
-            match name.to_string_lossy().as_str() {
-                "off" => JsonSwitch::Off,
-                "on" => JsonSwitch::On,
-                "null" => JsonSwitch::Null,
-                name => {
-                    return Err(arguments::invalid(lua, 1, &format!("invalid option '{name}'")));
-                }
-            }
-        }
-    };
-    Ok(Some(value))
+    let Some(value) = args.given(1) else { return Ok(None) };
+    if let Value::Boolean(is_on) = *value {
+        return Ok(Some(if is_on { JsonSwitch::On } else { JsonSwitch::Off }));
+    }
+
+    let name = args.string(lua, 1)?;
+    budget::ScriptBudget::of(lua).spend(name.as_bytes().len())?;
+    match name.to_string_lossy().as_str() {
+        "off" => Ok(Some(JsonSwitch::Off)),
+        "on" => Ok(Some(JsonSwitch::On)),
+        "null" => Ok(Some(JsonSwitch::Null)),
+        name => Err(arguments::invalid(lua, 1, &format!("invalid option '{name}'"))),
+    }
 }
