@@ -20,20 +20,21 @@ pub(super) fn add_missing_masters(
 ) -> Vec<(NodeId, TextRange)> {
     let mut missing: Vec<(NodeId, TextRange)> = Vec::new();
     for report in reports.values() {
-        let master = report.best.master.filter(|master| !reports.contains_key(master));
-        if let Some(master) = master
-            && missing.iter().all(|(known, _)| *known != master)
-        {
+        let Some(master) = report.best.master else { continue };
+        if !reports.contains_key(&master) && missing.iter().all(|(id, _)| *id != master) {
             missing.push((master, report.best.span.clone()));
         }
     }
+
     // The address is only certain if exactly one master is missing and exactly one address is
     // unreachable.
-    let addresses = unreachable(reports, views);
-    let only = addresses.first().filter(|_| addresses.len() == 1 && missing.len() == 1);
+    let (host, port) = match &unlisted_addresses(reports, views)[..] {
+        [(host, port)] if missing.len() == 1 => (Some(host.clone()), *port),
+        _ => (None, 0),
+    };
+
     for (id, span) in &missing {
-        let (host, port) = only.map_or((None, 0), |(host, port)| (Some(host.clone()), *port));
-        reports.insert(*id, dead(*id, host, port, span.clone()));
+        reports.insert(*id, failed_node(*id, host.clone(), port, span.clone()));
     }
     missing
 }
@@ -52,54 +53,93 @@ pub(super) fn add_unreachable(
     if unowned.is_empty() && purpose == ListingUse::Scenario {
         return;
     }
-    let end = reports.values().map(|report| report.best.span.end).max().unwrap_or(0);
-    let away = unreachable(reports, views).into_iter();
-    let mut down: Vec<NodeReports> = away
-        .filter_map(|(host, port)| {
-            Some(dead(ids::of_address(&host, port)?, Some(host), port, end..end))
-        })
-        .collect();
-    if down.is_empty() {
+    let mut unreachable = unreachable_nodes(reports, views);
+    if unreachable.is_empty() {
         return;
     }
-    // Track each master's replica count and whether it is running. If two masters have the same
-    // number of replicas, a failed master is preferred.
-    let mut replicas: BTreeMap<NodeId, (usize, bool)> = BTreeMap::new();
-    for report in reports.values().filter(|report| !report.best.slots.is_empty()) {
-        replicas.insert(report.best.id, (0, true));
-    }
-    for master in reports.values().filter_map(|report| report.best.master) {
-        replicas.entry(master).and_modify(|(count, _)| *count += 1);
-    }
+
+    // Make some of the nodes masters of the unowned slots.
+    let mut masters = replica_coverage(reports);
     if !unowned.is_empty() {
-        let unserved = usize::from(unowned.len());
-        let usual = (usize::from(SLOTS) - unserved) / replicas.len().max(1);
-        let slots_per_master = usual.max(1);
-        // Prefer hosts that have no master yet, since clusters usually spread their masters across
-        // hosts.
-        let hosts: BTreeSet<ListedHost> = reports
-            .values()
-            .filter(|report| !report.best.slots.is_empty())
-            .filter_map(|report| report.host.clone())
-            .collect();
-        down.sort_by_key(|node| node.host.as_ref().is_some_and(|host| hosts.contains(host)));
-        let masters = ((unserved + slots_per_master / 2) / slots_per_master).clamp(1, down.len());
-        for (master, slots) in down.iter_mut().zip(parts(unowned, masters)) {
-            master.best.slots = slots;
-            replicas.insert(master.best.id, (0, false));
+        prefer_hosts_without_master(&mut unreachable, reports);
+        let count = estimate_missing_masters(unowned, masters.len()).clamp(1, unreachable.len());
+        for (node, slots) in unreachable.iter_mut().zip(split_evenly(unowned, count)) {
+            node.best.slots = slots;
+            masters.insert(node.best.id, Coverage { replicas: 0, is_listed: false });
         }
         *unowned = SlotSet::default();
     }
-    for mut node in down {
-        if node.best.slots.is_empty() {
-            let fewest = replicas.iter_mut().min_by_key(|(_, count)| **count);
-            node.best.master = fewest.map(|(master, (count, _))| {
-                *count += 1;
-                *master
-            });
+
+    // Make the others replicas.
+    for mut node in unreachable {
+        if node.best.slots.is_empty()
+            && let Some((master, coverage)) =
+                masters.iter_mut().min_by_key(|(_, coverage)| **coverage)
+        {
+            node.best.master = Some(*master);
+            coverage.replicas += 1;
         }
         reports.insert(node.best.id, node);
     }
+}
+
+/// Orders masters by their number of replicas. On a tie, a master that is not listed comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Coverage {
+    replicas: usize,
+    is_listed: bool,
+}
+
+/// Counts the replicas of each slot owner.
+fn replica_coverage(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<NodeId, Coverage> {
+    let mut masters = BTreeMap::new();
+    for report in reports.values().filter(|report| !report.best.slots.is_empty()) {
+        masters.insert(report.best.id, Coverage { replicas: 0, is_listed: true });
+    }
+    for master in reports.values().filter_map(|report| report.best.master) {
+        if let Some(coverage) = masters.get_mut(&master) {
+            coverage.replicas += 1;
+        }
+    }
+    masters
+}
+
+/// Creates a failed node for each unreachable address that appears in no listing.
+fn unreachable_nodes(
+    reports: &IndexMap<NodeId, NodeReports>,
+    views: &[NodeListing],
+) -> Vec<NodeReports> {
+    let end = reports.values().map(|report| report.best.span.end).max().unwrap_or(0);
+    let mut nodes = Vec::new();
+    for (host, port) in unlisted_addresses(reports, views) {
+        if let Some(id) = ids::of_address(&host, port) {
+            nodes.push(failed_node(id, Some(host), port, end..end));
+        }
+    }
+    nodes
+}
+
+/// Moves the candidates whose host has no master to the front, since clusters usually spread their
+/// masters across hosts.
+fn prefer_hosts_without_master(
+    candidates: &mut [NodeReports],
+    reports: &IndexMap<NodeId, NodeReports>,
+) {
+    let master_hosts: BTreeSet<&ListedHost> = reports
+        .values()
+        .filter(|report| !report.best.slots.is_empty())
+        .filter_map(|report| report.host.as_ref())
+        .collect();
+    candidates
+        .sort_by_key(|node| node.host.as_ref().is_some_and(|host| master_hosts.contains(host)));
+}
+
+/// Estimates how many masters own the `unowned` slots, assuming that all masters own about as many.
+fn estimate_missing_masters(unowned: &SlotSet, listed_masters: usize) -> usize {
+    let unowned = usize::from(unowned.len());
+    let owned = usize::from(SLOTS) - unowned;
+    let slots_per_master = (owned / listed_masters.max(1)).max(1);
+    (unowned + slots_per_master / 2) / slots_per_master
 }
 
 /// Assigns unowned slots to shards that are down, and returns true if there is such a shard.
@@ -112,50 +152,56 @@ pub(super) fn return_slots(
     if unowned.is_empty() || views.iter().any(|view| view.kind != ListingKind::Shards) {
         return false;
     }
-    let runs = |report: &&NodeReports| !report.best.flags.failing();
-    let with_live_replicas: BTreeSet<NodeId> =
-        reports.values().filter(runs).filter_map(|report| report.best.master).collect();
-    let mut dead: Vec<&mut ListedEntry> = reports
+
+    let with_live_replicas: BTreeSet<NodeId> = reports
+        .values()
+        .filter(|report| !report.best.flags.failing())
+        .filter_map(|report| report.best.master)
+        .collect();
+    let failed_masters: Vec<&mut ListedEntry> = reports
         .values_mut()
         .map(|report| &mut report.best)
         .filter(|node| node.flags.failing() && node.master.is_none() && node.slots.is_empty())
         .filter(|node| !with_live_replicas.contains(&node.id))
         .collect();
-    if dead.is_empty() {
+    if failed_masters.is_empty() {
         return false;
     }
-    let slots = parts(unowned, dead.len());
-    dead.iter_mut().zip(slots).for_each(|(master, slots)| master.slots = slots);
+
+    let shares = split_evenly(unowned, failed_masters.len());
+    for (master, slots) in failed_masters.into_iter().zip(shares) {
+        master.slots = slots;
+    }
     *unowned = SlotSet::default();
     true
 }
 
 /// Splits `slots` into `count` consecutive parts of about equal size.
-fn parts(slots: &SlotSet, count: usize) -> Vec<SlotSet> {
+fn split_evenly(slots: &SlotSet, count: usize) -> Vec<SlotSet> {
     let all: Vec<_> = slots.iter().collect();
     let size = all.len().div_ceil(count.max(1)).max(1);
     all.chunks(size).map(|part| part.iter().copied().collect()).collect()
 }
 
 /// Returns the addresses that redis-cli could not connect to and that appear in no listing.
-fn unreachable(
+fn unlisted_addresses(
     reports: &IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
 ) -> Vec<(ListedHost, u16)> {
-    let is_listed = |host: &ListedHost, port: u16| {
-        reports.values().any(|it| it.host.as_ref() == Some(host) && it.port == port)
-    };
-    let mut addresses: Vec<(ListedHost, u16)> = Vec::new();
-    for (host, port) in views.iter().flat_map(|view| &view.unreachable) {
-        if !is_listed(host, *port) && !addresses.contains(&(host.clone(), *port)) {
-            addresses.push((host.clone(), *port));
+    let mut addresses = Vec::new();
+    for address in views.iter().flat_map(|view| &view.unreachable) {
+        let (host, port) = address;
+        let is_listed =
+            reports.values().any(|node| node.host.as_ref() == Some(host) && node.port == *port);
+        if !is_listed && !addresses.contains(address) {
+            addresses.push(address.clone());
         }
     }
     addresses
 }
 
 /// Creates an entry for a failed master that has no slots.
-fn dead(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> NodeReports {
+fn failed_node(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> NodeReports {
     let best = ListedEntry {
         id,
         host: None,

@@ -1,6 +1,7 @@
 //! Finds the current address of nodes whose address differs between listings.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use indexmap::IndexMap;
 
@@ -10,38 +11,12 @@ use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
 
 /// Gives each running node its current address, and takes that address from any other node.
-///
-/// A peer with a working link is the best evidence. A node's own entry comes last, because it keeps
-/// the address from nodes.conf until the node receives a MEET or announces an address.
 pub(super) fn settle(reports: &mut IndexMap<NodeId, NodeReports>, views: &[NodeListing]) {
-    let mut current = BTreeMap::new();
-    for view in views.iter().filter(|view| view.has_epochs()) {
-        let is_cut_off = view
-            .entries
-            .iter()
-            .all(|it| it.flags.myself || it.flags.failing() || it.flags.is_transient());
-        for entry in &view.entries {
-            let Some(ListedHost::Ip(mut ip)) = entry.host else { continue };
-            if entry.flags.myself {
-                if let Some(ListedHost::Ip(queried)) = view.queried_host
-                    && is_cut_off
-                    && view.entries.len() > 1
-                    && !queried.is_loopback()
-                {
-                    ip = queried;
-                }
-                current.entry(entry.id).or_insert((ip, entry.port));
-            } else if entry.details.is_connected == Some(true)
-                && !entry.flags.failing()
-                && !entry.flags.is_transient()
-            {
-                current.insert(entry.id, (ip, entry.port));
-            }
-        }
-    }
+    let current = current_addresses(views);
     for (id, report) in reports {
         if let Some(&(ip, port)) = current.get(id) {
-            (report.host, report.port) = (Some(ListedHost::Ip(ip)), port);
+            report.host = Some(ListedHost::Ip(ip));
+            report.port = port;
         } else if let Some(ListedHost::Ip(ip)) = report.host
             && current.values().any(|address| *address == (ip, report.port))
         {
@@ -51,11 +26,47 @@ pub(super) fn settle(reports: &mut IndexMap<NodeId, NodeReports>, views: &[NodeL
     }
 }
 
+/// Returns the address of each node that is known to be running.
+///
+/// A peer with a working link is the best evidence. A node's own entry comes last, because it keeps
+/// the address from nodes.conf until the node receives a MEET or announces an address.
+fn current_addresses(views: &[NodeListing]) -> BTreeMap<NodeId, (IpAddr, u16)> {
+    let mut addresses = BTreeMap::new();
+    for view in views.iter().filter(|view| view.has_epochs()) {
+        for entry in &view.entries {
+            let Some(ListedHost::Ip(ip)) = entry.host else { continue };
+            let has_working_link = entry.details.is_connected == Some(true)
+                && !entry.flags.failing()
+                && !entry.flags.is_transient();
+
+            if entry.flags.myself {
+                let ip = queried_ip_if_isolated(view).unwrap_or(ip);
+                addresses.entry(entry.id).or_insert((ip, entry.port));
+            } else if has_working_link {
+                addresses.insert(entry.id, (ip, entry.port));
+            }
+        }
+    }
+    addresses
+}
+
+/// Returns the non-loopback address at which a node was queried, if it reaches none of its peers.
+fn queried_ip_if_isolated(view: &NodeListing) -> Option<IpAddr> {
+    let Some(ListedHost::Ip(ip)) = view.queried_host else { return None };
+    if ip.is_loopback() || view.entries.len() <= 1 {
+        return None;
+    }
+
+    let mut peers = view.entries.iter().filter(|entry| !entry.flags.myself);
+    let is_isolated = peers.all(|peer| peer.flags.failing() || peer.flags.is_transient());
+    is_isolated.then_some(ip)
+}
+
 /// Gives an unused port to each node that is only listed as `:0 myself`, and returns those nodes.
 pub(super) fn assume_own_ports(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     let taken = Vec::from_iter(reports.values().map(|report| report.port));
     let free = (6_379..u16::MAX).filter(|port| !taken.contains(port));
-    let portless = reports.values_mut().filter(|it| it.has_own_listing && it.port == 0);
+    let portless = reports.values_mut().filter(|report| report.has_own_listing && report.port == 0);
 
     let mut ids = Vec::new();
     for (report, port) in portless.zip(free) {
@@ -82,12 +93,17 @@ pub(super) fn replace_masked_hosts(views: &mut [NodeListing]) -> bool {
 /// At least one listing remains.
 pub(super) fn split_off_lone_nodes(views: &mut Vec<NodeListing>) -> Vec<NodeListing> {
     let mut lone = Vec::new();
-    for at in (0..views.len()).rev() {
-        let [only] = &views[at].entries[..] else { continue };
-        let others = views.iter().filter(|view| view.entries.len() > 1);
-        let is_known = others.flat_map(|view| &view.entries).any(|it| it.id == only.id);
-        if only.flags.myself && !is_known && views.iter().any(|it| it.entries[0].id != only.id) {
-            lone.insert(0, views.remove(at));
+    for index in (0..views.len()).rev() {
+        let [node] = &views[index].entries[..] else { continue };
+        let is_known_to_peers = views
+            .iter()
+            .filter(|view| view.entries.len() > 1)
+            .flat_map(|view| &view.entries)
+            .any(|entry| entry.id == node.id);
+        let has_other_listing = views.iter().any(|view| view.entries[0].id != node.id);
+
+        if node.flags.myself && !is_known_to_peers && has_other_listing {
+            lone.insert(0, views.remove(index));
         }
     }
     lone

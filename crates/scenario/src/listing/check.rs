@@ -7,9 +7,7 @@
 //! ```
 
 use crate::listing::ListingErrorKind;
-use crate::listing::entry::{
-    self, EntryDetails, EntryError, ListedEntry, ListedFlags, ListedOpenSlot,
-};
+use crate::listing::entry::{self, EntryError, ListedEntry, ListedOpenSlot};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};
@@ -21,89 +19,85 @@ pub(super) fn read(
     after: &[TextLine<'_>],
     ids: &ListedIds,
 ) -> (Result<ListedEntry, EntryError>, usize) {
-    let is_more = |line: &&TextLine<'_>| {
-        let text = line.unquoted().text;
-        text.starts_with("slots:")
-            || text.starts_with("replicates ")
-            || text.contains(" additional replica")
-    };
-    let more = after.iter().take_while(is_more).count();
-    (node(words, &after[..more], ids), more)
+    let consumed = after.iter().take_while(|line| is_detail(line.unquoted().text)).count();
+    (parse_entry(words, &after[..consumed], ids), consumed)
 }
 
-fn node(
-    words: &[TextWord<'_>],
-    more: &[TextLine<'_>],
+/// Returns true for the indented lines that follow a node's ID and address.
+fn is_detail(text: &str) -> bool {
+    text.starts_with("slots:")
+        || text.starts_with("replicates ")
+        || text.contains(" additional replica")
+}
+
+/// Parses a node from the ID and address in `heading`, and from the indented lines below it.
+fn parse_entry(
+    heading: &[TextWord<'_>],
+    details: &[TextLine<'_>],
     ids: &ListedIds,
 ) -> Result<ListedEntry, EntryError> {
-    let (Some(name), Some(address)) = (words.first(), words.get(1)) else {
-        let end = words.last().map_or(0, |word| word.span().end);
+    let [name, address, ..] = heading else {
+        let end = heading.last().map_or(0, |word| word.span().end);
         return Err((ListingErrorKind::CutOff("the node's address"), end..end));
     };
-    let id = ids.read(name.text).map_err(|problem| (problem, name.span()))?;
+
+    let id = ids.read_at(name.text, name.span())?;
     let (host, port, host_name) = entry::endpoint(*address)?;
-    let (mut slots, mut flags, mut master) = (SlotSet::default(), ListedFlags::default(), None);
-    let mut replicas = 0;
-    for line in more {
+    let end = details.last().map_or(address.span().end, |line| line.span().end);
+    let mut node = ListedEntry::new(id, host, port, name.at..end);
+    node.host_name = host_name;
+
+    for line in details {
         let line = line.unquoted();
         let words = line.words();
         let text = line.text.trim();
-        if let Some(rest) = text.strip_prefix("slots:") {
-            for range in rest
-                .split(" (")
-                .next()
-                .unwrap_or_default()
-                .split(',')
-                .filter(|range| !range.trim().is_empty())
-            {
-                let (first, last) = run(range).ok_or((ListingErrorKind::NoSlots, line.span()))?;
-                slots.insert_run(first, last);
-            }
-            flags = words.last().and_then(|word| entry::flags(word.text)).unwrap_or_default();
-        } else if let Some(word) = words.get(1).filter(|_| text.starts_with("replicates ")) {
-            master = Some(ids.read(word.text).map_err(|problem| (problem, word.span()))?);
+        if let Some(ranges) = text.strip_prefix("slots:") {
+            add_ranges(ranges, &mut node.slots).map_err(|problem| (problem, line.span()))?;
+            // The role is the last word of the same line.
+            node.flags = words.last().and_then(|word| entry::flags(word.text)).unwrap_or_default();
+        } else if text.starts_with("replicates ")
+            && let Some(master) = words.get(1)
+        {
+            node.master = Some(ids.read_at(master.text, master.span())?);
         } else if let Some((count, _)) = text.split_once(" additional replica") {
-            replicas = count.parse().unwrap_or(0);
+            node.details.replicas = count.parse().unwrap_or(0);
         }
     }
-    let span = name.at..more.last().map_or(address.span().end, |line| line.span().end);
-    Ok(ListedEntry {
-        id,
-        host,
-        port,
-        host_name,
-        flags,
-        master,
-        config_epoch: 0,
-        slots,
-        open: Vec::new(),
-        span,
-        details: EntryDetails { replicas, ..EntryDetails::default() },
-    })
+    Ok(node)
 }
 
-/// Parses a slot range such as `[0-5460]` or `[93]`.
-fn run(text: &str) -> Option<(Slot, Slot)> {
-    let text = text.trim().trim_matches(['[', ']']);
-    let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let slot = |text: &str| text.parse().ok().and_then(Slot::new);
-    Some((slot(first)?, slot(last)?)).filter(|(first, last)| first <= last)
+/// Adds the ranges in a text such as `[0-5460],[6000] (5462 slots) master` to `slots`.
+fn add_ranges(text: &str, slots: &mut SlotSet) -> Result<(), ListingErrorKind> {
+    let ranges = text.split(" (").next().unwrap_or_default();
+    for range in ranges.split(',').map(str::trim).filter(|range| !range.is_empty()) {
+        let range = range.trim_matches(['[', ']']);
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let (first, last) = entry::slot_range(first, last).ok_or(ListingErrorKind::NoSlots)?;
+        slots.insert_run(first, last);
+    }
+    Ok(())
 }
 
 /// Parses a line such as `[WARNING] Node 10.0.0.1:6379 has slots in importing state 93,94.`
 /// redis-trib puts the slots in parentheses.
 pub(super) fn open_slots<'t>(line: TextLine<'t>) -> Option<(TextWord<'t>, Vec<ListedOpenSlot>)> {
     let words = line.words();
-    let at = words.iter().position(|word| word.text == "Node")? + 1;
-    let is_importing = match words.get(at + 4)?.text {
+    let start = words.iter().position(|word| word.text == "Node")?;
+    let [_node, address, _has, _slots, _in, direction, _state, slots, ..] = words[start..] else {
+        return None;
+    };
+    let is_importing = match direction.text {
         "importing" => true,
         "migrating" => false,
         _ => return None,
     };
-    let slots = words.get(at + 6)?.text.trim_matches(['.', '(', ')']).split(',');
-    let slots = slots.filter_map(|slot| slot.parse().ok().and_then(Slot::new));
-    Some((
-        words[at],
-        slots.map(|slot| ListedOpenSlot { slot, other: None, is_importing }).collect(),
-    ))
+
+    let open = slots
+        .text
+        .trim_matches(['.', '(', ')'])
+        .split(',')
+        .filter_map(|slot| slot.parse().ok().and_then(Slot::new))
+        .map(|slot| ListedOpenSlot { slot, other: None, is_importing })
+        .collect();
+    Some((address, open))
 }

@@ -22,31 +22,50 @@ impl Target {
     /// Updates the target after a prompt, command or heading.
     pub(super) fn follow(&mut self, line: TextLine<'_>) {
         let words: Vec<&str> = line.text.split_whitespace().collect();
+
+        // A new command replaces the previous target.
         if let Some((_, pod)) = kubectl(line.text) {
             let is_in_shell = words.last().is_some_and(|last| last.ends_with("sh"));
             *self = Target { pod, is_in_shell, ..Target::default() };
         } else if line.text.contains("-cli ") {
-            let pod = self.pod.take().filter(|_| self.is_in_shell);
+            let pod = if self.is_in_shell { self.pod.take() } else { None };
             *self = Target { pod, ..Target::default() };
         }
-        // A redis-cli prompt, or the prefix that `--cluster call` prints.
-        let prompt = words.first().and_then(|word| word.strip_suffix(['>', ':']));
-        let prompt = prompt.filter(|it| entry::is_endpoint(it)).and_then(|it| it.rsplit_once(':'));
-        let host = prompt.and_then(|(host, _)| ListedHost::read(host).ok().flatten());
-        let port = prompt.map(|(_, port)| port).or_else(|| option(&words, &["-p"]));
-        self.port = port.and_then(|port| port.parse().ok()).or(self.port);
-        let host = host.or_else(|| noise::queried_host(line));
-        let is_local = match &host {
-            Some(ListedHost::Ip(ip)) => ip.is_loopback(),
-            Some(ListedHost::Name(name)) => name == "localhost",
-            None => {
-                !words.contains(&"-h") && !words.contains(&"-u") && !words.contains(&"--cluster")
-            }
+
+        // An address in the prompt takes precedence over the command's options.
+        let (prompt_host, port) = match prompt_address(&words) {
+            Some((host, port)) => (ListedHost::read(host).ok().flatten(), Some(port)),
+            None => (None, option(&words, &["-p"])),
         };
-        if !is_local {
+        let host = prompt_host.or_else(|| noise::queried_host(line));
+
+        // The pod only identifies the node if the client connects to the local server.
+        if !connects_locally(host.as_ref(), &words) {
             self.pod = None;
         }
-        self.host = host.or(self.host.take());
+        if host.is_some() {
+            self.host = host;
+        }
+        if let Some(port) = port.and_then(|port| port.parse().ok()) {
+            self.port = Some(port);
+        }
+    }
+}
+
+/// Returns the host and port in a redis-cli prompt, or in the prefix that `--cluster call` prints.
+fn prompt_address<'t>(words: &[&'t str]) -> Option<(&'t str, &'t str)> {
+    let address = words.first()?.strip_suffix(['>', ':'])?;
+    if !entry::is_endpoint(address) {
+        return None;
+    }
+    address.rsplit_once(':')
+}
+
+fn connects_locally(host: Option<&ListedHost>, words: &[&str]) -> bool {
+    match host {
+        Some(ListedHost::Ip(ip)) => ip.is_loopback(),
+        Some(ListedHost::Name(name)) => name == "localhost",
+        None => !words.iter().any(|word| matches!(*word, "-h" | "-u" | "--cluster")),
     }
 }
 
@@ -60,28 +79,70 @@ pub(super) fn is_filtered(line: &str) -> bool {
 /// Parses a kubectl command. Also returns the pod if the command is `kubectl exec`.
 pub(super) fn kubectl(line: &str) -> Option<(Kubernetes, Option<String>)> {
     let mut words = line.split_whitespace().take_while(|word| *word != "--");
-    words.find(|word| word.ends_with("kubectl") || matches!(*word, "k" | "oc"))?;
-    let words: Vec<&str> = words.collect();
+    let _program = words.find(|word| word.ends_with("kubectl") || matches!(*word, "k" | "oc"))?;
     // Old versions of kubectl do not require `--` before the command.
-    let words = words.split(|word| word.ends_with("-cli")).next()?;
-    let is_value = |at: usize| at > 0 && VALUE_OPTIONS.contains(&words[at - 1]);
-    let operands = (0..words.len()).filter(|&at| !words[at].starts_with('-') && !is_value(at));
-    let mut operands = operands.map(|at| words[at]);
-    let name = |names| option(words, names).and_then(host::name);
-    let (pod, container) = match operands.next()? {
-        "exec" => (operands.next(), name(&["-c", "--container"])),
-        "get" => (None, None),
-        _ => return None,
-    };
-    let pod = pod.map(|pod| pod.trim_start_matches("pod/").trim_start_matches("pods/"));
-    let namespace = name(&["-n", "--namespace"]);
-    Some((Kubernetes { namespace, container }, pod.and_then(host::name)))
+    let arguments: Vec<&str> = words.take_while(|word| !word.ends_with("-cli")).collect();
+
+    let namespace = option(&arguments, &["-n", "--namespace"]).and_then(host::name);
+    let operands = operands(&arguments);
+    match *operands.first()? {
+        "get" => Some((Kubernetes { namespace, container: None }, None)),
+        "exec" => {
+            let container = option(&arguments, &["-c", "--container"]).and_then(host::name);
+            let pod = operands
+                .get(1)
+                .map(|pod| pod.trim_start_matches("pod/").trim_start_matches("pods/"))
+                .and_then(host::name);
+            Some((Kubernetes { namespace, container }, pod))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the arguments of kubectl that are neither options nor their values.
+fn operands<'t>(arguments: &[&'t str]) -> Vec<&'t str> {
+    let mut operands = Vec::new();
+    let mut previous = "";
+    for &argument in arguments {
+        if !argument.starts_with('-') && !VALUE_OPTIONS.contains(&previous) {
+            operands.push(argument);
+        }
+        previous = argument;
+    }
+    operands
 }
 
 /// Returns the value of an option that is written as `-n value` or `-n=value`.
 fn option<'t>(words: &[&'t str], names: &[&str]) -> Option<&'t str> {
-    words.iter().enumerate().find_map(|(at, word)| match word.split_once('=') {
-        Some((name, value)) => names.contains(&name).then_some(value),
-        None => words.get(at + 1).copied().filter(|_| names.contains(word)),
-    })
+    for (index, word) in words.iter().enumerate() {
+        match word.split_once('=') {
+            Some((name, value)) if names.contains(&name) => return Some(value),
+            None if names.contains(word) => return words.get(index + 1).copied(),
+            _ => {}
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kubectl_options_end_at_the_command() {
+        let (options, pod) = kubectl("$ kubectl -n prod exec pod/db-0 redis-cli -c info").unwrap();
+        assert_eq!(options, Kubernetes { namespace: Some("prod".to_owned()), container: None });
+        assert_eq!(pod.as_deref(), Some("db-0"));
+        assert_eq!(kubectl("kubectl delete pod db-0"), None);
+    }
+
+    #[test]
+    fn a_pod_is_only_the_target_of_local_connections() {
+        for (text, pod) in [("redis-cli info", Some("db-0")), ("redis-cli -h db-1 info", None)] {
+            let mut target = Target::default();
+            target.follow(TextLine { text: "kubectl exec -it db-0 -- bash", at: 0 });
+            target.follow(TextLine { text, at: 0 });
+            assert_eq!(target.pod.as_deref(), pod, "{text}");
+        }
+    }
 }

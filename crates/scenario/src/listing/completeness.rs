@@ -34,44 +34,56 @@ pub(super) fn reject_truncated(
     survey: &ClusterSurvey,
 ) -> Result<(), Vec<ListingError>> {
     let lacks_owners = !survey.unowned.is_empty() || !survey.missing.is_empty();
+
     // An unrecognised line may be the rest of an entry.
     let has_damaged_entry =
-        sources.signals.iter().any(|it| matches!(it.kind, SignalKind::DamagedEntry { .. }));
+        sources.signals.iter().any(|signal| matches!(signal.kind, SignalKind::DamagedEntry { .. }));
     if (lacks_owners || has_damaged_entry) && !sources.errors.is_empty() {
         return Err(sources.errors.clone());
     }
 
-    let is_confirmed = sources.signals.iter().any(|it| it.kind == SignalKind::UncoveredSlots);
-    let mut has_whole_listing = false;
-    for view in &sources.views {
-        let is_truncated = match view.kind {
-            ListingKind::Nodes => {
-                // A server prints `-` for a master that it does not know.
-                for entry in &view.entries {
-                    if entry.master.is_some_and(|id| view.entries.iter().all(|it| it.id != id)) {
-                        return reject(ListingErrorKind::NoMaster, &entry.span);
-                    }
-                }
-                let lacks_nodes = view.entries.len() < survey.cluster.nodes.len();
-                if view.lacks_own_entry() && (lacks_owners || lacks_nodes) {
-                    return reject(ListingErrorKind::Gap, &view.entries[0].span);
-                }
-                false
-            }
-            ListingKind::Check => {
-                let lacks_replicas =
-                    view.entries.iter().any(|it| it.details.replicas > replica_count(view, it.id));
-                lacks_replicas || lacks_owners && !is_confirmed && view.unreachable.is_empty()
-            }
-            ListingKind::Shards | ListingKind::Slots => false,
-        };
-        has_whole_listing |= !is_truncated;
+    // Every CLUSTER NODES listing must be complete.
+    for view in sources.views.iter().filter(|view| view.kind == ListingKind::Nodes) {
+        reject_unlisted_masters(view)?;
+        let lacks_nodes = view.entries.len() < survey.cluster.nodes.len();
+        if view.lacks_own_entry() && (lacks_owners || lacks_nodes) {
+            return reject(ListingErrorKind::Gap, &view.entries[0].span);
+        }
     }
 
-    match sources.views.last().and_then(|view| view.entries.last()) {
-        Some(last) if !has_whole_listing => reject(ListingErrorKind::Gap, &last.span),
-        _ => Ok(()),
+    // The output of `--cluster check` may be truncated, as long as another listing is not.
+    let reports_uncovered =
+        sources.signals.iter().any(|signal| signal.kind == SignalKind::UncoveredSlots);
+    let has_unreported_gap = lacks_owners && !reports_uncovered;
+    if sources.views.iter().all(|view| is_truncated_check(view, has_unreported_gap))
+        && let Some(last) = sources.views.last().and_then(|view| view.entries.last())
+    {
+        return reject(ListingErrorKind::Gap, &last.span);
     }
+    Ok(())
+}
+
+/// Rejects a replica whose master has no entry. A server prints `-` for a master that it does not
+/// know.
+fn reject_unlisted_masters(view: &NodeListing) -> Result<(), Vec<ListingError>> {
+    for replica in &view.entries {
+        let Some(master) = replica.master else { continue };
+        if !view.entries.iter().any(|entry| entry.id == master) {
+            return reject(ListingErrorKind::NoMaster, &replica.span);
+        }
+    }
+    Ok(())
+}
+
+/// Returns true for `--cluster check` output that lists fewer replicas than it counts, or in which
+/// no unreachable node explains a gap in the slots.
+fn is_truncated_check(view: &NodeListing, has_unreported_gap: bool) -> bool {
+    if view.kind != ListingKind::Check {
+        return false;
+    }
+    let lacks_replicas =
+        view.entries.iter().any(|master| master.details.replicas > replica_count(view, master.id));
+    lacks_replicas || (has_unreported_gap && view.unreachable.is_empty())
 }
 
 /// Drops the proposals of `--cluster create` if another listing shows the outcome. Fails if there is

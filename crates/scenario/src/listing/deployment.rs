@@ -24,29 +24,45 @@ const PORT_RANGES: [(u16, u16, ManagedService); 3] = [
 ];
 
 pub(super) fn detect(texts: &[String], views: &[NodeListing], tables: &Tables) -> Deployment {
-    let entries = || views.iter().flat_map(|view| &view.entries);
-    let lines = || texts.iter().flat_map(|text| text.lines());
-    let commands = lines().filter_map(command::kubectl).map(|(options, _)| options);
-    let hostnames = entries().filter_map(|entry| match &entry.host {
-        Some(ListedHost::Name(name)) => pods::of_hostname(name),
-        _ => pods::of_hostname(entry.host_name.as_ref()?),
-    });
-    let services = hostnames.map(|(_, it)| Kubernetes { namespace: Some(it), container: None });
-    let has_pods = tables.len() > 0 || entries().any(|entry| entry.details.pod.is_some());
-    // A hostname gives the node's own namespace, whereas a command may run in a client's pod.
-    let kubernetes = services.chain(commands).reduce(|first, next| Kubernetes {
-        namespace: first.namespace.or(next.namespace),
-        container: first.container.or(next.container),
-    });
+    let entries: Vec<&ListedEntry> = views.iter().flat_map(|view| &view.entries).collect();
+    let lines: Vec<&str> = texts.iter().flat_map(|text| text.lines()).collect();
+    let has_tls_node = entries.iter().any(|entry| entry.details.is_tls);
+
     Deployment {
-        chart: None,
-        unready_pods: Vec::new(),
-        unknown_settings: Vec::new(),
-        kubernetes: kubernetes.or_else(|| has_pods.then(Kubernetes::default)),
-        is_tls: entries().any(|entry| entry.details.is_tls) || lines().any(shows_tls),
-        needs_password: lines().any(shows_password),
-        managed: managed(texts, &entries().collect::<Vec<_>>()),
+        kubernetes: kubernetes(&lines, &entries, tables),
+        is_tls: has_tls_node || lines.iter().any(|line| shows_tls(line)),
+        needs_password: lines.iter().any(|line| shows_password(line)),
+        managed: managed_service(texts, &entries),
+        ..Deployment::default()
     }
+}
+
+/// Returns the namespace and the container, or `None` if the input shows no sign of Kubernetes.
+fn kubernetes(lines: &[&str], entries: &[&ListedEntry], tables: &Tables) -> Option<Kubernetes> {
+    // A hostname gives the node's own namespace, whereas a command may run in a client's pod.
+    let mut namespace = entries.iter().find_map(|entry| namespace_in_hostname(entry));
+    let mut container = None;
+    let mut has_command = false;
+    for (options, _pod) in lines.iter().filter_map(|line| command::kubectl(line)) {
+        namespace = namespace.or(options.namespace);
+        container = container.or(options.container);
+        has_command = true;
+    }
+
+    let has_pods = tables.len() > 0 || entries.iter().any(|entry| entry.details.pod.is_some());
+    if namespace.is_none() && !has_command && !has_pods {
+        return None;
+    }
+    Some(Kubernetes { namespace, container })
+}
+
+fn namespace_in_hostname(entry: &ListedEntry) -> Option<String> {
+    let hostname = match &entry.host {
+        Some(ListedHost::Name(name)) => name,
+        _ => entry.host_name.as_ref()?,
+    };
+    let (_pod, namespace) = pods::of_hostname(hostname)?;
+    Some(namespace)
 }
 
 /// Returns the arguments of a redis-cli or valkey-cli command, or nothing for any other line.
@@ -70,17 +86,27 @@ fn shows_password(line: &str) -> bool {
     })
 }
 
-fn managed(texts: &[String], entries: &[&ListedEntry]) -> Option<ManagedService> {
-    let marker = MARKERS.iter().find(|(mark, _)| texts.iter().any(|text| text.contains(mark)));
-    if let Some((_, service)) = marker {
-        return Some(*service);
+/// Recognises a managed service by its name, its bus port or its client ports.
+fn managed_service(texts: &[String], entries: &[&ListedEntry]) -> Option<ManagedService> {
+    for (marker, service) in MARKERS {
+        if texts.iter().any(|text| text.contains(marker)) {
+            return Some(service);
+        }
     }
     if entries.iter().any(|entry| entry.details.bus_port == Some(AWS_BUS_PORT)) {
         return Some(ManagedService::Aws);
     }
-    let first = entries.iter().min_by_key(|entry| entry.port)?;
-    let is_remote = matches!(first.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback());
-    let (_, last, service) = PORT_RANGES.iter().find(|(port, ..)| *port == first.port)?;
-    let is_in_range = |it: &&ListedEntry| it.host == first.host && it.port <= *last;
-    (is_remote && entries.iter().all(is_in_range)).then_some(*service)
+
+    // Some services expose all nodes at one address, on ports from a fixed range.
+    let lowest = entries.iter().min_by_key(|entry| entry.port)?;
+    let is_remote = matches!(lowest.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback());
+    if !is_remote || entries.iter().any(|entry| entry.host != lowest.host) {
+        return None;
+    }
+    for (first_port, last_port, service) in PORT_RANGES {
+        if lowest.port == first_port && entries.iter().all(|entry| entry.port <= last_port) {
+            return Some(service);
+        }
+    }
+    None
 }

@@ -26,27 +26,37 @@ fn endpoint(node: &ListedNode) -> String {
     let name = node.host_name.as_deref().unwrap_or_default();
     let mut text = format!("{}:{},{name}", node.address.ip(), node.address.port());
     for (field, value) in [("pod", pod), ("worker", worker), ("availability-zone", zone)] {
-        text.extend(value.iter().map(|value| format!(",{field}={value}")));
+        if let Some(value) = value {
+            text.push_str(&format!(",{field}={value}"));
+        }
     }
     text.trim_end_matches(',').to_owned()
 }
 
+/// Writes a line of CLUSTER NODES, with the endpoint padded to `width`.
 fn write(node: &ListedNode, width: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let role = if node.master().is_some() { "slave" } else { "master" };
     write!(f, "{} {:width$} {role}", node.id, endpoint(node))?;
-    f.write_str(if node.is_up { "" } else { ",fail" })?;
-    f.write_str(if node.never_takes_over { ",nofailover" } else { "" })?;
+    if !node.is_up {
+        f.write_str(",fail")?;
+    }
+    if node.never_takes_over {
+        f.write_str(",nofailover")?;
+    }
+
     match node.master() {
         Some(master) => write!(f, " {master}")?,
         None => f.write_str(" -")?,
     }
+    // The zeros are the ping-sent and pong-received times.
     let link = if node.is_up { "connected" } else { "disconnected" };
     write!(f, " 0 0 {} {link}", node.config_epoch)?;
+
     if let ListedRole::Master(slots) = &node.role {
         for (first, last) in slots.runs() {
-            match first == last {
-                true => write!(f, " {first}")?,
-                false => write!(f, " {first}-{last}")?,
+            write!(f, " {first}")?;
+            if last != first {
+                write!(f, "-{last}")?;
             }
         }
     }

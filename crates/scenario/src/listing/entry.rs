@@ -79,6 +79,25 @@ pub struct ListedOpenSlot {
     pub is_importing: bool,
 }
 
+impl ListedEntry {
+    /// Creates the entry of a healthy master without slots.
+    pub(super) fn new(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> Self {
+        ListedEntry {
+            id,
+            host,
+            port,
+            host_name: None,
+            flags: ListedFlags::default(),
+            master: None,
+            config_epoch: 0,
+            slots: SlotSet::default(),
+            open: Vec::new(),
+            span,
+            details: EntryDetails::default(),
+        }
+    }
+}
+
 impl ListedFlags {
     /// Returns true if the node is flagged `fail` or `fail?`.
     pub fn failing(self) -> bool {
@@ -94,17 +113,38 @@ impl ListedFlags {
 /// A parse error and its location.
 pub(super) type EntryError = (ListingErrorKind, TextRange);
 
-/// Descriptions of the columns before the slots, used to report a missing column.
-const COLUMNS: [&str; 8] = [
-    "the node ID",
-    "the node's address",
-    "the node's flags",
-    "the master's ID, or `-`",
-    "the ping-sent time",
-    "the pong-received time",
-    "the config epoch",
-    "`connected` or `disconnected`",
-];
+/// A cursor over the words of an entry.
+struct Columns<'w, 't> {
+    remaining: &'w [TextWord<'t>],
+    /// The offset at which the entry ends.
+    end: usize,
+}
+
+impl<'t> Columns<'_, 't> {
+    /// Takes the next column, or reports that the entry ends before `expected`.
+    fn take(&mut self, expected: &'static str) -> Result<TextWord<'t>, EntryError> {
+        let Some((word, remaining)) = self.remaining.split_first() else {
+            return Err((ListingErrorKind::CutOff(expected), self.end..self.end));
+        };
+        self.remaining = remaining;
+        Ok(*word)
+    }
+
+    /// Takes the link state, and returns true if it is `connected`.
+    fn take_link_state(&mut self) -> Result<bool, EntryError> {
+        const EXPECTED: &str = "`connected` or `disconnected`";
+        let word = self.take(EXPECTED)?;
+        if is_link_state(word.text) {
+            return Ok(word.text == "connected");
+        }
+
+        let is_prefix = "disconnected".starts_with(word.text) || "connected".starts_with(word.text);
+        if is_prefix && self.remaining.is_empty() {
+            return Err((ListingErrorKind::CutOff(EXPECTED), word.span()));
+        }
+        Err((ListingErrorKind::NoLinkState, word.span()))
+    }
+}
 
 /// Punctuation that may follow the last word of a quoted entry.
 const WRAPPING: [char; 9] = ['*', '"', '\'', '`', ',', ';', '\\', '|', ')'];
@@ -147,45 +187,36 @@ pub(super) fn flags(word: &str) -> Option<ListedFlags> {
 pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntry, EntryError> {
     let words = unwrapped(words);
     let end = words.last().map_or(0, |word| word.span().end);
-    let column = |number: usize| {
-        let missing = || (ListingErrorKind::CutOff(COLUMNS[number]), end..end);
-        words.get(number).copied().ok_or_else(missing)
-    };
-    let span = column(0)?.span().start..end;
-    let name = column(0)?;
-    let id = ids.read(name.text).map_err(|problem| (problem, name.span()))?;
-    let (host, port, host_name) = endpoint(column(1)?)?;
-    let word = column(2)?;
-    let flags = flags(word.text).ok_or((ListingErrorKind::NoFlags, word.span()))?;
-    let word = column(3)?;
-    let master = match word.text {
+    let mut columns = Columns { remaining: &words, end };
+
+    let id_word = columns.take("the node ID")?;
+    let id = ids.read_at(id_word.text, id_word.span())?;
+    let address = columns.take("the node's address")?;
+    let (host, port, host_name) = endpoint(address)?;
+
+    let flags_word = columns.take("the node's flags")?;
+    let flags = flags(flags_word.text).ok_or((ListingErrorKind::NoFlags, flags_word.span()))?;
+    let master_word = columns.take("the master's ID, or `-`")?;
+    let master = match master_word.text {
         "-" => None,
-        text => Some(ids.read(text).map_err(|problem| (problem, word.span()))?),
+        text => Some(ids.read_at(text, master_word.span())?),
     };
-    number(column(4)?)?;
-    let pong_received = number(column(5)?)?;
-    let config_epoch = number(column(6)?)?;
-    let link = column(7)?;
-    if !is_link_state(link.text) {
-        let is_begun = "disconnected".starts_with(link.text) || "connected".starts_with(link.text);
-        let problem = if is_begun && words.last() == Some(&link) {
-            ListingErrorKind::CutOff(COLUMNS[7])
-        } else {
-            ListingErrorKind::NoLinkState
-        };
-        return Err((problem, link.span()));
-    }
-    let (mut slots, mut open) = (SlotSet::default(), Vec::new());
+
+    let _ping_sent = number(columns.take("the ping-sent time")?)?;
+    let pong_received = number(columns.take("the pong-received time")?)?;
+    let config_epoch = number(columns.take("the config epoch")?)?;
+    let is_connected = columns.take_link_state()?;
+
+    let mut slots = SlotSet::default();
+    let mut open = Vec::new();
     // If a whole nodes.conf was pasted as one line, its `vars` line follows the last entry.
-    let is_of_node = |word: &&TextWord<'_>| word.text != "vars";
-    for word in words[COLUMNS.len()..].iter().take_while(is_of_node) {
+    for word in columns.remaining.iter().take_while(|word| word.text != "vars") {
         match word.text.strip_prefix('[') {
             Some(text) => open.extend(open_slot(text, ids)),
             None => read_slots(*word, &mut slots)?,
         }
     }
-    let details =
-        EntryDetails { pong_received, ..details(column(1)?.text, link.text == "connected") };
+
     Ok(ListedEntry {
         id,
         host,
@@ -196,8 +227,8 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
         config_epoch,
         slots,
         open,
-        span,
-        details,
+        span: id_word.at..end,
+        details: EntryDetails { pong_received, ..details(address.text, is_connected) },
     })
 }
 
@@ -278,13 +309,15 @@ fn number(word: TextWord<'_>) -> Result<u64, EntryError> {
 
 /// Parses `5461` or `0-5460`. Also accepts an en dash, which word processors substitute for `-`.
 fn read_slots(word: TextWord<'_>, slots: &mut SlotSet) -> Result<(), EntryError> {
-    let slot = |text: &str| text.parse().ok().and_then(Slot::new);
     let (first, last) = word.text.split_once(['-', '\u{2013}']).unwrap_or((word.text, word.text));
-    match (slot(first), slot(last)) {
-        (Some(first), Some(last)) if first <= last => {
-            slots.insert_run(first, last);
-            Ok(())
-        }
-        _ => Err((ListingErrorKind::NoSlots, word.span())),
-    }
+    let (first, last) = slot_range(first, last).ok_or((ListingErrorKind::NoSlots, word.span()))?;
+    slots.insert_run(first, last);
+    Ok(())
+}
+
+/// Parses the inclusive bounds of a slot range. Returns `None` if they are invalid or reversed.
+pub(super) fn slot_range(first: &str, last: &str) -> Option<(Slot, Slot)> {
+    let first = Slot::new(first.parse().ok()?)?;
+    let last = Slot::new(last.parse().ok()?)?;
+    (first <= last).then_some((first, last))
 }

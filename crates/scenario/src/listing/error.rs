@@ -79,15 +79,19 @@ fn short(id: &NodeId) -> String {
 }
 
 fn unserved(slots: &SlotSet) -> String {
-    let run = |(first, last): (sim_store::slot::Slot, sim_store::slot::Slot)| match first == last {
-        true => first.number().to_string(),
-        false => format!("{}-{}", first.number(), last.number()),
-    };
-    let runs: Vec<String> = slots.runs().map(run).collect();
-    match runs.is_empty() {
-        true => String::new(),
-        false => format!(", so it cannot route slots {}", runs.join(", ")),
+    if slots.is_empty() {
+        return String::new();
     }
+
+    let mut ranges = Vec::new();
+    for (first, last) in slots.runs() {
+        if first == last {
+            ranges.push(first.number().to_string());
+        } else {
+            ranges.push(format!("{}-{}", first.number(), last.number()));
+        }
+    }
+    format!(", so it cannot route slots {}", ranges.join(", "))
 }
 
 impl ListingErrorKind {

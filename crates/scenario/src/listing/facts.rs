@@ -74,6 +74,12 @@ pub struct Deployment {
     pub unknown_settings: Vec<String>,
 }
 
+impl Deployment {
+    pub(super) fn namespace(&self) -> Option<&str> {
+        self.kubernetes.as_ref()?.namespace.as_deref()
+    }
+}
+
 /// The arguments that `kubectl exec` needs to reach a node, if the input shows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Kubernetes {
@@ -144,17 +150,20 @@ impl ListedCluster {
     /// other hosts by address.
     #[must_use]
     pub fn machines(&self) -> Vec<String> {
-        let key = |node: &ListedNode| {
-            (node.facts.worker.is_none().then(|| node.address.ip()), node.machine())
-        };
-        let machines: BTreeSet<_> = self.nodes.iter().map(key).collect();
+        let mut machines = BTreeSet::new();
+        for node in &self.nodes {
+            // `None` sorts first.
+            let address = if node.facts.worker.is_some() { None } else { Some(node.address.ip()) };
+            machines.insert((address, node.machine()));
+        }
         machines.into_iter().map(|(_, name)| name).collect()
     }
 
     /// Returns the sorted names of all zones.
     #[must_use]
     pub fn zones(&self) -> Vec<String> {
-        let zones: BTreeSet<_> = self.nodes.iter().filter_map(|it| it.facts.zone.clone()).collect();
+        let zones: BTreeSet<_> =
+            self.nodes.iter().filter_map(|node| node.facts.zone.clone()).collect();
         zones.into_iter().collect()
     }
 

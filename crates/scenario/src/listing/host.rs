@@ -65,9 +65,14 @@ pub(super) fn addresses(
         IpAddr::V4(Ipv4Addr::new(a, b, c, d))
     });
     let mut free = all.filter(|ip| !taken.contains(ip));
-    let mut of = |name: &str| match name {
-        "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
-        _ => free.next(),
-    };
-    names.into_iter().filter_map(|name| Some((name.to_owned(), of(name)?))).collect()
+
+    let mut addresses = BTreeMap::new();
+    for name in names {
+        if name == "localhost" {
+            addresses.insert(name.to_owned(), IpAddr::V4(Ipv4Addr::LOCALHOST));
+        } else if let Some(ip) = free.next() {
+            addresses.insert(name.to_owned(), ip);
+        }
+    }
+    addresses
 }

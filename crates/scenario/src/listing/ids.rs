@@ -4,8 +4,8 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use crate::listing::ListingErrorKind;
 use crate::listing::host::ListedHost;
+use crate::listing::{ListingErrorKind, TextRange};
 use sim_store::id::NodeId;
 
 const DIGITS: usize = 40;
@@ -27,8 +27,7 @@ pub(super) struct ListedIds {
 
 impl ListedIds {
     pub(super) fn of(text: &str) -> ListedIds {
-        let is_digit = |c: char| c.is_ascii_hexdigit();
-        let runs = text.split(|c: char| !is_digit(c)).filter(|run| run.len() == DIGITS);
+        let runs = text.split(|c: char| !c.is_ascii_hexdigit()).filter(|run| run.len() == DIGITS);
         ListedIds { whole: runs.filter_map(parse).collect(), is_filled: Cell::new(false) }
     }
 
@@ -43,35 +42,37 @@ impl ListedIds {
         if let Some(id) = parse_full(word) {
             return Ok(id);
         }
-        let cut = ELLIPSES.iter().find_map(|dots| word.split_once(dots));
-        let (head, tail) = cut.unwrap_or((word, ""));
-        let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if head.len() < MIN_DIGITS
-            || head.len() + tail.len() >= DIGITS
-            || !is_hex(head)
-            || !is_hex(tail)
-        {
-            return Err(ListingErrorKind::NoId);
-        }
-        let filled = |digit: &str| {
-            parse(&format!("{head}{}{tail}", digit.repeat(DIGITS - head.len() - tail.len())))
-        };
-        let (Some(first), Some(last)) = (filled("0"), filled("f")) else {
-            return Err(ListingErrorKind::NoId);
-        };
-        let ends = tail.to_ascii_lowercase();
+
+        let around_ellipsis = ELLIPSES.iter().find_map(|ellipsis| word.split_once(ellipsis));
+        let (prefix, suffix) = around_ellipsis.unwrap_or((word, ""));
+        let lowest = pad(prefix, "0", suffix).ok_or(ListingErrorKind::NoId)?;
+        let highest = pad(prefix, "f", suffix).ok_or(ListingErrorKind::NoId)?;
+
+        let suffix = suffix.to_ascii_lowercase();
         let mut matching =
-            self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
-        match (matching.next(), matching.next()) {
-            (Some(&id), None) => Ok(id),
-            (Some(_), Some(_)) => Err(ListingErrorKind::SeveralIds),
-            // If the text contains full IDs, assume that a short ID without an ellipsis is a typo.
-            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(ListingErrorKind::NoId),
-            (None, _) => {
-                self.is_filled.set(true);
-                Ok(first)
-            }
+            self.whole.range(lowest..=highest).filter(|id| id.to_string().ends_with(&suffix));
+        if let Some(&id) = matching.next() {
+            let is_ambiguous = matching.next().is_some();
+            return if is_ambiguous { Err(ListingErrorKind::SeveralIds) } else { Ok(id) };
         }
+
+        // If the text contains full IDs, assume that a short ID without an ellipsis is a typo.
+        if around_ellipsis.is_none() && !self.whole.is_empty() {
+            return Err(ListingErrorKind::NoId);
+        }
+
+        // The omitted digits are unknown, so use zeros.
+        self.is_filled.set(true);
+        Ok(lowest)
+    }
+
+    /// Like [`Self::read`], but adds the word's location to an error.
+    pub(super) fn read_at(
+        &self,
+        word: &str,
+        span: TextRange,
+    ) -> Result<NodeId, (ListingErrorKind, TextRange)> {
+        self.read(word).map_err(|problem| (problem, span))
     }
 
     /// Generates an ID for a node that is listed without one.
@@ -87,16 +88,27 @@ impl ListedIds {
     }
 }
 
+/// Completes an abbreviated ID by repeating `digit`. Returns `None` for an invalid abbreviation.
+fn pad(prefix: &str, digit: &str, suffix: &str) -> Option<NodeId> {
+    let known = prefix.len() + suffix.len();
+    let is_hex = prefix.bytes().chain(suffix.bytes()).all(|byte| byte.is_ascii_hexdigit());
+    if prefix.len() < MIN_DIGITS || known >= DIGITS || !is_hex {
+        return None;
+    }
+    parse(&format!("{prefix}{}{suffix}", digit.repeat(DIGITS - known)))
+}
+
 fn parse(digits: &str) -> Option<NodeId> {
     digits.to_ascii_lowercase().parse().ok()
 }
 
 /// Parses a full ID at the end of `word`, ignoring leading quotes or brackets.
 pub(super) fn parse_full(word: &str) -> Option<NodeId> {
-    let digits = word.get(word.len().checked_sub(DIGITS)?..)?;
-    let before = word[..word.len() - DIGITS].chars().next_back();
-    let is_whole = before.is_none_or(|before| !before.is_alphanumeric());
-    parse(digits).filter(|_| is_whole)
+    let (before, digits) = word.split_at_checked(word.len().checked_sub(DIGITS)?)?;
+    if before.ends_with(char::is_alphanumeric) {
+        return None;
+    }
+    parse(digits)
 }
 
 /// Derives a deterministic ID from an address.
@@ -107,11 +119,32 @@ pub(super) fn of_address(host: &ListedHost, port: u16) -> Option<NodeId> {
     }
 }
 
+/// Hashes an address to 160 bits, with two coupled FNV-1a states.
 fn of_text(host: &str, port: u16) -> Option<NodeId> {
-    let (mut low, mut high) = (0xcbf2_9ce4_8422_2325_u64, 0x6c62_272e_07bb_0142_u64);
+    const FNV_PRIME: u64 = 0x0100_0000_01b3;
+    let mut low = 0xcbf2_9ce4_8422_2325_u64;
+    let mut high = 0x6c62_272e_07bb_0142_u64;
     for byte in host.bytes().chain(port.to_be_bytes()) {
-        low = (low ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        high = (high ^ low.rotate_left(29)).wrapping_mul(0x0100_0000_01b3);
+        low = (low ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
+        high = (high ^ low.rotate_left(29)).wrapping_mul(FNV_PRIME);
     }
     parse(&format!("{low:016x}{high:016x}{:08x}", low as u32 ^ (high >> 32) as u32))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abbreviation_must_match_a_single_id() {
+        let first = format!("abcd{}", "1".repeat(36));
+        let ids = ListedIds::of(&format!("{first} abcd{}", "2".repeat(36)));
+        assert_eq!(ids.read("ABCD...11").ok(), parse(&first));
+        assert_eq!(ids.read("abcd..."), Err(ListingErrorKind::SeveralIds));
+        assert_eq!(ids.read("beef"), Err(ListingErrorKind::NoId));
+        assert!(ids.note().is_none());
+
+        assert_eq!(ids.read("beef...").ok(), parse(&format!("{:0<40}", "beef")));
+        assert!(ids.note().is_some());
+    }
 }

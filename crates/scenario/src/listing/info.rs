@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::listing::command::Target;
 use crate::listing::host::ListedHost;
-use crate::listing::lines::lines;
+use crate::listing::lines::{TextLine, lines};
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::{ListedCluster, ListedNode, NodeInfo, Origin, host};
 use sim_store::id::NodeId;
@@ -25,44 +25,51 @@ const KEY_FIELDS: [&str; 4] = ["redis_version", "role", "loading", "db0"];
 /// Returns the INFO replies in a text.
 pub(super) fn replies(text: &str) -> Vec<InfoReply> {
     // Most inputs are plain listings, whose lines need not be classified.
-    if !text.contains('_')
-        && !text.contains("# Keyspace")
-        && !KEY_FIELDS.iter().any(|name| text.contains(name))
-    {
+    let may_have_info = text.contains('_')
+        || text.contains("# Keyspace")
+        || KEY_FIELDS.iter().any(|name| text.contains(name));
+    if !may_have_info {
         return Vec::new();
     }
 
-    let (mut replies, mut reply) = (Vec::new(), InfoReply::default());
+    let mut replies = Vec::new();
+    let mut reply = InfoReply::default();
     for line in lines(text) {
         let text = line.text.trim();
-        let field = text.split_once(':').filter(|(name, _)| noise::is_field_name(name));
-        let is_command = field.is_none()
-            && (text.contains(": # ") || !text.starts_with("# ") || text.contains("-cli "))
-            && (text.contains(": # ") || noise::classify(line) == NoiseLine::Boundary);
-        let is_repeated = |(name, _)| name != "module" && reply.fields.contains_key(name);
-        // A master's reply has no `master_host`, so an excerpt from another node has begun.
-        let is_other_role = field.is_some_and(|(name, _)| name == "master_host")
-            && reply.get("role") == Some("master");
-        if is_other_role
-            || is_command && (reply.has_keyspace || !reply.fields.is_empty())
-            || field.is_some_and(is_repeated)
+        if let Some((name, value)) = text.split_once(':')
+            && noise::is_field_name(name)
         {
-            replies.push(std::mem::take(&mut reply));
-        }
-        match field {
-            Some((name, value)) => _ = reply.fields.insert(name.to_owned(), value.to_owned()),
-            None if is_command => reply.target.follow(line),
-            // A listing separates its command from any INFO output that follows.
-            None if text.contains("connected") && reply.fields.is_empty() => {
-                reply.target = Target::default()
+            if reply.ends_before_field(name) {
+                replies.push(std::mem::take(&mut reply));
             }
-            None => {}
+            reply.fields.insert(name.to_owned(), value.to_owned());
+        } else if introduces_reply(line) {
+            if !reply.is_empty() {
+                replies.push(std::mem::take(&mut reply));
+            }
+            reply.target.follow(line);
+        } else if text.contains("connected") && reply.fields.is_empty() {
+            // The last command printed a node listing, so later INFO output is not from it.
+            reply.target = Target::default();
         }
         reply.has_keyspace |= text.ends_with("# Keyspace");
     }
-    replies.push(reply);
-    replies.retain(|reply| reply.has_keyspace || !reply.fields.is_empty());
+
+    if !reply.is_empty() {
+        replies.push(reply);
+    }
     replies
+}
+
+/// Returns true for a command, prompt or heading, other than the section headings of INFO itself.
+fn introduces_reply(line: TextLine<'_>) -> bool {
+    let text = line.text.trim();
+    // `--cluster call` puts the node's address before the first heading.
+    if text.contains(": # ") {
+        return true;
+    }
+    let is_section_heading = text.starts_with("# ") && !text.contains("-cli ");
+    !is_section_heading && noise::classify(line) == NoiseLine::Boundary
 }
 
 /// Adds a reply to its node, and returns that node. `queried` is the node that wrote the only
@@ -72,50 +79,32 @@ pub(super) fn assign(
     reply: &InfoReply,
     queried: Option<NodeId>,
 ) -> Option<NodeId> {
-    let certain = reply.node(&cluster.nodes);
-    if !reply.has_keyspace && KEY_FIELDS.iter().all(|name| reply.get(name).is_none()) {
-        return certain.map(|at| cluster.nodes[at].id);
+    let identified = reply.identify(&cluster.nodes);
+    if !reply.has_keyspace && !reply.has_any(&KEY_FIELDS) {
+        // There is nothing to add to the node.
+        return identified.map(|index| cluster.nodes[index].id);
     }
 
-    let is_master = reply.get("role").map(|role| role == "master");
-    let is_plausible = |node: &ListedNode| {
-        let has_target = reply.target.pod.is_some() || reply.target.host.is_some();
-        Some(node.id) == queried && !has_target && is_master != Some(node.master().is_some())
-    };
-    let Some(at) = certain.or_else(|| cluster.nodes.iter().position(is_plausible)) else {
+    let Some(index) = identified.or_else(|| reply.assume_node(&cluster.nodes, queried?)) else {
         let note = "cannot tell which node some INFO output is from, so only its version and errors are used; \
                     include the command, such as `redis-cli -h HOST -p PORT info`";
         cluster.notes.push(note.to_owned());
         return None;
     };
-    let node = &mut cluster.nodes[at];
+    let node = &mut cluster.nodes[index];
+
     // The assumption does not matter if the output only states the version.
-    let has_state =
-        ["role", "loading", "availability_zone"].iter().any(|it| reply.get(it).is_some());
-    if certain.is_none() && (has_state || reply.has_keyspace) {
+    let has_state = reply.has_keyspace || reply.has_any(&["role", "loading", "availability_zone"]);
+    if identified.is_none() && has_state {
         let name = node.display_name();
-        cluster
-            .notes
-            .push(format!("assuming that the INFO output is from {name}, like the listing"));
+        let note = format!("assuming that the INFO output is from {name}, like the listing");
+        cluster.notes.push(note);
     }
-    let number = |name: &str| reply.get(name)?.parse::<u64>().ok();
-    let databases = reply.fields.iter().filter(|(name, _)| name.starts_with("db"));
-    let counts = databases.filter_map(|(_, value)| part(value, "keys")?.parse::<u64>().ok());
-    let keys = counts.reduce(u64::saturating_add).or(reply.has_keyspace.then_some(0));
-    let version = |name: &str| Origin::of(&format!("{name}:{}", reply.get(name)?));
-    let old = node.facts.info.take().unwrap_or_default();
-    node.facts.info = Some(NodeInfo {
-        is_master: is_master.or(old.is_master),
-        is_link_up: reply.get("master_link_status").map(|it| it == "up").or(old.is_link_up),
-        link_down_seconds: number("master_link_down_since_seconds").or(old.link_down_seconds),
-        is_loading: number("loading").map(|it| it != 0).or(old.is_loading),
-        keys: keys.or(old.keys),
-        offset: number("master_repl_offset").or(old.offset),
-        uptime_seconds: number("uptime_in_seconds").or(old.uptime_seconds),
-        origin: version("valkey_version").or_else(|| version("redis_version")).or(old.origin),
-    });
-    let zone = reply.get("availability_zone").and_then(host::name);
-    node.facts.zone = node.facts.zone.take().or(zone);
+
+    reply.update(node.facts.info.get_or_insert_default());
+    if node.facts.zone.is_none() {
+        node.facts.zone = reply.get("availability_zone").and_then(host::name);
+    }
     Some(node.id)
 }
 
@@ -124,40 +113,126 @@ impl InfoReply {
         self.fields.get(name).map(String::as_str)
     }
 
-    /// Identifies the node by the command, by its port, or by its replication peers.
-    fn node(&self, nodes: &[ListedNode]) -> Option<usize> {
-        let only = |matches: &dyn Fn(&ListedNode) -> bool| {
-            let mut found = (0..nodes.len()).filter(|&at| matches(&nodes[at]));
-            found.next().filter(|_| found.next().is_none())
+    /// Returns true if the reply has at least one of these fields.
+    fn has_any(&self, names: &[&str]) -> bool {
+        names.iter().any(|name| self.fields.contains_key(*name))
+    }
+
+    fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.parse().ok()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.fields.is_empty() && !self.has_keyspace
+    }
+
+    fn is_master(&self) -> Option<bool> {
+        self.get("role").map(|role| role == "master")
+    }
+
+    /// Returns true if a field with this name must belong to the next reply.
+    fn ends_before_field(&self, name: &str) -> bool {
+        let is_repeated = name != "module" && self.fields.contains_key(name);
+        // A master's reply has no `master_host`, so an excerpt from another node has begun.
+        let is_other_role = name == "master_host" && self.is_master() == Some(true);
+        is_repeated || is_other_role
+    }
+
+    /// Overwrites the fields of `info` that this reply has.
+    fn update(&self, info: &mut NodeInfo) {
+        let is_link_up = self.get("master_link_status").map(|status| status == "up");
+        let link_down_seconds = self.number("master_link_down_since_seconds");
+        let origin = self.origin("valkey_version").or_else(|| self.origin("redis_version"));
+
+        *info = NodeInfo {
+            is_master: self.is_master().or(info.is_master),
+            is_link_up: is_link_up.or(info.is_link_up),
+            link_down_seconds: link_down_seconds.or(info.link_down_seconds),
+            is_loading: self.number("loading").map(|flag| flag != 0).or(info.is_loading),
+            keys: self.key_count().or(info.keys),
+            offset: self.number("master_repl_offset").or(info.offset),
+            uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
+            origin: origin.or(info.origin),
         };
-        let at = |host: Option<&str>, port: Option<&str>| {
-            let (host, port) = (host?, port?.parse::<u16>().ok()?);
-            Some(&nodes[only(&|node| node.is_on(host) && node.address.port() == port)?])
-        };
-        let Target { pod, host, port, .. } = &self.target;
-        let port = port.or_else(|| self.get("tcp_port")?.parse().ok());
-        let has_port = |node: &ListedNode| port.is_none_or(|port| node.address.port() == port);
-        let host = host.as_ref().map(|host| match host {
+    }
+
+    fn origin(&self, version_field: &str) -> Option<Origin> {
+        Origin::of(&format!("{version_field}:{}", self.get(version_field)?))
+    }
+
+    /// Returns the number of keys in all databases. An empty Keyspace section means zero.
+    fn key_count(&self) -> Option<u64> {
+        let total = self
+            .fields
+            .iter()
+            .filter(|(name, _)| name.starts_with("db"))
+            .filter_map(|(_, value)| part(value, "keys")?.parse().ok())
+            .reduce(u64::saturating_add);
+        if self.has_keyspace { total.or(Some(0)) } else { total }
+    }
+
+    /// Returns the index of the node that sent this reply, if the input identifies it.
+    fn identify(&self, nodes: &[ListedNode]) -> Option<usize> {
+        self.identify_by_pod(nodes)
+            .or_else(|| self.identify_by_host(nodes))
+            .or_else(|| find_unique(nodes, |node| self.matches_port(node)))
+            .or_else(|| self.identify_by_replica(nodes))
+            .or_else(|| self.identify_by_master(nodes))
+    }
+
+    fn identify_by_pod(&self, nodes: &[ListedNode]) -> Option<usize> {
+        let pod = self.target.pod.as_ref()?;
+        find_unique(nodes, |node| node.facts.pod.as_ref() == Some(pod))
+    }
+
+    fn identify_by_host(&self, nodes: &[ListedNode]) -> Option<usize> {
+        let host = match self.target.host.as_ref()? {
             ListedHost::Ip(ip) => ip.to_string(),
             ListedHost::Name(name) => name.clone(),
-        });
-        let by_replica = || {
-            let replica = self.get("slave0")?;
-            let master = at(part(replica, "ip"), part(replica, "port"))?.master()?;
-            only(&|node| node.id == master)
         };
-        let by_master = || {
-            let master = at(self.get("master_host"), self.get("master_port"))?;
-            only(&|node| node.master() == Some(master.id))
-        };
-        only(&|node| pod.is_some() && node.facts.pod == *pod)
-            .or_else(|| {
-                only(&|node| host.as_ref().is_some_and(|it| node.is_on(it)) && has_port(node))
-            })
-            .or_else(|| only(&has_port))
-            .or_else(by_replica)
-            .or_else(by_master)
+        find_unique(nodes, |node| node.is_on(&host) && self.matches_port(node))
     }
+
+    fn identify_by_replica(&self, nodes: &[ListedNode]) -> Option<usize> {
+        let replica = self.get("slave0")?;
+        let master = node_at(nodes, part(replica, "ip")?, part(replica, "port")?)?.master()?;
+        find_unique(nodes, |node| node.id == master)
+    }
+
+    fn identify_by_master(&self, nodes: &[ListedNode]) -> Option<usize> {
+        let master = node_at(nodes, self.get("master_host")?, self.get("master_port")?)?;
+        find_unique(nodes, |node| node.master() == Some(master.id))
+    }
+
+    /// Returns true if the reply came from the node's port, or from an unknown one.
+    fn matches_port(&self, node: &ListedNode) -> bool {
+        let port = self.target.port.or_else(|| self.get("tcp_port")?.parse().ok());
+        port.is_none_or(|port| node.address.port() == port)
+    }
+
+    /// Returns the index of the `queried` node, unless the command has a target or roles differ.
+    fn assume_node(&self, nodes: &[ListedNode], queried: NodeId) -> Option<usize> {
+        if self.target.pod.is_some() || self.target.host.is_some() {
+            return None;
+        }
+        let index = nodes.iter().position(|node| node.id == queried)?;
+        let is_listed_as_master = nodes[index].master().is_none();
+        let roles_agree = self.is_master().is_none_or(|is_master| is_master == is_listed_as_master);
+        roles_agree.then_some(index)
+    }
+}
+
+/// Returns the index of the matching node, if there is exactly one.
+fn find_unique(nodes: &[ListedNode], matches: impl Fn(&ListedNode) -> bool) -> Option<usize> {
+    let index = nodes.iter().position(&matches)?;
+    let is_unique = !nodes[index + 1..].iter().any(matches);
+    is_unique.then_some(index)
+}
+
+fn node_at<'n>(nodes: &'n [ListedNode], host: &str, port: &str) -> Option<&'n ListedNode> {
+    let port: u16 = port.parse().ok()?;
+    let index = find_unique(nodes, |node| node.is_on(host) && node.address.port() == port)?;
+    Some(&nodes[index])
 }
 
 /// Returns one part of a value such as `keys=3,expires=0`.

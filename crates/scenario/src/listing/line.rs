@@ -31,22 +31,30 @@ impl NodeLine {
     /// Parses one line of CLUSTER NODES. Returns `None` if it is not a node entry.
     #[must_use]
     pub fn parse(text: &str) -> Option<NodeLine> {
+        const FLAGS_COLUMN: usize = 2;
+        const LINK_COLUMN: usize = 7;
+
         let words = TextLine { text, at: 0 }.words();
         let id = ids::parse_full(words.first()?.text)?;
         let entry = entry::read(&words, &ListedIds::default()).ok()?;
-        let is_set = |name: &str| words[2].text.split(',').any(|flag| flag == name);
-        let flags = Flags::NAMES.iter().filter(|(_, name)| is_set(name));
+
+        let ip = match entry.host {
+            Some(ListedHost::Ip(ip)) => Some(ip),
+            _ => None,
+        };
+        let flags = Flags::NAMES
+            .iter()
+            .filter(|(_, name)| words[FLAGS_COLUMN].text.split(',').any(|flag| flag == *name))
+            .fold(Flags::NONE, |flags, (flag, _)| flags | *flag);
+
         Some(NodeLine {
             id,
-            ip: match entry.host {
-                Some(ListedHost::Ip(ip)) => Some(ip),
-                _ => None,
-            },
+            ip,
             port: entry.port,
-            flags: flags.fold(Flags::NONE, |all, (flag, _)| all | *flag),
+            flags,
             master: entry.master,
             config_epoch: entry.config_epoch,
-            is_connected: words[7].text == "connected",
+            is_connected: words[LINK_COLUMN].text == "connected",
             slots: entry.slots,
         })
     }

@@ -37,6 +37,11 @@ impl<'t> TextLine<'t> {
         TextLine { text, at: self.at + self.text.len() - text.len() }
     }
 
+    /// Removes the first `length` bytes.
+    pub(super) fn skip(self, length: usize) -> TextLine<'t> {
+        TextLine { text: &self.text[length..], at: self.at + length }
+    }
+
     pub(super) fn words(self) -> Vec<TextWord<'t>> {
         let mut words = Vec::new();
         let mut begin = None;

@@ -35,6 +35,61 @@ pub(super) struct NodeReports {
     pub(super) group: usize,
 }
 
+impl NodeReports {
+    fn new(entry: &ListedEntry, view: &NodeListing, group: usize) -> NodeReports {
+        let is_myself = entry.flags.myself;
+        let host = if is_myself && entry.host.is_none() { &view.queried_host } else { &entry.host };
+        NodeReports {
+            best: entry.clone(),
+            host: host.clone(),
+            port: entry.port,
+            has_own_listing: is_myself,
+            listed: 1,
+            failing: usize::from(entry.flags.failing() && !is_myself),
+            group,
+        }
+    }
+
+    /// Adds a later listing's report about the same node.
+    fn absorb(&mut self, later: NodeReports) {
+        // Any address is better than none, and an IP address is better than a hostname.
+        let has_better_address = match (&self.host, &later.host) {
+            (_, None) => false,
+            (None, _) | (Some(ListedHost::Name(_)), Some(ListedHost::Ip(_))) => true,
+            _ => self.port == 0,
+        };
+        if has_better_address {
+            self.host = later.host;
+            self.port = later.port;
+        }
+
+        // The node's own entry wins, and otherwise the greater config epoch. Errors keep pointing
+        // at the first entry.
+        let is_newer = later.best.config_epoch > self.best.config_epoch;
+        if later.has_own_listing || (is_newer && !self.has_own_listing) {
+            self.best = ListedEntry { span: self.best.span.clone(), ..later.best };
+        }
+
+        self.listed += later.listed;
+        self.failing += later.failing;
+        self.has_own_listing |= later.has_own_listing;
+    }
+
+    /// Returns true if the node was queried, or if most listings do not flag it as failing.
+    fn is_up(&self) -> bool {
+        self.has_own_listing || self.listed - self.failing >= majority(self.listed)
+    }
+
+    fn facts(&self) -> NodeFacts {
+        NodeFacts {
+            is_orphan: self.best.flags.is_replica && self.best.master.is_none(),
+            is_id_assumed: self.best.details.is_id_assumed,
+            bus_port: self.best.details.bus_port.filter(|port| *port != 0),
+            ..NodeFacts::default()
+        }
+    }
+}
+
 /// A merged cluster, plus details of what its listings were missing.
 ///
 /// The missing information is filled in so that `cluster` can be simulated: every slot has an owner
@@ -60,51 +115,62 @@ pub(super) fn merge(
     purpose: ListingUse,
 ) -> Result<ListedCluster, Vec<ListingError>> {
     let survey = survey(views, purpose)?;
-    let ClusterSurvey { mut cluster, unowned, lost, missing, suspected, .. } = survey;
-    // A missing master is only an error if its address and slots could not be inferred. Otherwise,
-    // it is treated as down.
-    if let Some((_, span)) = missing.iter().find(|(id, _)| lost.contains(id)) {
-        return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
-    }
-    // A prediction for a single listing must not rest on a made-up address of its author.
-    let is_made_up = |node: &&ListedNode| {
-        node.facts.is_port_assumed
-            || node.facts.is_address_unknown && views.len() == 1 && cluster.nodes.len() > 1
-    };
-    if let Some(node) = cluster.nodes.iter().find(is_made_up) {
-        return fail_with(ListingErrorKind::Homeless, node.place.clone(), None);
-    }
-    let mut nodes = cluster.nodes.iter();
-    if let Some(node) = nodes.find(|node| lost.contains(&node.id)) {
-        let slots = node.slots().cloned().unwrap_or_default();
-        return fail_with(
-            ListingErrorKind::LostAddress(node.id, Box::new(slots)),
-            node.place.clone(),
-            None,
-        );
-    }
-    if let Some((first, last)) = unowned.runs().next() {
-        let end = views.iter().flat_map(|view| &view.entries).map(|entry| entry.span.end).max();
-        let end = end.unwrap_or(0);
-        return fail_with(
-            ListingErrorKind::Uncovered(first.number(), last.number()),
-            end..end,
-            None,
-        );
-    }
+    reject_incomplete(&survey, views)?;
+    let mut cluster = survey.cluster;
+
     if purpose == ListingUse::Analysis && views.iter().all(NodeListing::hides_failures) {
         cluster.notes.push(FAILURES_HIDDEN.to_owned());
     }
-    let is_suspected = |node: &&ListedNode| suspected.contains(&node.id);
-    let names: Vec<String> =
-        cluster.nodes.iter().filter(is_suspected).map(ListedNode::display_name).collect();
-    if !names.is_empty() {
+
+    let suspects: Vec<String> = cluster
+        .nodes
+        .iter()
+        .filter(|node| survey.suspected.contains(&node.id))
+        .map(ListedNode::display_name)
+        .collect();
+    if !suspects.is_empty() {
         cluster.notes.push(format!(
             "assuming that these nodes are running, since `fail?` is only one node's view: {}",
-            names.join(", ")
+            suspects.join(", ")
         ));
     }
     Ok(cluster)
+}
+
+/// Fails if the listings lack a master, an address or the owner of a slot.
+fn reject_incomplete(
+    survey: &ClusterSurvey,
+    views: &[NodeListing],
+) -> Result<(), Vec<ListingError>> {
+    let nodes = &survey.cluster.nodes;
+
+    // A missing master is only an error if its address and slots could not be inferred. Otherwise,
+    // it is treated as down.
+    if let Some((_, span)) = survey.missing.iter().find(|(id, _)| survey.lost.contains(id)) {
+        return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
+    }
+
+    // A prediction for a single listing must not rest on a made-up address of its author.
+    let needs_address = views.len() == 1 && nodes.len() > 1;
+    for node in nodes {
+        if node.facts.is_port_assumed || (needs_address && node.facts.is_address_unknown) {
+            return fail_with(ListingErrorKind::Homeless, node.place.clone(), None);
+        }
+    }
+
+    if let Some(node) = nodes.iter().find(|node| survey.lost.contains(&node.id)) {
+        let slots = node.slots().cloned().unwrap_or_default();
+        let problem = ListingErrorKind::LostAddress(node.id, Box::new(slots));
+        return fail_with(problem, node.place.clone(), None);
+    }
+
+    if let Some((first, last)) = survey.unowned.runs().next() {
+        let entries = views.iter().flat_map(|view| &view.entries);
+        let end = entries.map(|entry| entry.span.end).max().unwrap_or(0);
+        let problem = ListingErrorKind::Uncovered(first.number(), last.number());
+        return fail_with(problem, end..end, None);
+    }
+    Ok(())
 }
 
 /// Merges `views` into a cluster. Missing information is recorded in the result instead of causing
@@ -116,81 +182,142 @@ pub(super) fn survey(
     for view in views.iter().filter(|view| view.kind != ListingKind::Check) {
         check_unique_owners(view)?;
     }
-    let entries = || views.iter().flat_map(|view| &view.entries);
-    let open: BTreeSet<Slot> =
-        entries().flat_map(|entry| &entry.open).map(|open| open.slot).collect();
-    let has_epochs = views.iter().any(NodeListing::has_epochs);
-    let mut reports = reports(views);
+
+    // Reconcile the listings.
+    let mut reports = collect_reports(views);
     if purpose == ListingUse::Analysis {
         super::addresses::settle(&mut reports, views);
     }
-    let owners = owners(&reports)?;
-    reports.values_mut().for_each(|report| report.best.slots = SlotSet::default());
+    let mut unowned = resolve_slot_claims(&mut reports)?;
+    let leftovers = remove_stale_entries(&mut reports);
+
+    // Reconstruct the failed nodes that they omit, which may own the remaining slots.
+    let missing = absent::add_missing_masters(&mut reports, views);
+    match &missing[..] {
+        [] => absent::add_unreachable(&mut reports, views, &mut unowned, purpose),
+        [(master, _)] => reports[master].best.slots = std::mem::take(&mut unowned),
+        _ => {}
+    }
+    let has_dead_shard = absent::return_slots(&mut reports, views, &mut unowned);
+
+    // A simulation needs an address for every node and an owner for every slot.
+    let assumed = assume_addresses(&mut reports, views, purpose);
+    let mut nodes = build_nodes(&reports)?;
+    add_details(&mut nodes, views);
+    assumed.mark(&mut nodes);
+    let suspected = match purpose {
+        ListingUse::Scenario => Vec::new(),
+        ListingUse::Analysis => suspicion::assume_suspects_are_up(&mut nodes, views),
+    };
+    assign_to_first_master(&mut nodes, &unowned);
+
+    let mut notes = Vec::new();
+    if !views.iter().any(NodeListing::has_epochs) {
+        assume_epochs(&mut nodes);
+        notes.push(EPOCHS_ASSUMED.to_owned());
+    }
+    if assumed.all_on_localhost {
+        notes.push(ON_ONE_MACHINE.to_owned());
+    }
+    if has_dead_shard {
+        notes.push(SLOTS_RETURNED.to_owned());
+    }
+
+    let cluster = ListedCluster {
+        nodes,
+        open_slots: count_open_slots(views),
+        current_epoch: None,
+        notes,
+        deployment: Deployment::default(),
+    };
+    Ok(ClusterSurvey { cluster, unowned, lost: assumed.lost, missing, leftovers, suspected })
+}
+
+fn count_open_slots(views: &[NodeListing]) -> usize {
+    let entries = views.iter().flat_map(|view| &view.entries);
+    let slots: BTreeSet<Slot> =
+        entries.flat_map(|entry| &entry.open).map(|open| open.slot).collect();
+    slots.len()
+}
+
+/// Leaves each slot with a single owner, and returns the slots that no node claims.
+fn resolve_slot_claims(
+    reports: &mut IndexMap<NodeId, NodeReports>,
+) -> Result<SlotSet, Vec<ListingError>> {
+    let owners = owners(reports)?;
+    for report in reports.values_mut() {
+        report.best.slots = SlotSet::default();
+    }
+
     let mut owned = SlotSet::default();
     for run in owners.runs() {
         reports[run.owner].best.slots.insert_run(run.first, run.last);
         owned.insert_run(run.first, run.last);
     }
-    let mut unowned = SlotSet::full().without(&owned);
-    let leftovers = remove_stale_entries(&mut reports);
-    let missing = absent::add_missing_masters(&mut reports, views);
-    if let [(only, _)] = &missing[..]
-        && let Some(master) = reports.get_mut(only)
-    {
-        master.best.slots = std::mem::take(&mut unowned);
+    Ok(SlotSet::full().without(&owned))
+}
+
+fn assign_to_first_master(nodes: &mut [ListedNode], unowned: &SlotSet) {
+    if unowned.is_empty() {
+        return;
     }
-    if missing.is_empty() {
-        absent::add_unreachable(&mut reports, views, &mut unowned, purpose);
-    }
-    let has_dead_shard = absent::return_slots(&mut reports, views, &mut unowned);
-    let portless = match purpose {
-        ListingUse::Analysis => super::addresses::assume_own_ports(&mut reports),
-        ListingUse::Scenario => Vec::new(),
-    };
-    let on_one_machine = assume_localhost(&mut reports);
-    let hosts: BTreeSet<_> = reports.values().filter_map(|report| report.host.as_ref()).collect();
-    let has_several_hosts = hosts.len() > 1;
-    let mut homeless = match purpose {
-        ListingUse::Analysis if views.len() > 1 || has_several_hosts => {
-            strangers::make_room(&mut reports)
+    for node in nodes {
+        if let ListedRole::Master(slots) = &mut node.role {
+            slots.union_with(unowned);
+            return;
         }
-        _ => Vec::new(),
-    };
-    homeless.extend(reports.keys().filter(|_| on_one_machine && reports.len() == 1));
-    let lost = assign_placeholder_hosts(&mut reports);
-    let mut nodes = nodes(&reports)?;
-    add_details(&mut nodes, views);
-    for node in &mut nodes {
-        node.facts.is_address_unknown = homeless.contains(&node.id);
-        node.facts.is_port_assumed = portless.contains(&node.id);
-        node.facts.is_host_assumed =
-            on_one_machine || node.facts.is_address_unknown || lost.contains(&node.id);
     }
-    let suspected = match purpose {
-        ListingUse::Scenario => Vec::new(),
-        ListingUse::Analysis => suspicion::assume_suspects_are_up(&mut nodes, views),
-    };
-    if !unowned.is_empty() {
-        let masters = nodes.iter_mut().filter_map(|node| match &mut node.role {
-            ListedRole::Master(slots) => Some(slots),
-            ListedRole::ReplicaOf(_) => None,
-        });
-        masters.take(1).for_each(|slots| slots.union_with(&unowned));
+}
+
+/// The nodes whose address had to be made up.
+#[derive(Default)]
+struct AssumedAddresses {
+    all_on_localhost: bool,
+    /// Nodes that do not know their own port.
+    without_port: Vec<NodeId>,
+    /// Nodes that do not know their own host.
+    without_host: Vec<NodeId>,
+    /// Nodes whose peers have lost their address.
+    lost: Vec<NodeId>,
+}
+
+impl AssumedAddresses {
+    fn mark(&self, nodes: &mut [ListedNode]) {
+        for ListedNode { id, facts, .. } in nodes {
+            facts.is_address_unknown = self.without_host.contains(id);
+            facts.is_port_assumed = self.without_port.contains(id);
+            facts.is_host_assumed =
+                self.all_on_localhost || facts.is_address_unknown || self.lost.contains(id);
+        }
     }
-    if !has_epochs {
-        assume_epochs(&mut nodes);
+}
+
+/// Fills in the hosts and ports that the listings lack.
+fn assume_addresses(
+    reports: &mut IndexMap<NodeId, NodeReports>,
+    views: &[NodeListing],
+    purpose: ListingUse,
+) -> AssumedAddresses {
+    let mut assumed = AssumedAddresses::default();
+    if purpose == ListingUse::Analysis {
+        assumed.without_port = super::addresses::assume_own_ports(reports);
     }
-    let mut notes = if has_epochs { Vec::new() } else { vec![EPOCHS_ASSUMED.to_owned()] };
-    notes.extend(on_one_machine.then(|| ON_ONE_MACHINE.to_owned()));
-    notes.extend(has_dead_shard.then(|| SLOTS_RETURNED.to_owned()));
-    let cluster = ListedCluster {
-        nodes,
-        open_slots: open.len(),
-        current_epoch: None,
-        notes,
-        deployment: Deployment::default(),
-    };
-    Ok(ClusterSurvey { cluster, unowned, lost, missing, leftovers, suspected })
+    assumed.all_on_localhost = assume_localhost(reports);
+
+    // With one listing and one host, `build_nodes` puts a node without an address on that host.
+    if purpose == ListingUse::Analysis && (views.len() > 1 || distinct_hosts(reports).len() > 1) {
+        assumed.without_host = strangers::make_room(reports);
+    }
+    if assumed.all_on_localhost && reports.len() == 1 {
+        assumed.without_host.extend(reports.keys());
+    }
+
+    assumed.lost = assign_placeholder_hosts(reports);
+    assumed
+}
+
+fn distinct_hosts(reports: &IndexMap<NodeId, NodeReports>) -> BTreeSet<&ListedHost> {
+    reports.values().filter_map(|report| report.host.as_ref()).collect()
 }
 
 /// Copies the optional parts of the entries to the nodes.
@@ -211,12 +338,14 @@ fn add_details(nodes: &mut [ListedNode], views: &[NodeListing]) {
 /// true if it did so.
 fn assume_localhost(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
     let ports: BTreeSet<u16> = reports.values().map(|report| report.port).collect();
-    let lacks_host = |report: &NodeReports| report.host.is_none() && report.port != 0;
-    if ports.len() < reports.len() || !reports.values().all(lacks_host) {
+    let has_only_ports = reports.values().all(|report| report.host.is_none() && report.port != 0);
+    if !has_only_ports || ports.len() < reports.len() {
         return false;
     }
-    let here = ListedHost::Ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
-    reports.values_mut().for_each(|report| report.host = Some(here.clone()));
+
+    for report in reports.values_mut() {
+        report.host = Some(ListedHost::Ip(IpAddr::V4(Ipv4Addr::LOCALHOST)));
+    }
     true
 }
 
@@ -224,11 +353,13 @@ fn assume_localhost(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
 /// those nodes.
 fn assign_placeholder_hosts(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     const PORT: u16 = 6_379;
-    let is_lost = |report: &&mut NodeReports| {
-        (report.host.is_none() || report.port == 0) && !report.best.flags.myself
-    };
     let mut lost = Vec::new();
-    for report in reports.values_mut().filter(is_lost) {
+    for report in reports.values_mut() {
+        let has_address = report.host.is_some() && report.port != 0;
+        if has_address || report.best.flags.myself {
+            continue;
+        }
+
         let id = report.best.id;
         report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
         report.port = PORT;
@@ -273,14 +404,14 @@ fn fail_with<T>(
 /// Checks that no slot has two owners, which would mean that the listing mixes two clusters.
 fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
     let mut taken = SlotSet::default();
-    for (at, entry) in view.entries.iter().enumerate() {
-        let mut again = entry.slots.clone();
-        again.subtract(&taken);
-        if again.len() < entry.slots.len() {
-            let has_one =
-                |other: &&ListedEntry| other.slots.iter().any(|slot| entry.slots.contains(slot));
-            let first = view.entries[..at].iter().find(has_one);
-            let see = first.map(|first| (first.span.clone(), "the other node"));
+    for (index, entry) in view.entries.iter().enumerate() {
+        let mut new_slots = entry.slots.clone();
+        new_slots.subtract(&taken);
+        if new_slots.len() < entry.slots.len() {
+            let other_owner = view.entries[..index]
+                .iter()
+                .find(|other| other.slots.iter().any(|slot| entry.slots.contains(slot)));
+            let see = other_owner.map(|other| (other.span.clone(), "the other node"));
             return fail_with(ListingErrorKind::TwoClusters, entry.span.clone(), see);
         }
         taken.union_with(&entry.slots);
@@ -288,51 +419,28 @@ fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
     Ok(())
 }
 
-fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
+/// Combines the entries of all listings by node ID.
+fn collect_reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
     let mut reports: IndexMap<NodeId, NodeReports> = IndexMap::new();
-    for (group, NodeListing { entries, queried_host: asked_at, .. }) in views.iter().enumerate() {
-        let joined: BTreeSet<usize> = entries
+    for (group, view) in views.iter().enumerate() {
+        // Each listing starts a group, which absorbs the earlier groups that share a node with it.
+        let overlapping: BTreeSet<usize> = view
+            .entries
             .iter()
             .filter_map(|entry| reports.get(&entry.id))
             .map(|report| report.group)
             .collect();
-        for report in reports.values_mut().filter(|report| joined.contains(&report.group)) {
+        for report in reports.values_mut().filter(|report| overlapping.contains(&report.group)) {
             report.group = group;
         }
-        for entry in entries.iter().cloned() {
-            let is_myself = entry.flags.myself;
-            let host = entry.host.clone().or_else(|| asked_at.clone().filter(|_| is_myself));
-            let port = entry.port;
-            let failing = usize::from(entry.flags.failing() && !is_myself);
-            let Some(known) = reports.get_mut(&entry.id) else {
-                let id = entry.id;
-                let (has_own_listing, listed) = (is_myself, 1);
-                let new = NodeReports {
-                    best: entry,
-                    host,
-                    port,
-                    has_own_listing,
-                    listed,
-                    failing,
-                    group,
-                };
-                reports.insert(id, new);
-                continue;
-            };
-            let is_better = |known: &ListedHost| {
-                matches!((known, &host), (ListedHost::Name(_), Some(ListedHost::Ip(_))))
-            };
-            if (known.port == 0 || known.host.as_ref().is_none_or(is_better)) && host.is_some() {
-                (known.host, known.port) = (host, port);
+
+        for entry in &view.entries {
+            let report = NodeReports::new(entry, view, group);
+            if let Some(existing) = reports.get_mut(&entry.id) {
+                existing.absorb(report);
+            } else {
+                reports.insert(entry.id, report);
             }
-            known.listed += 1;
-            known.failing += failing;
-            let is_newer = entry.config_epoch > known.best.config_epoch;
-            if is_myself || is_newer && !known.has_own_listing {
-                let span = known.best.span.clone();
-                known.best = ListedEntry { span, ..entry };
-            }
-            known.has_own_listing |= is_myself;
         }
     }
     reports
@@ -345,6 +453,8 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<
         for (first, last) in report.best.slots.runs() {
             let rivals: Vec<_> = owners.within(first, last).collect();
             owners.assign(first, last, Some(index));
+
+            // An earlier claimant gets its slots back, unless its config epoch is lower.
             for rival in rivals {
                 let other = &reports[rival.owner];
                 if other.group != report.group {
@@ -363,91 +473,99 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<
 /// Removes handshake entries and stale entries that have no slots or replicas, and returns their
 /// IDs.
 fn remove_stale_entries(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
-    let masters: BTreeSet<NodeId> =
+    let with_replicas: BTreeSet<NodeId> =
         reports.values().filter_map(|report| report.best.master).collect();
-    let mut at: BTreeMap<(Option<ListedHost>, u16), usize> = BTreeMap::new();
+    let mut nodes_per_address: BTreeMap<_, usize> = BTreeMap::new();
     for report in reports.values() {
-        *at.entry((report.host.clone(), report.port)).or_default() += 1;
+        *nodes_per_address.entry((&report.host, report.port)).or_default() += 1;
     }
-    let mut left_out = Vec::new();
-    reports.retain(|id, report| {
-        let shares = at[&(report.host.clone(), report.port)] > 1;
-        let is_stale = report.best.flags.is_transient() || shares && report.best.flags.failing();
-        let is_needed = !is_stale || !report.best.slots.is_empty() || masters.contains(id);
-        left_out.extend((!is_needed).then_some(*id));
-        is_needed
-    });
-    left_out
+
+    let mut removed = Vec::new();
+    for (id, report) in reports.iter() {
+        let flags = report.best.flags;
+        let shares_address = nodes_per_address[&(&report.host, report.port)] > 1;
+        let is_stale = flags.is_transient() || (shares_address && flags.failing());
+        if is_stale && report.best.slots.is_empty() && !with_replicas.contains(id) {
+            removed.push(*id);
+        }
+    }
+
+    reports.retain(|id, _| !removed.contains(id));
+    removed
 }
 
 /// Maps each hostname to an IP address.
-fn named(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
-    let mut known = BTreeMap::new();
-    let (mut names, mut taken) = (BTreeSet::new(), BTreeSet::new());
+fn resolve_hostnames(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
+    let mut resolved = BTreeMap::new();
+    let mut unresolved = BTreeSet::new();
+    let mut used_ips = BTreeSet::new();
     for report in reports.values() {
-        match (&report.host, &report.best.host_name) {
-            (Some(ListedHost::Ip(ip)), name) => {
-                taken.insert(*ip);
-                known.extend(name.clone().map(|name| (name, *ip)));
+        match &report.host {
+            Some(ListedHost::Ip(ip)) => {
+                used_ips.insert(*ip);
+                if let Some(name) = &report.best.host_name {
+                    resolved.insert(name.clone(), *ip);
+                }
             }
-            (Some(ListedHost::Name(name)), _) => _ = names.insert(name.as_str()),
-            (None, _) => {}
+            Some(ListedHost::Name(name)) => {
+                unresolved.insert(name.as_str());
+            }
+            None => {}
         }
     }
-    names.retain(|name| !known.contains_key(*name));
-    known.extend(host::addresses(names, &taken));
-    known
+
+    // A name that never appears next to an IP address gets a synthetic one.
+    unresolved.retain(|name| !resolved.contains_key(*name));
+    resolved.extend(host::addresses(unresolved, &used_ips));
+    resolved
 }
 
-fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec<ListingError>> {
-    let hosts: BTreeSet<&ListedHost> =
-        reports.values().filter_map(|report| report.host.as_ref()).collect();
+/// Converts the reports to nodes. Fails unless each node has an address of its own.
+fn build_nodes(
+    reports: &IndexMap<NodeId, NodeReports>,
+) -> Result<Vec<ListedNode>, Vec<ListingError>> {
     // If a node does not know its own address and all other nodes are on a single host, assume that
     // the node is on that host too.
-    let only = hosts.first().copied().filter(|_| hosts.len() == 1);
-    let names = named(reports);
-    let mut at: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();
+    let hosts = distinct_hosts(reports);
+    let default_host = if hosts.len() == 1 { hosts.first().copied() } else { None };
+    let ip_by_name = resolve_hostnames(reports);
+
+    let mut used_addresses: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();
     let mut nodes = Vec::new();
     for (&id, report) in reports {
-        let ListedEntry { host_name, flags, master, config_epoch, slots, span: place, .. } =
-            &report.best;
-        let host = report.host.as_ref().or(only).filter(|_| report.port != 0);
-        let (ip, name) = match host {
-            Some(ListedHost::Ip(ip)) => (Some(*ip), None),
-            Some(ListedHost::Name(name)) => (names.get(name).copied(), Some(name)),
+        let entry = &report.best;
+        let place = entry.span.clone();
+
+        let (ip, host_name) = match report.host.as_ref().or(default_host) {
+            Some(ListedHost::Ip(ip)) => (Some(ip), entry.host_name.clone()),
+            Some(ListedHost::Name(name)) => (ip_by_name.get(name), Some(name.clone())),
             None => (None, None),
         };
-        let Some(ip) = ip else {
-            return fail_with(ListingErrorKind::Homeless, place.clone(), None);
+        let address = match ip {
+            Some(&ip) if report.port != 0 => SocketAddr::new(ip, report.port),
+            _ => return fail_with(ListingErrorKind::Homeless, place, None),
         };
-        let role = match master {
-            Some(master) => ListedRole::ReplicaOf(first_master(reports, *master, place)?),
-            None => ListedRole::Master(Box::new(slots.clone())),
+        let role = match entry.master {
+            Some(master) => ListedRole::ReplicaOf(first_master(reports, master, &place)?),
+            None => ListedRole::Master(Box::new(entry.slots.clone())),
         };
-        let address = SocketAddr::new(ip, report.port);
-        if let Some(first) = at.insert(address, place.clone()) {
-            return fail_with(
-                ListingErrorKind::SameAddress,
-                place.clone(),
-                Some((first, "first used here")),
-            );
+
+        if let Some(first_use) = used_addresses.get(&address) {
+            let see = Some((first_use.clone(), "first used here"));
+            return fail_with(ListingErrorKind::SameAddress, place, see);
         }
+        used_addresses.insert(address, place.clone());
+
         nodes.push(ListedNode {
             id,
             address,
-            host_name: name.or(host_name.as_ref()).cloned(),
+            host_name,
             role,
-            config_epoch: *config_epoch,
-            is_up: report.has_own_listing
-                || report.listed - report.failing >= majority(report.listed),
-            never_takes_over: flags.nofailover,
-            place: place.clone(),
-            facts: NodeFacts {
-                is_orphan: flags.is_replica && master.is_none(),
-                is_id_assumed: report.best.details.is_id_assumed,
-                bus_port: report.best.details.bus_port.filter(|port| *port != 0),
-                ..NodeFacts::default()
-            },
+            config_epoch: entry.config_epoch,
+            is_up: report.is_up(),
+            never_takes_over: entry.flags.nofailover,
+            place,
+            facts: report.facts(),
         });
     }
     Ok(nodes)
@@ -460,11 +578,12 @@ fn first_master(
     replica: &TextRange,
 ) -> Result<NodeId, Vec<ListingError>> {
     let mut id = master;
+    // A longer chain would be a cycle.
     for _ in 0..reports.len() {
-        match reports.get(&id).map(|report| report.best.master) {
-            Some(None) => return Ok(id),
-            Some(Some(next)) => id = next,
-            None => break,
+        let Some(report) = reports.get(&id) else { break };
+        match report.best.master {
+            Some(next) => id = next,
+            None => return Ok(id),
         }
     }
     fail_with(ListingErrorKind::NoMaster, replica.clone(), None)

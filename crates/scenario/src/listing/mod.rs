@@ -117,7 +117,8 @@ impl ListedCluster {
     #[must_use]
     pub fn hostname_note(&self) -> Option<String> {
         let named = self.nodes.iter().find(|node| is_synthetic(node.address.ip()))?;
-        let (name, ip) = (named.host_name.as_ref()?, named.address.ip());
+        let name = named.host_name.as_ref()?;
+        let ip = named.address.ip();
         Some(format!(
             "the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"
         ))
@@ -129,17 +130,21 @@ impl ListedNode {
     /// address is unknown.
     #[must_use]
     pub fn display_name(&self) -> String {
-        match self.host_name.as_ref().filter(|_| is_synthetic(self.address.ip())) {
-            Some(name) => format!("{name}:{}", self.address.port()),
-            None => self.address.to_string(),
+        match &self.host_name {
+            Some(name) if is_synthetic(self.address.ip()) => {
+                format!("{name}:{}", self.address.port())
+            }
+            _ => self.address.to_string(),
         }
     }
 
     /// Returns the node's IP address, or its hostname if the address is unknown.
     #[must_use]
     pub fn host(&self) -> String {
-        let name = self.host_name.clone().filter(|_| is_synthetic(self.address.ip()));
-        name.unwrap_or_else(|| self.address.ip().to_string())
+        match &self.host_name {
+            Some(name) if is_synthetic(self.address.ip()) => name.clone(),
+            _ => self.address.ip().to_string(),
+        }
     }
 
     /// Returns the node's slots, or `None` for a replica or a master without slots.
@@ -237,12 +242,14 @@ pub fn survey_with_signals(
     texts: &[(usize, &str)],
 ) -> Result<(ClusterSurvey, Vec<NodeListing>, Vec<Signal>), Vec<ListingError>> {
     let mut sources = Sources::read(texts);
+    // Unrecognised lines are tolerated, unless the listing turns out to be incomplete.
     if sources.errors.iter().any(|error| error.problem != ListingErrorKind::NoNode) {
         return Err(sources.errors);
     }
     completeness::discard_plans(&mut sources)?;
     let has_masked_hosts = addresses::replace_masked_hosts(&mut sources.views);
 
+    // A node without peers is not merged into the cluster, but its listing is still returned.
     let mut lone = addresses::split_off_lone_nodes(&mut sources.views);
     let mut survey = merge::survey(&sources.views, ListingUse::Analysis)?;
     sources.views.append(&mut lone);

@@ -126,24 +126,17 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if !text.contains(char::is_alphanumeric) {
         return NoiseLine::Blank;
     }
+
+    // INFO's error counters contain error codes such as NOAUTH, but are not error replies.
     if text.starts_with("errorstat_") {
         return NoiseLine::Output("INFO");
     }
     if let Some((_, why, hint)) = REFUSALS.iter().find(|(part, ..)| text.contains(part)) {
         return NoiseLine::Refusal(ListingErrorKind::Refused(why, hint));
     }
-    if is_log_line(text) {
-        return NoiseLine::Output("the server log");
-    }
-    if text.contains(" keys | ") || text.contains(" keys per slot") {
-        return NoiseLine::Output("redis-cli --cluster info");
-    }
-    if text.starts_with("Moving ") && text.contains(" slots from ") {
-        return NoiseLine::Output(TOOL);
-    }
-    let output = OUTPUTS.iter().find(|(beginning, _)| text.starts_with(beginning));
-    if let Some((_, command)) = output {
-        return NoiseLine::Output(command);
+
+    if let Some(source) = output_source(text) {
+        return NoiseLine::Output(source);
     }
     if is_boundary(text) {
         return NoiseLine::Boundary;
@@ -151,6 +144,7 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if is_field(text) {
         return NoiseLine::Output("INFO");
     }
+
     let is_comment = REMARKS.iter().any(|beginning| text.starts_with(beginning));
     if is_comment || is_timing(text) || is_markup(text) || is_wrapping(text) {
         return NoiseLine::Blank;
@@ -158,13 +152,32 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if is_prose(text) { NoiseLine::Prose } else { NoiseLine::Unknown }
 }
 
+/// Returns the command or log that a line is from, if its wording shows that.
+fn output_source(text: &str) -> Option<&'static str> {
+    if is_log_line(text) {
+        return Some("the server log");
+    }
+    if text.contains(" keys | ") || text.contains(" keys per slot") {
+        return Some("redis-cli --cluster info");
+    }
+    if text.starts_with("Moving ") && text.contains(" slots from ") {
+        return Some(TOOL);
+    }
+    OUTPUTS.iter().find(|(prefix, _)| text.starts_with(prefix)).map(|(_, command)| *command)
+}
+
 /// Returns true for lines that cannot be part of a reply, such as prompts and comments.
 pub(super) fn is_around(text: &str) -> bool {
-    let is_known = |beginning: &str| text.starts_with(beginning);
-    OUTPUTS.iter().any(|(beginning, _)| is_known(beginning) && *beginning != "slots:")
-        || REMARKS.iter().any(|beginning| is_known(beginning))
-        || is_timing(text)
-        || is_boundary(text) && !text.ends_with(':') && !text.ends_with("=>")
+    // `slots:` is also a key of CLUSTER SHARDS.
+    let is_output =
+        OUTPUTS.iter().any(|(prefix, _)| text.starts_with(prefix) && *prefix != "slots:");
+    let is_comment = REMARKS.iter().any(|prefix| text.starts_with(prefix));
+    if is_output || is_comment || is_timing(text) {
+        return true;
+    }
+
+    let may_be_key = text.ends_with(':') || text.ends_with("=>");
+    !may_be_key && is_boundary(text)
 }
 
 /// Returns true for the `M:` and `S:` prefixes of node entries in `redis-cli --cluster check`.
@@ -189,10 +202,11 @@ fn is_markup(text: &str) -> bool {
 /// Matches the lines that Ansible prints around command output, such as `"stdout_lines": [` or
 /// `cache-1 : ok=2 changed=1 …`.
 fn is_wrapping(text: &str) -> bool {
-    let name = text.split_once("\": ").map_or("", |(name, _)| name);
-    let is_of_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.');
-    let is_value = !name.is_empty() && name.chars().all(is_of_name);
-    is_value || text.contains(" : ok=") && text.contains(" unreachable=")
+    let (key, _) = text.split_once("\": ").unwrap_or_default();
+    let is_json_field =
+        !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'));
+    let is_recap = text.contains(" : ok=") && text.contains(" unreachable=");
+    is_json_field || is_recap
 }
 
 /// Matches the line with which Ansible starts a host's output, such as `ok: [cache-1] => {`.
@@ -209,8 +223,6 @@ pub(super) fn unreachable(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
 }
 
 fn is_boundary(text: &str) -> bool {
-    // A line that contains a node ID is a fragment of a node entry.
-    let has_id = || text.split_whitespace().any(|word| ids::parse_full(word).is_some());
     let lower = text.to_ascii_lowercase();
     let commands = ["cluster nodes", "cluster shards", "cluster slots"];
     commands.iter().any(|command| lower.contains(command))
@@ -218,7 +230,16 @@ fn is_boundary(text: &str) -> bool {
         || is_command(text)
         || is_headline(text)
         || is_ansible_header(text)
-        || text.ends_with(':') && !text.starts_with(['\'', '"', '(', '{', '[']) && !has_id()
+        || is_caption(text)
+}
+
+/// Matches a line such as `On the second node:`.
+fn is_caption(text: &str) -> bool {
+    if !text.ends_with(':') || text.starts_with(['\'', '"', '(', '{', '[']) {
+        return false;
+    }
+    // A line that contains a node ID is a fragment of a node entry.
+    text.split_whitespace().all(|word| ids::parse_full(word).is_none())
 }
 
 /// Returns true for a prompt or a command line, which may contain a password.
@@ -252,10 +273,8 @@ fn is_field(text: &str) -> bool {
 pub(super) fn is_field_name(name: &str) -> bool {
     let (prefix, suffix) = name.split_once('_').unwrap_or((name, ""));
     !prefix.is_empty()
-        && prefix
-            .bytes()
-            .all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || b"|-".contains(&it))
-        && suffix.bytes().all(|it| it.is_ascii_alphanumeric() || b"_|-.".contains(&it))
+        && prefix.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'|' | b'-'))
+        && suffix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_|-.".contains(&byte))
 }
 
 /// Matches a server log line such as `25:M 20 Dec 2026 17:15:21.168 * Ready to accept connections`.
@@ -271,14 +290,17 @@ fn is_log_line(text: &str) -> bool {
 /// Returns true if the line is from a client's log, or has several words of which none could belong
 /// to a node entry.
 fn is_prose(text: &str) -> bool {
-    let is_part = |word: &str| {
-        let is_slots =
-            word.starts_with(|c: char| c.is_ascii_digit() || c == '[') && word.contains('-');
-        let is_own = word.contains('@') && entry::is_endpoint(word) || word.contains("connected");
-        is_slots || is_own || ids::parse_full(word).is_some()
-    };
-    let mut words = text.split_whitespace();
-    words.clone().take(5).any(is_time_of_day) || words.clone().count() > 1 && !words.any(is_part)
+    let has_timestamp = text.split_whitespace().take(5).any(is_time_of_day);
+    if has_timestamp {
+        return true;
+    }
+    text.split_whitespace().count() > 1 && !text.split_whitespace().any(may_be_entry_column)
+}
+
+fn may_be_entry_column(word: &str) -> bool {
+    let is_slots = word.starts_with(|c: char| c.is_ascii_digit() || c == '[') && word.contains('-');
+    let is_address = word.contains('@') && entry::is_endpoint(word);
+    is_slots || is_address || word.contains("connected") || ids::parse_full(word).is_some()
 }
 
 /// Matches `13:40:04`, also with a date before it or a fraction after it.
@@ -306,15 +328,17 @@ fn is_prompt(text: &str) -> bool {
 /// Extracts the queried host from a line such as `10.0.0.1:6379> cluster nodes` or
 /// `redis-cli -h cache-1 …`.
 pub(super) fn queried_host(line: TextLine<'_>) -> Option<ListedHost> {
-    let words = line.words();
-    let prompt = words.iter().find_map(|word| {
-        let address = word.text.split('>').next().filter(|address| *address != word.text)?;
-        let (host, port) = address.rsplit_once(':')?;
-        port.parse::<u16>().ok().and_then(|_| ListedHost::read(host).ok().flatten())
-    });
-    let option = || {
-        let at = words.iter().position(|word| word.text == "-h")?;
-        ListedHost::read(words.get(at + 1)?.text).ok().flatten()
-    };
-    prompt.or_else(option)
+    if let Some(host) = line.text.split_whitespace().find_map(prompt_host) {
+        return Some(host);
+    }
+    let host = line.text.split_whitespace().skip_while(|word| *word != "-h").nth(1)?;
+    ListedHost::read(host).ok().flatten()
+}
+
+/// Extracts the host from a prompt such as `10.0.0.1:6379>`.
+fn prompt_host(word: &str) -> Option<ListedHost> {
+    let (address, _) = word.split_once('>')?;
+    let (host, port) = address.rsplit_once(':')?;
+    port.parse::<u16>().ok()?;
+    ListedHost::read(host).ok().flatten()
 }

@@ -60,29 +60,30 @@ impl Origin {
     /// from before an upgrade, and Valkey's INFO lists a Redis version before its own.
     #[must_use]
     pub fn of(text: &str) -> Option<Origin> {
-        let last = |marks: &[(&str, Product)]| {
-            let found = marks.iter().filter_map(|(mark, product)| {
-                let at = text.rfind(mark)?;
-                Some((at, release(*product, &text[at + mark.len()..])?))
-            });
-            found.max_by_key(|(at, _)| *at).map(|(_, release)| Origin::Release(release))
-        };
-        let by_form =
-            || MARKERS.iter().find(|(form, _)| text.contains(form)).map(|(_, origin)| *origin);
-        last(&VERSION_PREFIXES).or_else(|| last(&WRITERS)).or_else(by_form)
+        let release =
+            last_release(text, &VERSION_PREFIXES).or_else(|| last_release(text, &WRITERS));
+        if let Some(release) = release {
+            return Some(Origin::Release(release));
+        }
+        MARKERS.iter().find(|(marker, _)| text.contains(marker)).map(|(_, origin)| *origin)
     }
 
     /// Detects which server a redis.conf was written for, by looking for directives that only
     /// Valkey supports.
     #[must_use]
     pub fn of_conf(text: &str) -> Option<Origin> {
-        let names = text.lines().filter_map(|line| line.split_whitespace().next());
-        let is_valkeys = |name: &str| {
-            config::later(name)
-                .is_some_and(|later| !later.since.is_in(Release::Redis(u8::MAX, 0, 0)))
-        };
-        let mut names = names.filter(|name| !name.starts_with('#'));
-        Origin::of(text).or_else(|| names.any(is_valkeys).then_some(Origin::Valkey))
+        if let Some(origin) = Origin::of(text) {
+            return Some(origin);
+        }
+
+        let newest_redis = Release::Redis(u8::MAX, 0, 0);
+        let needs_valkey = text
+            .lines()
+            .filter_map(|line| line.split_whitespace().next())
+            .filter(|name| !name.starts_with('#'))
+            .filter_map(config::later)
+            .any(|directive| !directive.since.is_in(newest_redis));
+        needs_valkey.then_some(Origin::Valkey)
     }
 
     /// Returns the name of the closest modelled version.
@@ -112,11 +113,21 @@ impl fmt::Display for Origin {
     }
 }
 
+/// Returns the last version number in `text` that follows one of the prefixes.
+fn last_release(text: &str, prefixes: &[(&str, Product)]) -> Option<Release> {
+    let found = prefixes.iter().filter_map(|(prefix, product)| {
+        let offset = text.rfind(prefix)?;
+        Some((offset, release(*product, &text[offset + prefix.len()..])?))
+    });
+    found.max_by_key(|(offset, _)| *offset).map(|(_, release)| release)
+}
+
 /// Parses a version number such as `9.1.2` at the start of `text`.
 fn release(product: Product, text: &str) -> Option<Release> {
     let number = text.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
     let mut parts = number.split('.').map(|part| part.parse::<u8>().ok());
-    let (major, minor) = (parts.next()??, parts.next()??);
+    let major = parts.next()??;
+    let minor = parts.next()??;
     let patch = parts.next().flatten().unwrap_or(0);
     Some(match product {
         Product::Redis => Release::Redis(major, minor, patch),

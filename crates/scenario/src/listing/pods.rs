@@ -32,92 +32,154 @@ pub(super) fn add_own_addresses(
 }
 
 /// Records the pod, worker and zone of each node.
-///
-/// Names take precedence over addresses, because a restarted pod usually has a new address and its
-/// old one may already belong to another pod.
 pub(super) fn assign(
     cluster: &mut ListedCluster,
     views: &[NodeListing],
     tables: &Tables,
 ) -> Result<(), ListingError> {
-    let namespace = cluster.deployment.kubernetes.as_ref().and_then(|it| it.namespace.clone());
-    let nodes = &mut cluster.nodes;
-    let mut rows: Vec<Option<&Pod>> = Vec::new();
-    for node in nodes.iter_mut() {
-        let is_own = |view: &&NodeListing| {
-            view.queried_pod.is_some()
-                && view.entries.iter().any(|it| it.id == node.id && it.flags.myself)
-        };
-        let queried = views.iter().find(is_own).and_then(|view| view.queried_pod.clone());
-        let of_service = node.host_name.as_deref().and_then(of_hostname).map(|(pod, _)| pod);
-        node.facts.pod = node.facts.pod.take().or(queried).or(of_service);
-        let label = node.host_name.as_deref().and_then(|name| name.split('.').next());
-        let name = node.facts.pod.as_deref().or(label);
-        let here =
-            |pod: &&Pod| Some(pod.name.as_str()) == name && pod.ip == Some(node.address.ip());
-        let by_name = || named(tables, name?, namespace.as_deref());
-        rows.push(by_name().or_else(|| tables.pods.iter().rfind(here)));
+    for node in &mut cluster.nodes {
+        if node.facts.pod.is_none() {
+            node.facts.pod = infer_pod_name(node, views);
+        }
     }
-    // A running node vouches for its address. A node that is down is only matched to a pod with a
-    // name like those of the other nodes.
+
+    let rows = match_rows(cluster, tables)?;
+    for (node, row) in cluster.nodes.iter_mut().zip(&rows) {
+        if let Some(pod) = row {
+            copy_row(node, pod, &rows, tables);
+        }
+        // The worker's zone takes precedence over any other source.
+        if let Some(worker) = &node.facts.worker
+            && let Some(Some(zone)) = tables.workers.get(worker)
+        {
+            node.facts.zone = Some(zone.clone());
+        }
+    }
+
+    cluster.deployment.unready_pods = unready_siblings(&rows, tables);
+    if let Some(kubernetes) = &mut cluster.deployment.kubernetes
+        && let Some(namespace) = common_namespace(&rows)
+    {
+        kubernetes.namespace = Some(namespace.to_owned());
+    }
+    if let Some(note) = unused_tables(&cluster.nodes, tables) {
+        cluster.notes.push(note.to_owned());
+    }
+    Ok(())
+}
+
+/// Returns the pod in which the node was queried, or else the pod in its hostname.
+fn infer_pod_name(node: &ListedNode, views: &[NodeListing]) -> Option<String> {
+    for view in views {
+        if let Some(pod) = &view.queried_pod
+            && view.entries.iter().any(|entry| entry.id == node.id && entry.flags.myself)
+        {
+            return Some(pod.clone());
+        }
+    }
+    let (pod, _namespace) = of_hostname(node.host_name.as_deref()?)?;
+    Some(pod)
+}
+
+/// Returns each node's row in the pod table. Fails if a table with addresses matches no node.
+///
+/// Names take precedence over addresses, because a restarted pod usually has a new address and its
+/// old one may already belong to another pod.
+fn match_rows<'t>(
+    cluster: &ListedCluster,
+    tables: &'t Tables,
+) -> Result<Vec<Option<&'t Pod>>, ListingError> {
+    let nodes = &cluster.nodes;
+    let namespace = cluster.deployment.namespace();
+    let mut rows: Vec<_> = nodes.iter().map(|node| row_by_name(node, tables, namespace)).collect();
+
+    // Running nodes are matched first, because their addresses are current.
     for is_up in [true, false] {
         let taken: Vec<&Pod> = rows.iter().flatten().copied().collect();
         for (node, row) in nodes.iter().zip(&mut rows) {
-            let is_candidate = |pod: &&Pod| {
-                pod.ip == Some(node.address.ip())
-                    && !has_finished(pod)
-                    && taken.iter().all(|it| it.name != pod.name || it.namespace != pod.namespace)
-                    && (is_up || taken.iter().any(|it| stem(it) == stem(pod)))
-            };
-            if row.is_none() && node.facts.pod.is_none() && node.is_up == is_up {
-                *row = tables.pods.iter().filter(is_candidate).max_by_key(|pod| has_ordinal(pod));
+            if node.is_up == is_up && row.is_none() && node.facts.pod.is_none() {
+                *row = row_by_address(node, tables, &taken);
             }
         }
     }
-    let wide = tables.pods.iter().find(|pod| pod.ip.is_some());
-    if let Some(pod) = wide.filter(|_| rows.iter().all(Option::is_none)) {
-        let see = nodes.first().map(|node| (node.place.clone(), "the first node"));
+
+    if rows.iter().all(Option::is_none)
+        && let Some(pod) = tables.pods.iter().find(|pod| pod.ip.is_some())
+    {
         return Err(ListingError {
             problem: ListingErrorKind::NoPod,
             place: pod.span.clone(),
-            see,
+            see: nodes.first().map(|node| (node.place.clone(), "the first node")),
         });
     }
-    for (node, pod) in nodes.iter_mut().zip(&rows) {
-        let Some(pod) = pod else { continue };
-        // With `hostNetwork`, the address only identifies the worker.
-        let is_rival = |it: &Pod| {
-            !has_finished(it)
-                && it.name != pod.name
-                && it.ip == pod.ip
-                && has_ordinal(it) == has_ordinal(pod)
-        };
-        let is_shared = rows.iter().flatten().filter(|it| it.span == pod.span).count() > 1;
-        let is_named = node.facts.pod.is_some()
-            || node.host_name.as_deref().is_some_and(|it| it.split('.').next() == Some(&pod.name));
-        if is_named || !is_shared && !tables.pods.iter().any(is_rival) {
-            node.facts.pod = Some(pod.name.clone());
-            node.facts.pod_status.clone_from(&pod.status);
-        }
-        let listed = node.address.ip();
-        node.facts.pod_ip = pod.ip.filter(|ip| *ip != listed && !is_synthetic(listed));
-        node.facts.worker.clone_from(&pod.worker);
-        node.facts.zone = pod.zone.clone().or(node.facts.zone.take());
+    Ok(rows)
+}
+
+fn row_by_name<'t>(
+    node: &ListedNode,
+    tables: &'t Tables,
+    namespace: Option<&str>,
+) -> Option<&'t Pod> {
+    let name = node.facts.pod.as_deref().or(short_hostname(node))?;
+    if let Some(pod) = named(tables, name, namespace) {
+        return Some(pod);
     }
-    for facts in nodes.iter_mut().map(|node| &mut node.facts) {
-        let zone = facts.worker.as_ref().and_then(|worker| tables.workers.get(worker)?.clone());
-        facts.zone = zone.or(facts.zone.take());
+    // The address tells apart pods of the same name in different namespaces.
+    tables.pods.iter().rfind(|pod| pod.name == name && pod.ip == Some(node.address.ip()))
+}
+
+/// Finds a pod at the node's address that is not `taken`, preferably a member of a StatefulSet. A
+/// node that is down is only matched to a pod with a name like those of the other nodes.
+fn row_by_address<'t>(node: &ListedNode, tables: &'t Tables, taken: &[&Pod]) -> Option<&'t Pod> {
+    tables
+        .pods
+        .iter()
+        .filter(|pod| pod.ip == Some(node.address.ip()) && !has_finished(pod))
+        .filter(|pod| {
+            !taken.iter().any(|other| other.name == pod.name && other.namespace == pod.namespace)
+        })
+        .filter(|pod| node.is_up || taken.iter().any(|other| stem(other) == stem(pod)))
+        .max_by_key(|pod| has_ordinal(pod))
+}
+
+fn short_hostname(node: &ListedNode) -> Option<&str> {
+    node.host_name.as_deref()?.split('.').next()
+}
+
+/// Copies the columns of `pod` to the node that it was matched to.
+fn copy_row(node: &mut ListedNode, pod: &Pod, rows: &[Option<&Pod>], tables: &Tables) {
+    // With `hostNetwork`, the address only identifies the worker.
+    let is_matched_by_name = node.facts.pod.is_some() || short_hostname(node) == Some(&pod.name);
+    if is_matched_by_name || !is_address_ambiguous(pod, rows, tables) {
+        node.facts.pod = Some(pod.name.clone());
+        node.facts.pod_status.clone_from(&pod.status);
     }
-    cluster.deployment.unready_pods = unready_siblings(&rows, tables);
-    let namespaces: BTreeSet<_> =
-        rows.iter().flatten().filter_map(|it| it.namespace.as_ref()).collect();
-    if let Some(kubernetes) =
-        cluster.deployment.kubernetes.as_mut().filter(|_| namespaces.len() == 1)
-    {
-        kubernetes.namespace = namespaces.first().map(|it| (*it).clone());
+
+    let listed_ip = node.address.ip();
+    node.facts.pod_ip = pod.ip.filter(|ip| *ip != listed_ip && !is_synthetic(listed_ip));
+    node.facts.worker.clone_from(&pod.worker);
+    if pod.zone.is_some() {
+        node.facts.zone.clone_from(&pod.zone);
     }
-    cluster.notes.extend(unused_tables(&cluster.nodes, tables).map(str::to_owned));
-    Ok(())
+}
+
+/// Returns true if several nodes were matched to `pod`, or if a similar pod has the same address.
+fn is_address_ambiguous(pod: &Pod, rows: &[Option<&Pod>], tables: &Tables) -> bool {
+    let matched_nodes = rows.iter().flatten().filter(|row| row.span == pod.span).count();
+    if matched_nodes > 1 {
+        return true;
+    }
+    tables
+        .pods
+        .iter()
+        .filter(|other| other.name != pod.name && !has_finished(other))
+        .any(|other| other.ip == pod.ip && has_ordinal(other) == has_ordinal(pod))
+}
+
+fn common_namespace<'t>(rows: &[Option<&'t Pod>]) -> Option<&'t str> {
+    let namespaces: BTreeSet<&str> =
+        rows.iter().flatten().filter_map(|pod| pod.namespace.as_deref()).collect();
+    if namespaces.len() == 1 { namespaces.first().copied() } else { None }
 }
 
 /// Returns the pods and workers that are not ready, except those known to be unrelated to the
@@ -127,47 +189,46 @@ pub(super) fn signals(
     deployment: &Deployment,
     tables: &Tables,
 ) -> Vec<Signal> {
-    let pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
-    let workers = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.worker.as_ref()));
-    let has_all_pods = !nodes.is_empty() && pods.len() == nodes.len();
-    let has_all_workers = !nodes.is_empty() && workers.len() == nodes.len();
-    let namespace = deployment.kubernetes.as_ref().and_then(|it| it.namespace.as_ref());
-
     let mut signals = Vec::new();
-    for pod in tables.unready_pods() {
-        let is_elsewhere =
-            pod.namespace.as_ref().zip(namespace).is_some_and(|(own, wanted)| own != wanted);
-        let is_related = deployment.unready_pods.contains(&pod.name)
-            || pods.contains(&&pod.name)
-            || !has_all_pods && !has_finished(pod);
-        if is_related && !is_elsewhere {
+
+    // Unless every node's pod is known, any pod that has not terminated may be one of them.
+    let pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
+    let knows_all_pods = !nodes.is_empty() && pods.len() == nodes.len();
+    for pod in tables.unready_pods().filter(|pod| may_be_in(pod, deployment.namespace())) {
+        let is_related = deployment.unready_pods.contains(&pod.name) || pods.contains(&&pod.name);
+        let may_be_related = !knows_all_pods && !has_finished(pod);
+        if is_related || may_be_related {
             let ready = pod.ready.as_deref().unwrap_or_default();
             let status = pod.status.as_deref().unwrap_or_default();
-            signals.push(Signal::new(
-                SignalKind::PodNotReady,
-                &format!("{} {ready} {status}", pod.name),
-                None,
-            ));
+            let quote = format!("{} {ready} {status}", pod.name);
+            signals.push(Signal::new(SignalKind::PodNotReady, &quote, None));
         }
     }
 
+    let workers = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.worker.as_ref()));
+    let knows_all_workers = !nodes.is_empty() && workers.len() == nodes.len();
     for (worker, status) in &tables.worker_statuses {
-        if !status.starts_with("Ready") && (workers.contains(&worker) || !has_all_workers) {
-            signals.push(Signal::new(
-                SignalKind::WorkerNotReady,
-                &format!("{worker} {status}"),
-                None,
-            ));
+        let may_be_related = !knows_all_workers || workers.contains(&worker);
+        if may_be_related && !status.starts_with("Ready") {
+            let quote = format!("{worker} {status}");
+            signals.push(Signal::new(SignalKind::WorkerNotReady, &quote, None));
         }
     }
     signals
 }
 
+/// Returns false if the pod is known to be in another namespace.
+fn may_be_in(pod: &Pod, namespace: Option<&str>) -> bool {
+    match (&pod.namespace, namespace) {
+        (Some(actual), Some(expected)) => actual == expected,
+        _ => true,
+    }
+}
+
 /// Returns the last row with this name, unless several namespaces have such a pod.
 fn named<'t>(tables: &'t Tables, name: &str, namespace: Option<&str>) -> Option<&'t Pod> {
-    let mut pods = tables.pods.iter().rev().filter(|pod| {
-        pod.name == name && pod.namespace.as_deref().zip(namespace).is_none_or(|(a, b)| a == b)
-    });
+    let mut pods =
+        tables.pods.iter().rev().filter(|pod| pod.name == name && may_be_in(pod, namespace));
     let last = pods.next()?;
     pods.all(|pod| pod.namespace == last.namespace).then_some(last)
 }
@@ -175,14 +236,18 @@ fn named<'t>(tables: &'t Tables, name: &str, namespace: Option<&str>) -> Option<
 /// Returns the unready pods in the StatefulSets of the matched rows. A pending pod is among them,
 /// although it has no address and so matches no node.
 fn unready_siblings(rows: &[Option<&Pod>], tables: &Tables) -> Vec<String> {
-    let set = |pod: &Pod| {
-        Some((pod.namespace.clone(), crate::step::split_pod_name(&pod.name)?.0.to_owned()))
-    };
-    let sets: Vec<_> = rows.iter().flatten().filter_map(|pod| set(pod)).collect();
+    let sets: Vec<_> = rows.iter().flatten().filter_map(|pod| stateful_set(pod)).collect();
+    tables
+        .unready_pods()
+        .filter(|pod| stateful_set(pod).is_some_and(|set| sets.contains(&set)))
+        .map(|pod| pod.name.clone())
+        .collect()
+}
 
-    let siblings =
-        tables.unready_pods().filter(|pod| set(pod).is_some_and(|it| sets.contains(&it)));
-    siblings.map(|pod| pod.name.clone()).collect()
+/// Returns the namespace and the name of the pod's StatefulSet.
+fn stateful_set(pod: &Pod) -> Option<(Option<&str>, &str)> {
+    let (name, _ordinal) = crate::step::split_pod_name(&pod.name)?;
+    Some((pod.namespace.as_deref(), name))
 }
 
 /// Returns true if the pod has terminated, in which case its address may have been reused.
@@ -202,15 +267,17 @@ fn has_ordinal(pod: &Pod) -> bool {
 /// Returns a note if a table did not provide the information that it was passed for.
 fn unused_tables(nodes: &[ListedNode], tables: &Tables) -> Option<&'static str> {
     let has_workers = nodes.iter().any(|node| node.facts.worker.is_some());
+    let has_zones = nodes.iter().any(|node| node.facts.zone.is_some());
+
     if !tables.pods.is_empty() && !has_workers {
-        return Some(
-            "the pod table does not show the nodes' workers; use `kubectl get pods -o wide`",
-        );
+        Some("the pod table does not show the nodes' workers; use `kubectl get pods -o wide`")
+    } else if tables.workers.is_empty() || has_zones {
+        None
+    } else if has_workers {
+        Some(
+            "the node table shows no zone for the nodes' workers; use `kubectl get nodes -L topology.kubernetes.io/zone`",
+        )
+    } else {
+        Some("the node table is ignored without a pod table; add `kubectl get pods -o wide`")
     }
-    (!tables.workers.is_empty() && nodes.iter().all(|node| node.facts.zone.is_none())).then_some(
-        match has_workers {
-            true => "the node table shows no zone for the nodes' workers; use `kubectl get nodes -L topology.kubernetes.io/zone`",
-            false => "the node table is ignored without a pod table; add `kubectl get pods -o wide`",
-        },
-    )
 }

@@ -6,13 +6,13 @@ mod go;
 mod shards;
 mod slots;
 
-use crate::listing::entry::{EntryError, ListedEntry};
+use crate::listing::entry::{self, EntryError, ListedEntry};
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
 use crate::listing::noise;
 use crate::listing::values::{self, ListedValue, numbering};
 use crate::listing::{ListingErrorKind, TextRange};
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::SlotSet;
 
 /// The format of a structured reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,40 +40,49 @@ pub(super) fn has_go_structs(line: TextLine<'_>) -> bool {
 
 /// Detects the format of the reply that starts at the first line, if there is one.
 pub(super) fn detect_format(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
-    let first = lines.first()?;
-    if let Some((form, _)) = go::structs(*first) {
+    if let Some((form, _)) = go::structs(*lines.first()?) {
         return Some(form);
     }
-    if !is_part(first.text) {
-        return None;
-    }
-    let mut first = Vec::new();
+
+    let mut values = Vec::new();
     for line in lines.iter().take(DETECTION_LINES).take_while(|line| is_part(line.text)) {
-        values::add(*line, DETECTION_VALUES, &mut first);
+        values::add(*line, DETECTION_VALUES, &mut values);
     }
-    let text = |at: usize| first.get(at).map_or("", |value: &ListedValue<'_>| value.text);
-    let number = |at: usize| first.get(at).and_then(ListedValue::number::<u16>);
-    let is_range = |at: usize| matches!((number(at), number(at + 1)), (Some(a), Some(b)) if a <= b);
-    match text(0) {
-        "slots" if is_range(1) || matches!(text(1), "nodes" | "from" | "Object") => {
-            Some(ReplyForm::Shards)
+    format_of(std::array::from_fn(|index| values.get(index).map_or("", |value| value.text)))
+}
+
+/// Recognises a reply by its first values. Missing values are empty.
+fn format_of(values: [&str; 4]) -> Option<ReplyForm> {
+    let form = match values {
+        ["slots", first, last, _] if is_range(first, last) => ReplyForm::Shards,
+        ["slots", "nodes" | "from" | "Object", ..] | ["id", _, "nodes", _] => ReplyForm::Shards,
+        ["nodes", key, ..] if shards::KEYS.contains(&key) => ReplyForm::Shards,
+        ["from", first, "to", _] if is_number(first) => ReplyForm::Slots,
+        [address, key, ..] if address.contains(':') && dictionary::KEYS.contains(&key) => {
+            ReplyForm::Dictionary
         }
-        "from" if number(1).is_some() && text(2) == "to" => Some(ReplyForm::Slots),
-        "nodes" if shards::KEYS.contains(&text(1)) => Some(ReplyForm::Shards),
-        "id" if text(2) == "nodes" => Some(ReplyForm::Shards),
-        _ if dictionary::KEYS.contains(&text(1)) && text(0).contains(':') => {
-            Some(ReplyForm::Dictionary)
+        [first, last, node @ ..] if is_range(first, last) && starts_slot_owner(node) => {
+            ReplyForm::Slots
         }
-        _ if is_range(0)
-            && (slots::LABELS.contains(&text(2))
-                || number(2).is_none() && number(3).is_some()
-                // The node has no endpoint.
-                || number(2).is_some() && ids::parse_full(text(3)).is_some()) =>
-        {
-            Some(ReplyForm::Slots)
-        }
-        _ => None,
-    }
+        _ => return None,
+    };
+    Some(form)
+}
+
+/// Returns true if two values can be the start of a node in CLUSTER SLOTS.
+fn starts_slot_owner([first, second]: [&str; 2]) -> bool {
+    let is_host_and_port = !is_number(first) && is_number(second);
+    // The node has no endpoint.
+    let is_port_and_id = is_number(first) && ids::parse_full(second).is_some();
+    slots::LABELS.contains(&first) || is_host_and_port || is_port_and_id
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u16>().is_ok()
+}
+
+fn is_range(first: &str, last: &str) -> bool {
+    matches!((first.parse::<u16>(), last.parse::<u16>()), (Ok(first), Ok(last)) if first <= last)
 }
 
 /// Returns true if the line could be part of a reply rather than surrounding text.
@@ -85,38 +94,36 @@ fn is_part(text: &str) -> bool {
     if noise::is_around(text) {
         return false;
     }
-    let is_key = |word: &str| word.ends_with(':') && !word[..word.len() - 1].contains(':');
-    let mut words = text.split_whitespace();
-    let first = words.next().unwrap_or_default();
-    text.starts_with(['[', ']', '{', '}', '(', ')', '"', '\'', ',', '-'])
-        || words.next().is_none()
-        || is_key(first)
-        || text.starts_with("b'")
-        || text.starts_with("b\"")
+
+    // Raw output has a single word per line.
+    let Some((first_word, _)) = text.split_once(char::is_whitespace) else { return true };
+    let is_key = first_word.strip_suffix(':').is_some_and(|key| !key.contains(':'));
+    let is_list_syntax = text.starts_with(['[', ']', '{', '}', '(', ')', '"', '\'', ',', '-']);
+    let is_python_bytes = text.starts_with("b'") || text.starts_with("b\"");
+    is_key || is_list_syntax || is_python_bytes
 }
 
 /// Returns the number of lines that belong to the reply. A numbered redis-cli reply ends before the
 /// first unnumbered line, and a bracketed list ends at its closing bracket.
 fn extent(lines: &[TextLine<'_>]) -> usize {
-    if lines.first().is_some_and(|line| numbering(line.text) > 0) {
-        let is_numbered =
-            |line: &&TextLine<'_>| numbering(line.text) > 0 || line.text.trim().is_empty();
-        return lines.iter().take_while(is_numbered).count();
+    let is_numbered = lines.first().is_some_and(|line| numbering(line.text) > 0);
+    if is_numbered {
+        return lines
+            .iter()
+            .take_while(|line| numbering(line.text) > 0 || line.text.trim().is_empty())
+            .count();
     }
-    let (mut open, mut has_brackets) = (0_i64, false);
-    for (at, line) in lines.iter().enumerate() {
+
+    let mut opened = 0;
+    let mut closed = 0;
+    for (index, line) in lines.iter().enumerate() {
         if !is_part(line.text) {
-            return at;
+            return index;
         }
-        for c in line.text.chars() {
-            match c {
-                '[' | '{' | '(' => (open, has_brackets) = (open + 1, true),
-                ']' | '}' | ')' => open -= 1,
-                _ => {}
-            }
-        }
-        if has_brackets && open <= 0 {
-            return at + 1;
+        opened += line.text.matches(['[', '{', '(']).count();
+        closed += line.text.matches([']', '}', ')']).count();
+        if opened > 0 && closed >= opened {
+            return index + 1;
         }
     }
     lines.len()
@@ -128,34 +135,51 @@ pub(super) fn read(
     lines: &[TextLine<'_>],
     ids: &ListedIds,
 ) -> (Result<Vec<ListedEntry>, EntryError>, usize) {
-    let of_go = lines.first().and_then(|line| go::structs(*line));
-    let whole = of_go.as_ref().map(|(_, line)| std::slice::from_ref(line));
-    let lines = whole.unwrap_or(&lines[..extent(lines)]);
+    // Go prints a whole reply on one line.
+    if let Some((_, line)) = lines.first().and_then(|line| go::structs(*line)) {
+        return (parse(form, &[line], ids), 1);
+    }
+    let consumed = extent(lines);
+    (parse(form, &lines[..consumed], ids), consumed)
+}
+
+/// Parses the lines of exactly one reply.
+fn parse(
+    form: ReplyForm,
+    lines: &[TextLine<'_>],
+    ids: &ListedIds,
+) -> Result<Vec<ListedEntry>, EntryError> {
     let mut values = Vec::new();
     for line in lines {
         values::add(*line, usize::MAX, &mut values);
     }
-    let count = lines.len();
-    if let Some(span) = folded(&values) {
-        return (Err((ListingErrorKind::Folded, span)), count);
+
+    // `console.log` folds nested values into `[Array]`. That only matters if it hides a node.
+    if let Some(span) = find_folded_node(&values) {
+        return Err((ListingErrorKind::Folded, span));
     }
     values.retain(|value| !is_folded(value));
+
     let reply = ReplyCursor { values: &values, ids };
-    let entries = match form {
+    match form {
         ReplyForm::GoShards => go::read(lines[0], ids),
         ReplyForm::Shards => shards::read(reply),
         ReplyForm::Slots => slots::read(reply),
         ReplyForm::Dictionary => dictionary::read(reply),
-    };
-    (entries, count)
+    }
 }
 
 /// Finds the placeholder that `console.log` printed instead of a node. Placeholders right after an
 /// ID are ignored, because they only hide optional metadata.
-fn folded(values: &[ListedValue<'_>]) -> Option<TextRange> {
-    let is_known = |at: usize| at > 0 && ids::parse_full(values[at - 1].text).is_some();
-    let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;
-    Some(values[at].span())
+fn find_folded_node(values: &[ListedValue<'_>]) -> Option<TextRange> {
+    let mut previous = "";
+    for value in values {
+        if is_folded(value) && ids::parse_full(previous).is_none() {
+            return Some(value.span());
+        }
+        previous = value.text;
+    }
+    None
 }
 
 fn is_folded(value: &ListedValue<'_>) -> bool {
@@ -183,6 +207,21 @@ impl<'t> ReplyCursor<'_, 't> {
         Some(*first)
     }
 
+    fn next_if(
+        &mut self,
+        accept: impl FnOnce(&ListedValue<'t>) -> bool,
+    ) -> Option<ListedValue<'t>> {
+        if accept(self.values.first()?) { self.next() } else { None }
+    }
+
+    /// Takes the value that follows `key`.
+    fn value_of(&mut self, key: ListedValue<'t>) -> Result<ListedValue<'t>, EntryError> {
+        match self.next() {
+            Some(value) => Ok(value),
+            None => truncated(key.span(), "a value for this field"),
+        }
+    }
+
     /// Skips any of these field names.
     fn skip(&mut self, names: &[&str]) {
         while names.contains(&self.text(0)) {
@@ -194,23 +233,22 @@ impl<'t> ReplyCursor<'_, 't> {
     /// brackets.
     fn slots(&mut self) -> Result<SlotSet, EntryError> {
         let mut slots = SlotSet::default();
-        let is_number = |value: &ListedValue<'_>| value.number::<u64>().is_some();
         loop {
             self.skip(&["from"]);
-            let Some(first) = self.peek().filter(is_number) else { break };
-            self.next();
+            let Some(first) = self.next_if(ListedValue::is_number) else { return Ok(slots) };
+
             self.skip(&["to"]);
-            let last = if first.opens && first.closes { Some(first) } else { self.next() };
+            let is_single_slot = first.opens && first.closes;
+            let last = if is_single_slot { Some(first) } else { self.next() };
             let Some(last) = last else {
                 return truncated(first.span(), "the last slot of a range");
             };
-            let slot = |value: ListedValue<'_>| value.number().and_then(Slot::new);
-            match (slot(first), slot(last)) {
-                (Some(from), Some(to)) if from <= to => slots.insert_run(from, to),
-                _ => return Err((ListingErrorKind::NoSlots, first.at..last.span().end)),
-            }
+
+            let Some((from, to)) = entry::slot_range(first.text, last.text) else {
+                return Err((ListingErrorKind::NoSlots, first.at..last.span().end));
+            };
+            slots.insert_run(from, to);
         }
-        Ok(slots)
     }
 }
 

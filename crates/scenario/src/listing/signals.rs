@@ -163,6 +163,21 @@ pub(super) fn of_rebalance(announcement: &str, progress: &str) -> Option<Signal>
 /// Returns the signals in a line that has no node entry.
 pub(super) fn of_line(line: TextLine<'_>, class: &NoiseLine) -> Vec<Signal> {
     let text = line.unquoted().text.trim();
+    if is_routine(text, class) {
+        return Vec::new();
+    }
+    if *class != NoiseLine::Boundary
+        && let Some(signals) = of_cluster_info(text)
+    {
+        return signals;
+    }
+    match kind_of(line, class) {
+        Some(kind) => vec![Signal::new(kind, text, None)],
+        None => Vec::new(),
+    }
+}
+
+fn is_routine(text: &str, class: &NoiseLine) -> bool {
     let is_comment = text.starts_with(['#', '$']) || text.starts_with("//");
     // redis-trib prints the address of each master on a line of its own.
     let is_address = *class == NoiseLine::Unknown
@@ -172,27 +187,21 @@ pub(super) fn of_line(line: TextLine<'_>, class: &NoiseLine) -> Vec<Signal> {
     // `--cluster call` puts the node's address before the first heading of INFO.
     let is_heading =
         text.split_once(": # ").is_some_and(|(address, _)| entry::is_endpoint(address));
-    if is_comment
+
+    is_comment
         || is_heading
         || is_address
         || ROUTINE_WARNINGS.iter().any(|part| text.contains(part))
-    {
-        return Vec::new();
-    }
-    if *class != NoiseLine::Boundary
-        && let Some(signals) = of_cluster_info(text)
-    {
-        return signals;
-    }
-    Vec::from_iter(kind_of(line, class).map(|kind| Signal::new(kind, text, None)))
 }
 
+/// Returns the signal in a line of the given class, or `None` if the line is harmless.
 fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<SignalKind> {
-    let text = line.text.trim();
     // INFO is examined reply by reply, and its error counters describe the past.
     if matches!(class, NoiseLine::Output("INFO" | "CLUSTER INFO")) {
         return None;
     }
+
+    let text = line.text.trim();
     if let Some((_, kind)) = MESSAGES.iter().find(|(part, _)| text.contains(part)) {
         return Some(kind.clone());
     }
@@ -204,28 +213,32 @@ fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<SignalKind> {
     {
         return Some(SignalKind::Redirected(host, port));
     }
+    generic_kind(text, class)
+}
 
-    let is_error = match class {
-        NoiseLine::Refusal(_) => return Some(SignalKind::CommandRejected),
+/// Classifies a line that has no known message, mostly by whether it looks like an error.
+fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
+    match class {
+        NoiseLine::Refusal(_) => Some(SignalKind::CommandRejected),
         NoiseLine::Prose | NoiseLine::Unknown | NoiseLine::Output("the server log") => {
-            return Some(if has_error_word(text) { SignalKind::Error } else { SignalKind::Text });
+            Some(if has_error_word(text) { SignalKind::Error } else { SignalKind::Text })
         }
-        NoiseLine::Output(_) => has_error_word(text),
+        NoiseLine::Output(_) => has_error_word(text).then_some(SignalKind::Error),
         NoiseLine::Boundary if !noise::is_command(text) => {
-            let is_error = has_error_word(text);
-            if !is_error && text.split_whitespace().count() > HEADING_WORDS_MAX {
-                return Some(SignalKind::Text);
+            if has_error_word(text) {
+                return Some(SignalKind::Error);
             }
-            is_error
+            let is_sentence = text.split_whitespace().count() > HEADING_WORDS_MAX;
+            is_sentence.then_some(SignalKind::Text)
         }
-        // The arguments of a command can have any word in them.
         NoiseLine::Blank | NoiseLine::Boundary | NoiseLine::Gap => {
-            let first = text.split_whitespace().next().unwrap_or_default();
-            !first.starts_with('"') && has_error_word(first)
-                || text.starts_with("command terminated")
+            // The arguments of a command can have any word in them.
+            let first_word = text.split_whitespace().next().unwrap_or_default();
+            let starts_with_error = !first_word.starts_with('"') && has_error_word(first_word);
+            let is_error = starts_with_error || text.starts_with("command terminated");
+            is_error.then_some(SignalKind::Error)
         }
-    };
-    is_error.then_some(SignalKind::Error)
+    }
 }
 
 fn has_error_word(text: &str) -> bool {
@@ -248,26 +261,33 @@ fn of_cluster_info(text: &str) -> Option<Vec<Signal>> {
     }
 
     let text = text.replace(['"', '\'', '`', '*'], "").replace(": ", ":");
-    let mut signals = None;
+    let mut signals = Vec::new();
+    let mut has_fields = false;
     for rest in text.split("cluster_").skip(1) {
         let field = rest.split([' ', ',', '}', '\\', '\r', '\t']).next().unwrap_or(rest);
         let Some((name, value)) = field.split_once(':') else { continue };
-        let signals: &mut Vec<Signal> = signals.get_or_insert_default();
-        let kind = match (name, value.parse::<usize>()) {
-            ("state", _) if value.starts_with("fail") => SignalKind::ClusterDown,
-            ("state", _) if value.starts_with("ok") => SignalKind::ClusterUp,
-            ("state", _) => SignalKind::Error,
-            ("enabled", Ok(0)) => SignalKind::ClusterDisabled,
-            ("slots_pfail", Ok(1..)) => SignalKind::SuspectedSlots,
-            ("slots_fail", Ok(1..)) => SignalKind::FailedSlots,
-            ("stats_messages_sent", Ok(count)) => SignalKind::MessagesSent(count),
-            ("stats_messages_received", Ok(count)) => SignalKind::MessagesReceived(count),
-            ("slots_assigned", Ok(count)) => SignalKind::AssignedSlots(count),
-            ("known_nodes", Ok(count)) => SignalKind::KnownNodes(count),
-            ("size", Ok(count)) => SignalKind::SlotOwners(count),
-            _ => continue,
-        };
-        signals.push(Signal::new(kind, &format!("cluster_{field}"), None));
+        has_fields = true;
+        if let Some(kind) = cluster_info_kind(name, value) {
+            signals.push(Signal::new(kind, &format!("cluster_{field}"), None));
+        }
     }
-    signals
+    has_fields.then_some(signals)
+}
+
+/// Interprets a field of CLUSTER INFO, whose name is given without `cluster_`.
+fn cluster_info_kind(name: &str, value: &str) -> Option<SignalKind> {
+    Some(match (name, value.parse::<usize>()) {
+        ("state", _) if value.starts_with("fail") => SignalKind::ClusterDown,
+        ("state", _) if value.starts_with("ok") => SignalKind::ClusterUp,
+        ("state", _) => SignalKind::Error,
+        ("enabled", Ok(0)) => SignalKind::ClusterDisabled,
+        ("slots_pfail", Ok(1..)) => SignalKind::SuspectedSlots,
+        ("slots_fail", Ok(1..)) => SignalKind::FailedSlots,
+        ("stats_messages_sent", Ok(count)) => SignalKind::MessagesSent(count),
+        ("stats_messages_received", Ok(count)) => SignalKind::MessagesReceived(count),
+        ("slots_assigned", Ok(count)) => SignalKind::AssignedSlots(count),
+        ("known_nodes", Ok(count)) => SignalKind::KnownNodes(count),
+        ("size", Ok(count)) => SignalKind::SlotOwners(count),
+        _ => return None,
+    })
 }

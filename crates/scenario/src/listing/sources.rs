@@ -29,43 +29,45 @@ impl Sources {
     /// Parses as much as possible of the texts, each with its offset in the combined source.
     pub(super) fn read(texts: &[(usize, &str)]) -> Sources {
         let mut sources = Sources::default();
-        let mut remaining = Vec::new();
-        let mut no_listing = None;
+        let mut texts_without_tables = Vec::new();
+        let mut deferred_error = None;
         for &(start, text) in texts {
-            let rows = sources.tables.len();
+            let rows_before = sources.tables.len();
             let text = match sources.tables.extract(start, &lines::without_colours(text)) {
                 Ok(text) => text,
                 Err(error) => {
+                    // Keep the valid parts, but report only this error.
                     sources.add(start, text);
                     sources.errors.push(error);
                     continue;
                 }
             };
-            let has_table = sources.tables.len() > rows;
+            let has_table = sources.tables.len() > rows_before;
 
-            // Tables and INFO may come in a file of their own, if another file has a listing.
-            for mut error in sources.add(start, &text) {
-                if has_table
-                    && matches!(error.problem, ListingErrorKind::Empty | ListingErrorKind::NoNodes)
-                {
+            let errors = sources.add(start, &text);
+            for mut error in errors {
+                let has_no_nodes =
+                    matches!(error.problem, ListingErrorKind::Empty | ListingErrorKind::NoNodes);
+                if has_table && has_no_nodes {
                     error.problem = ListingErrorKind::OtherCommand("kubectl get");
                 }
-                match error.problem {
-                    ListingErrorKind::OtherCommand(command) if !command.contains("--cluster") => {
-                        no_listing.get_or_insert(error);
-                    }
-                    _ => sources.errors.push(error),
+                if is_supplementary_output(&error.problem) {
+                    deferred_error.get_or_insert(error);
+                } else {
+                    sources.errors.push(error);
                 }
             }
-            remaining.push(text);
-        }
-        if sources.views.is_empty() && sources.errors.is_empty() {
-            sources.errors.extend(no_listing);
+            texts_without_tables.push(text);
         }
 
-        sources.deployment = deployment::detect(&remaining, &sources.views, &sources.tables);
-        let kubernetes = sources.deployment.kubernetes.as_ref();
-        let namespace = kubernetes.and_then(|it| it.namespace.as_deref());
+        // Tables and INFO may come in a file of their own, if another file has a listing.
+        if sources.views.is_empty() && sources.errors.is_empty() {
+            sources.errors.extend(deferred_error);
+        }
+
+        sources.deployment =
+            deployment::detect(&texts_without_tables, &sources.views, &sources.tables);
+        let namespace = sources.deployment.namespace();
         pods::add_own_addresses(&mut sources.views, &sources.tables, namespace);
         sources
     }
@@ -74,12 +76,13 @@ impl Sources {
     fn add(&mut self, start: usize, text: &str) -> Vec<ListingError> {
         let mut parsed = views::read(text);
         let queried = match &parsed.views[..] {
-            [view] => view.entries.iter().find(|it| it.flags.myself).map(|it| it.id),
+            [view] => view.entries.iter().find(|entry| entry.flags.myself).map(|entry| entry.id),
             _ => None,
         };
         self.replies.extend(info::replies(text).into_iter().map(|reply| (reply, queried)));
         self.current_epoch = self.current_epoch.max(epoch::greatest(text));
 
+        // Make all locations relative to the combined source.
         let ids = super::ids::ListedIds::of(text);
         for entry in parsed.views.iter_mut().flat_map(|view| &mut view.entries) {
             entry.details.is_id_assumed = !ids.contains(entry.id);
@@ -123,6 +126,11 @@ impl Sources {
         }
         Ok(())
     }
+}
+
+/// Returns true if the problem is that a file has tables, INFO or a log but no listing.
+fn is_supplementary_output(problem: &ListingErrorKind) -> bool {
+    matches!(problem, ListingErrorKind::OtherCommand(command) if !command.contains("--cluster"))
 }
 
 fn shift(span: &mut TextRange, start: usize) {

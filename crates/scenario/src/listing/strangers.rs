@@ -14,23 +14,26 @@ use sim_store::id::NodeId;
 /// If such a node has the address of another ID, that ID loses the address, as it does in the
 /// cluster itself when a different node answers.
 pub(super) fn make_room(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
-    let is_stranger = |report: &NodeReports| report.has_own_listing && report.listed == 1;
-    let strangers = reports.values().filter(|report| is_stranger(report));
-    let taken: BTreeSet<_> = strangers.filter_map(|it| Some((it.host.clone()?, it.port))).collect();
-    let mut homeless = Vec::new();
+    let taken: BTreeSet<(ListedHost, u16)> = reports
+        .values()
+        .filter(|report| is_unknown_to_peers(report))
+        .filter_map(|report| Some((report.host.clone()?, report.port)))
+        .collect();
+
+    let mut with_placeholder = Vec::new();
     for (id, report) in reports {
-        match report.host.clone() {
-            None if is_stranger(report) => {
-                report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
-                homeless.push(*id);
-            }
-            Some(host)
-                if !report.has_own_listing && taken.contains(&(host.clone(), report.port)) =>
-            {
+        if let Some(host) = report.host.clone() {
+            if !report.has_own_listing && taken.contains(&(host, report.port)) {
                 report.host = None;
             }
-            _ => {}
+        } else if is_unknown_to_peers(report) {
+            report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
+            with_placeholder.push(*id);
         }
     }
-    homeless
+    with_placeholder
+}
+
+fn is_unknown_to_peers(report: &NodeReports) -> bool {
+    report.has_own_listing && report.listed == 1
 }

@@ -15,24 +15,34 @@ pub(super) fn assume_suspects_are_up(
     nodes: &mut [ListedNode],
     views: &[NodeListing],
 ) -> Vec<NodeId> {
-    let masters = || nodes.iter().filter(|node| node.slots().is_some());
-    let is_majority_down =
-        masters().filter(|node| node.is_up).count() < majority(masters().count());
+    let masters = nodes.iter().filter(|node| node.slots().is_some());
+    let running_masters = masters.clone().filter(|node| node.is_up).count();
+    let has_quorum = running_masters >= majority(masters.count());
+
     let mut suspected = Vec::new();
     for node in nodes.iter_mut().filter(|node| !node.is_up) {
-        let entries = || views.iter().flat_map(|view| &view.entries).filter(|it| it.id == node.id);
-        let is_suspicion = |it: &ListedEntry| it.flags.health == ListedHealth::Suspected;
-        let is_proof = |it: &ListedEntry| {
-            it.flags.health == ListedHealth::Failed || it.flags.noaddr || it.port == 0
-        };
-        let all_agree = entries().count() > 1 && entries().all(|it| it.flags.failing());
-        if entries().any(is_suspicion)
-            && !entries().any(is_proof)
-            && !(is_majority_down && all_agree)
-        {
-            node.is_up = true;
-            suspected.push(node.id);
+        let entries: Vec<&ListedEntry> = views
+            .iter()
+            .flat_map(|view| &view.entries)
+            .filter(|entry| entry.id == node.id)
+            .collect();
+        let is_suspected =
+            entries.iter().any(|entry| entry.flags.health == ListedHealth::Suspected);
+        if !is_suspected || entries.iter().any(|entry| confirms_failure(entry)) {
+            continue;
         }
+
+        let is_unanimous = entries.len() > 1 && entries.iter().all(|entry| entry.flags.failing());
+        if is_unanimous && !has_quorum {
+            continue;
+        }
+
+        node.is_up = true;
+        suspected.push(node.id);
     }
     suspected
+}
+
+fn confirms_failure(entry: &ListedEntry) -> bool {
+    entry.flags.health == ListedHealth::Failed || entry.flags.noaddr || entry.port == 0
 }

@@ -39,8 +39,94 @@ const ZONE_LABELS: [&str; 2] =
 const POD_COLUMNS: [&str; 8] =
     ["NAMESPACE", "NAME", "READY", "STATUS", "RESTARTS", "AGE", "IP", "NODE"];
 
-/// The name of each column, and its offset in the line.
-struct Header(Vec<(String, usize)>);
+struct Header {
+    columns: Vec<Column>,
+}
+
+struct Column {
+    /// The name in uppercase, without separators.
+    name: String,
+    /// The offset of the name in its line.
+    offset: usize,
+}
+
+/// A line, interpreted as a row under `header`.
+struct Row<'r> {
+    header: &'r Header,
+    line: TextLine<'r>,
+    cells: &'r [TextWord<'r>],
+}
+
+impl Row<'_> {
+    /// Returns the cell in the first column that has one of these names.
+    fn cell(&self, names: &[&str]) -> Option<&str> {
+        Some(self.cells.get(self.header.find(names)?)?.text)
+    }
+
+    /// Returns the name of the pod or worker, without a prefix such as `pod/`.
+    fn name(&self) -> Option<String> {
+        let name = self.cell(NAME).or_else(|| self.cell(WORKER))?;
+        host::name(name.rsplit('/').next().unwrap_or(name))
+    }
+
+    /// Returns the zone from a label, or else from the ZONE column.
+    fn zone(&self) -> Option<String> {
+        for label in self.cells.iter().flat_map(|cell| cell.text.split(',')) {
+            if let Some(zone) = ZONE_LABELS.iter().find_map(|key| label.strip_prefix(key)) {
+                return host::name(zone);
+            }
+        }
+
+        // A missing label leaves a cell blank, and OS-IMAGE contains spaces. In both cases only its
+        // alignment with the header identifies the cell.
+        let index = self.header.find(&["ZONE"])?;
+        let cell = if self.fills_all_columns() && self.header.find(&["OSIMAGE"]).is_none() {
+            &self.cells[index]
+        } else {
+            let offset = self.line.at + self.header.columns[index].offset;
+            self.cells.iter().find(|cell| cell.at == offset)?
+        };
+        host::name(cell.text)
+    }
+
+    fn fills_all_columns(&self) -> bool {
+        self.cells.len() == self.header.columns.len()
+    }
+
+    /// Returns true if the cells have the form that the header calls for.
+    fn fits_header(&self) -> bool {
+        if !self.header.is_of_pods() {
+            return match self.cell(&["STATUS"]) {
+                Some(status) => is_worker_status(status),
+                None => self.cells.len() <= self.header.columns.len(),
+            };
+        }
+
+        if self.cell(&["READY"]).is_some_and(is_fraction) {
+            return true;
+        }
+        if self.header.find(IP).is_some() {
+            return self.cell(IP).is_some_and(|ip| ip == "<none>" || ip.parse::<IpAddr>().is_ok());
+        }
+        self.fills_all_columns()
+    }
+
+    fn to_pod(&self, name: String, span: TextRange) -> Pod {
+        let status = self
+            .cell(&["STATUS", "PHASE"])
+            .filter(|status| status.chars().all(|c| c.is_ascii_graphic()));
+        Pod {
+            name,
+            namespace: self.cell(&["NAMESPACE"]).and_then(host::name),
+            status: status.map(str::to_owned),
+            ready: self.cell(&["READY"]).map(str::to_owned),
+            ip: self.cell(IP).and_then(|ip| ip.parse().ok()),
+            worker: self.cell(WORKER).and_then(host::name),
+            zone: self.zone(),
+            span,
+        }
+    }
+}
 
 impl Pod {
     /// Returns false if the row shows that the pod is not running, or has an unready container.
@@ -64,16 +150,11 @@ impl Tables {
             if line.text.trim_start().trim_start_matches('"').starts_with("apiVersion") {
                 return Err(ListingError { problem: ListingErrorKind::Manifest, place, see: None });
             }
-            let cells = cells(line);
-            if let Some(new) = Header::parse(line) {
-                header = Some(new);
-            } else if !header.as_ref().is_some_and(|it| self.row(it, line, &cells, &place)) {
-                header = None;
-                if !Header::implied(&cells).is_some_and(|it| self.row(&it, line, &cells, &place)) {
-                    continue;
-                }
+
+            let is_in_table = self.read_line(line, &place, &mut header);
+            if is_in_table {
+                remaining.replace_range(span.clone(), &" ".repeat(span.len()));
             }
-            remaining.replace_range(span.clone(), &" ".repeat(span.len()));
         }
         Ok(remaining)
     }
@@ -89,107 +170,113 @@ impl Tables {
         self.pods.len() + self.workers.len()
     }
 
-    /// Records a row. Returns false if the line is not a row of this table.
-    fn row(
+    /// Records a row or updates the `current` header. Returns false if the line is in no table.
+    fn read_line(
         &mut self,
-        header: &Header,
         line: TextLine<'_>,
-        cells: &[TextWord<'_>],
         span: &TextRange,
+        current: &mut Option<Header>,
     ) -> bool {
-        let cell = |names: &[&str]| Some(cells.get(header.find(names)?)?.text);
-        let name = cell(NAME).or_else(|| cell(WORKER)).unwrap_or_default();
-        let name = host::name(name.rsplit('/').next().unwrap_or(name));
-        let is_entry = cells.iter().any(|cell| ids::parse_full(cell.text).is_some());
-        let Some(name) = name.filter(|_| !is_entry) else { return false };
-        // A missing label leaves a cell blank, and OS-IMAGE contains spaces.
-        let is_positional = cells.len() == header.0.len() && header.find(&["OSIMAGE"]).is_none();
-        let zone = header.find(&["ZONE"]).and_then(|at| match is_positional {
-            true => cells.get(at),
-            false => cells.iter().find(|cell| cell.at - line.at == header.0[at].1),
-        });
-        let mut labels = cells.iter().flat_map(|cell| cell.text.split(','));
-        let label = labels.find_map(|it| ZONE_LABELS.iter().find_map(|key| it.strip_prefix(key)));
-        let zone = label.or(zone.map(|cell| cell.text)).and_then(host::name);
-        let fits = cells.len() <= header.0.len();
-        if !header.is_of_pods() {
-            let is_row = cell(&["STATUS"]).map_or(fits, is_worker_status);
-            if is_row {
-                if let Some(status) = cell(&["STATUS"]) {
-                    self.worker_statuses.insert(name.clone(), status.to_owned());
-                }
-                let known = self.workers.entry(name).or_default();
-                *known = zone.or(known.take());
+        if let Some(header) = Header::parse(line) {
+            *current = Some(header);
+            return true;
+        }
+
+        let cells = &cells(line);
+        if let Some(header) = current {
+            let is_added = self.add_row(&Row { header, line, cells }, span);
+            if is_added {
+                return true;
             }
-            return is_row;
         }
-        let ip = cell(IP).and_then(|ip| ip.parse().ok());
-        let is_row = match (cell(&["READY"]), header.find(IP)) {
-            (Some(ready), _) if is_fraction(ready) => true,
-            (_, Some(_)) => ip.is_some() || cell(IP) == Some("<none>"),
-            _ => cells.len() == header.0.len(),
-        };
-        let is_status = |text: &&str| text.chars().all(|c| c.is_ascii_graphic());
-        if is_row {
-            self.pods.push(Pod {
-                name,
-                namespace: cell(&["NAMESPACE"]).and_then(host::name),
-                status: cell(&["STATUS", "PHASE"]).filter(is_status).map(str::to_owned),
-                ready: cell(&["READY"]).map(str::to_owned),
-                ip,
-                worker: cell(WORKER).and_then(host::name),
-                zone,
-                span: span.clone(),
-            });
+
+        // Any table has ended, but this may be a row whose header was removed by `grep`.
+        *current = None;
+        let Some(header) = &Header::implied(cells) else { return false };
+        self.add_row(&Row { header, line, cells }, span)
+    }
+
+    /// Records a pod or a worker. Returns false if the line is not a row of this table.
+    fn add_row(&mut self, row: &Row<'_>, span: &TextRange) -> bool {
+        let Some(name) = row.name() else { return false };
+        let has_node_id = row.cells.iter().any(|cell| ids::parse_full(cell.text).is_some());
+        if has_node_id || !row.fits_header() {
+            return false;
         }
-        is_row
+
+        if row.header.is_of_pods() {
+            self.pods.push(row.to_pod(name, span.clone()));
+            return true;
+        }
+
+        if let Some(status) = row.cell(&["STATUS"]) {
+            self.worker_statuses.insert(name.clone(), status.to_owned());
+        }
+        let worker_zone = self.workers.entry(name).or_default();
+        if let Some(zone) = row.zone() {
+            *worker_zone = Some(zone);
+        }
+        true
     }
 }
 
 impl Header {
+    /// Parses the header of a pod table or a node table. Returns `None` for any other line.
     fn parse(line: TextLine<'_>) -> Option<Header> {
-        let mut columns: Vec<(String, usize)> = Vec::new();
+        let mut columns: Vec<Column> = Vec::new();
         for word in line.words() {
             if !word.text.starts_with(|c: char| c.is_ascii_alphabetic()) {
                 return None;
             }
             let name = word.text.to_ascii_uppercase().replace(['-', '_'], "");
-            match columns.last_mut().filter(|(last, _)| last == "NOMINATED" || last == "READINESS")
+            // NOMINATED NODE and READINESS GATES are one column each.
+            if let Some(previous) = columns.last_mut()
+                && matches!(previous.name.as_str(), "NOMINATED" | "READINESS")
             {
-                Some((last, _)) => last.push_str(&name),
-                None => columns.push((name, word.at - line.at)),
+                previous.name.push_str(&name);
+            } else {
+                columns.push(Column { name, offset: word.at - line.at });
             }
         }
-        let header = Header(columns);
-        let is_of_workers = header.find(&["ZONE", "ROLES"]).is_some();
+
         // Custom columns may be in any case, but a sentence is not a header.
-        let has_case = !line.text.contains(char::is_lowercase)
-            || header.0.len() <= 4 && line.text.contains("  ");
-        let has_name = header.find(NAME).or(header.find(WORKER)).is_some();
-        (has_case && has_name && (header.is_of_pods() || is_of_workers)).then_some(header)
+        let may_be_custom = columns.len() <= 4 && line.text.contains("  ");
+        if line.text.contains(char::is_lowercase) && !may_be_custom {
+            return None;
+        }
+
+        let header = Header { columns };
+        if header.is_of_pods() || header.is_of_workers() { Some(header) } else { None }
     }
 
     /// Infers the columns of a row that has no header.
     fn implied(cells: &[TextWord<'_>]) -> Option<Header> {
-        let text = |at: usize| cells.get(at).map_or("", |cell| cell.text);
-        let is_pod =
-            |ready: usize| is_fraction(text(ready)) && text(ready + 2).parse::<u32>().is_ok();
-        let names: &[&str] = match () {
-            () if is_pod(1) => &POD_COLUMNS[1..],
-            () if is_pod(2) => &POD_COLUMNS,
-            () if is_worker_status(text(1)) && text(4).starts_with("v1.") => &["NAME", "STATUS"],
-            () => return None,
+        let names: &[&str] = match cells {
+            [_name, rest @ ..] if starts_with_pod_state(rest) => &POD_COLUMNS[1..],
+            [_namespace, _name, rest @ ..] if starts_with_pod_state(rest) => &POD_COLUMNS,
+            [_name, status, _roles, _age, version, ..]
+                if is_worker_status(status.text) && version.text.starts_with("v1.") =>
+            {
+                &["NAME", "STATUS"]
+            }
+            _ => return None,
         };
-        Some(Header(names.iter().map(|name| ((*name).to_owned(), 0)).collect()))
+        let columns = names.iter().map(|&name| Column { name: name.to_owned(), offset: 0 });
+        Some(Header { columns: columns.collect() })
     }
 
     fn find(&self, names: &[&str]) -> Option<usize> {
-        self.0.iter().position(|(name, _)| names.contains(&name.as_str()))
+        self.columns.iter().position(|column| names.contains(&column.name.as_str()))
     }
 
     fn is_of_pods(&self) -> bool {
         self.find(NAME).is_some()
-            && [IP, WORKER, &["RESTARTS"]].iter().any(|it| self.find(it).is_some())
+            && [IP, WORKER, &["RESTARTS"]].iter().any(|names| self.find(names).is_some())
+    }
+
+    fn is_of_workers(&self) -> bool {
+        let has_name = self.find(NAME).is_some() || self.find(WORKER).is_some();
+        has_name && self.find(&["ZONE", "ROLES"]).is_some()
     }
 }
 
@@ -198,6 +285,12 @@ fn cells(line: TextLine<'_>) -> Vec<TextWord<'_>> {
     let mut words = line.words();
     words.retain(|word| !word.text.starts_with('(') && word.text != "ago)");
     words
+}
+
+/// Matches cells such as `1/1 Running 0`.
+fn starts_with_pod_state(cells: &[TextWord<'_>]) -> bool {
+    let [ready, _status, restarts, ..] = cells else { return false };
+    is_fraction(ready.text) && restarts.text.parse::<u32>().is_ok()
 }
 
 fn is_fraction(text: &str) -> bool {

@@ -31,6 +31,10 @@ impl<'t> ListedValue<'t> {
         self.at..self.at + self.len
     }
 
+    pub(super) fn is_number(&self) -> bool {
+        self.number::<u64>().is_some()
+    }
+
     pub(super) fn number<N: std::str::FromStr>(&self) -> Option<N> {
         self.text.parse().ok()
     }
@@ -71,64 +75,94 @@ const TYPES: [(&str, bool); 7] = [
 
 /// Appends the values in `line` to `values`, stopping once `values` has `max` elements.
 pub(super) fn add<'t>(line: TextLine<'t>, max: usize, values: &mut Vec<ListedValue<'t>>) {
-    let text = line.text;
-    let mut at = numbering(text);
+    let mut rest = line.skip(numbering(line.text));
+    // Whether a bracket has opened since the last value.
     let mut opens = false;
+
     while values.len() < max {
-        let rest = &text[at..];
-        let Some(c) = rest.chars().next() else { break };
-        if let Some((name, is_value)) = TYPES.iter().find(|(name, _)| rest.starts_with(name)) {
-            if *is_value {
-                values.push(ListedValue { opens, ..ListedValue::new("", line.at + at) });
+        let Some((token, length)) = next_token(rest) else { break };
+        match token {
+            Token::Value(value) => {
+                values.push(ListedValue { opens, ..value });
+                opens = false;
             }
-            at += name.len();
-            continue;
-        }
-        if let Some(len) = bracketed_address(rest) {
-            values.push(ListedValue { opens, ..ListedValue::new(&rest[..len], line.at + at) });
-            opens = false;
-            at += len;
-            continue;
-        }
-        if matches!(c, '[' | '{' | '(') {
-            opens = true;
-        } else if matches!(c, ']' | '}' | ')') {
-            opens = false;
-            if let Some(last) = values.last_mut() {
-                last.closes = true;
+            Token::Nil => values.push(ListedValue { opens, ..ListedValue::new("", rest.at) }),
+            Token::OpeningBracket => opens = true,
+            Token::ClosingBracket => {
+                opens = false;
+                if let Some(last) = values.last_mut() {
+                    last.closes = true;
+                }
             }
-        } else if matches!(c, '"' | '\'') {
-            let inside = &rest[1..];
-            let end = inside.find(c).unwrap_or(inside.len());
-            let text = inside[..end].trim_end_matches('\\');
-            values.push(ListedValue { opens, ..ListedValue::new(text, line.at + at + 1) });
-            opens = false;
-            at += (end + 2).min(rest.len());
-            continue;
-        } else if is_bare(rest, c) {
-            let is_end = |c: char| c.is_whitespace() || ",[](){}'\"".contains(c);
-            let end = rest.find(is_end).unwrap_or(rest.len());
-            let word = &rest[..end];
-            // Skip Go type names such as `map[` and `redis.ClusterSlot{`.
-            let is_type = rest[end..].starts_with(['[', '{', '(']) && !word.ends_with(':');
-            if is_type && go_field(word).is_none() {
-                at += if rest.starts_with(GO_MAP) { GO_MAP.len() } else { end };
-                continue;
-            }
-            // A key looks like `port: 7000`, or `Port:7000` in Go.
-            let key = word.strip_suffix(':').filter(|key| !key.contains(':'));
-            let key = key.or_else(|| go_field(word));
-            let text = match word {
-                "None" | "null" | "NULL" | "nil" | "undefined" => "",
-                _ => key.unwrap_or(word),
-            };
-            values.push(ListedValue { opens, ..ListedValue::new(text, line.at + at) });
-            opens = false;
-            at += key.map_or(end, |key| key.len() + 1);
-            continue;
+            Token::Ignored => {}
         }
-        at += c.len_utf8();
+        rest = rest.skip(length);
     }
+}
+
+enum Token<'t> {
+    Value(ListedValue<'t>),
+    /// redis-cli's `(nil)`.
+    Nil,
+    OpeningBracket,
+    ClosingBracket,
+    /// A separator or a type name.
+    Ignored,
+}
+
+/// Returns the token at the start of `rest`, and its length in bytes.
+fn next_token(rest: TextLine<'_>) -> Option<(Token<'_>, usize)> {
+    let text = rest.text;
+    let first = text.chars().next()?;
+
+    // redis-cli's type annotations and IPv6 addresses start with a bracket, but are not lists.
+    if let Some(&(name, is_nil)) = TYPES.iter().find(|(name, _)| text.starts_with(name)) {
+        let token = if is_nil { Token::Nil } else { Token::Ignored };
+        return Some((token, name.len()));
+    }
+    if let Some(length) = bracketed_address(text) {
+        return Some((Token::Value(ListedValue::new(&text[..length], rest.at)), length));
+    }
+
+    Some(match first {
+        '[' | '{' | '(' => (Token::OpeningBracket, 1),
+        ']' | '}' | ')' => (Token::ClosingBracket, 1),
+        '"' | '\'' => quoted_token(rest, first),
+        _ if is_bare(text, first) => bare_token(rest),
+        _ => (Token::Ignored, first.len_utf8()),
+    })
+}
+
+/// Returns a quoted value and its length with the quotes. The closing quote may be missing.
+fn quoted_token(rest: TextLine<'_>, quote: char) -> (Token<'_>, usize) {
+    let inside = rest.skip(1);
+    let end = inside.text.find(quote).unwrap_or(inside.text.len());
+    let value = ListedValue::new(inside.text[..end].trim_end_matches('\\'), inside.at);
+    (Token::Value(value), (end + 2).min(rest.text.len()))
+}
+
+/// Returns the unquoted key, value or type name at the start of `rest`, and its length.
+fn bare_token(rest: TextLine<'_>) -> (Token<'_>, usize) {
+    let end = rest.text.find(|c: char| c.is_whitespace() || ",[](){}'\"".contains(c));
+    let (word, after) = rest.text.split_at(end.unwrap_or(rest.text.len()));
+
+    // A key looks like `port: 7000`, or `Port:7000` in Go.
+    let plain_key = word.strip_suffix(':').filter(|key| !key.contains(':'));
+    if let Some(key) = plain_key.or_else(|| go_field(word)) {
+        return (Token::Value(ListedValue::new(key, rest.at)), key.len() + ":".len());
+    }
+
+    // Skip Go type names such as `map[` and `redis.ClusterSlot{`.
+    if after.starts_with(['[', '{', '(']) && !word.ends_with(':') {
+        let length = if rest.text.starts_with(GO_MAP) { GO_MAP.len() } else { word.len() };
+        return (Token::Ignored, length);
+    }
+
+    let text = match word {
+        "None" | "null" | "NULL" | "nil" | "undefined" => "",
+        _ => word,
+    };
+    (Token::Value(ListedValue::new(text, rest.at)), word.len())
 }
 
 const GO_MAP: &str = "map[string]string";

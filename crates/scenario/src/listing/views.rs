@@ -85,18 +85,18 @@ pub(super) fn read(text: &str) -> ParsedListings {
     let mut reader = ListingReader { whole_ids: ListedIds::of(text), ..ListingReader::default() };
     let mut rest = &lines[..];
     while let Some((line, after)) = rest.split_first() {
-        let more = reader.line(*line, after, rest);
+        let extra_lines = reader.read_line(*line, after, rest);
         reader.follow_progress(line.text);
         let next = after.first().map_or("", |next| next.text);
         reader.signals.extend(signals::of_rebalance(line.text, next));
-        rest = &after[more..];
+        rest = &after[extra_lines..];
     }
     reader.finish(&lines)
 }
 
 #[derive(Debug, Default)]
 struct ListingReader {
-    text: ParsedListings,
+    parsed: ParsedListings,
     whole_ids: ListedIds,
     ids: BTreeSet<NodeId>,
     has_seen_myself: bool,
@@ -122,27 +122,38 @@ struct ListingReader {
 
 /// Returns the indices of the words that start a node entry. A whole listing may be on one line.
 fn entry_starts(words: &[TextWord<'_>]) -> Vec<usize> {
-    let is_beginning = |at: &usize| {
-        let next = |by: usize| words.get(at + by).map_or("", |word| word.text);
-        let is_id = ids::parse_full(words[*at].text).is_some();
-        // An abbreviated or mistyped ID is recognised by the address and flags that follow it.
-        entry::is_endpoint(next(1)) && (is_id || entry::is_flags(next(2)))
-    };
-    (0..words.len()).filter(is_beginning).collect()
+    (0..words.len()).filter(|&index| starts_with_entry(&words[index..])).collect()
+}
+
+fn starts_with_entry(words: &[TextWord<'_>]) -> bool {
+    let [id, address, rest @ ..] = words else { return false };
+    if !entry::is_endpoint(address.text) {
+        return false;
+    }
+    // An abbreviated or mistyped ID is recognised by the address and flags that follow it.
+    ids::parse_full(id.text).is_some()
+        || rest.first().is_some_and(|word| entry::is_flags(word.text))
 }
 
 impl ListingReader {
     /// Handles the lines that change the meaning of the output around them.
     fn follow_progress(&mut self, text: &str) {
-        let ends_plan = text.contains("Can I set the above");
-        if let Some(view) = self.text.views.last_mut() {
+        if let Some(view) = self.parsed.views.last_mut() {
             view.is_saved |= text.contains("vars currentEpoch");
-            view.is_planned |= ends_plan && view.kind == ListingKind::Check;
+            view.is_planned |=
+                view.kind == ListingKind::Check && text.contains("Can I set the above");
         }
+        self.follow_plan_and_join(text);
+        self.follow_migration(text);
+    }
 
+    /// Tracks the phases of `redis-cli --cluster`, which prints a plan and then waits for the nodes
+    /// to join.
+    fn follow_plan_and_join(&mut self, text: &str) {
         if text.contains("Performing hash slots allocation") || text.contains("Source nodes:") {
             self.in_plan = true;
         }
+
         let after_join = ["Performing Cluster Check", "Configure node as", "New node added"];
         if after_join.iter().any(|part| text.contains(part)) {
             self.in_plan = false;
@@ -150,16 +161,25 @@ impl ListingReader {
                 self.signals.retain(|signal| signal.kind != SignalKind::JoinPending);
             }
         }
-        // Another command does not show how the wait ended.
-        if self.is_joining && (noise::is_command(text.trim()) || text.contains("Adding node ")) {
+
+        if text.contains("Waiting for the cluster to join")
+            || text.contains("Nodes configuration updated")
+        {
+            self.is_joining = true;
+        } else if self.is_joining
+            && (noise::is_command(text.trim()) || text.contains("Adding node "))
+        {
+            // Another command does not show how the wait ended.
             self.is_joining = false;
         }
-        self.is_joining |= text.contains("Waiting for the cluster to join")
-            || text.contains("Nodes configuration updated");
+    }
 
+    /// Treats an error right after `Moving slot …` as a failed migration.
+    fn follow_migration(&mut self, text: &str) {
         if self.was_moving_slot
             && (text.starts_with("[ERR]") || text.contains("replied with error"))
-            && let Some(signal) = self.signals.last_mut().filter(|it| it.kind == SignalKind::Error)
+            && let Some(signal) = self.signals.last_mut()
+            && signal.kind == SignalKind::Error
         {
             signal.kind = SignalKind::MigrationFailed;
         }
@@ -167,155 +187,188 @@ impl ListingReader {
     }
 
     /// Parses a line, and returns the number of following lines that were also consumed.
-    fn line(&mut self, line: TextLine<'_>, after: &[TextLine<'_>], all: &[TextLine<'_>]) -> usize {
-        let mut words = line.words();
-        if let Some(at) = words.iter().take(4).position(|word| noise::is_check(word.text)) {
-            let (node, more) = check::read(&words[at + 1..], after, &self.whole_ids);
-            self.entry(node, ListingKind::Check);
-            return more;
+    fn read_line(
+        &mut self,
+        line: TextLine<'_>,
+        after: &[TextLine<'_>],
+        line_and_after: &[TextLine<'_>],
+    ) -> usize {
+        let words = line.words();
+
+        // `redis-cli --cluster check` marks each node with `M:` or `S:`.
+        if let Some(marker) = words.iter().take(4).position(|word| noise::is_check(word.text)) {
+            let (entry, extra_lines) = check::read(&words[marker + 1..], after, &self.whole_ids);
+            self.record(entry, ListingKind::Check);
+            return extra_lines;
         }
-        let begins = if reply::has_go_structs(line) { Vec::new() } else { entry_starts(&words) };
-        if begins.is_empty() {
-            if let Some(form) = reply::detect_format(all) {
-                return self.reply(form, all);
-            }
-            self.other_line(line, &words);
-            return 0;
+
+        // Go structs also have an ID before an address, but are not CLUSTER NODES.
+        let starts = entry_starts(&words);
+        if !starts.is_empty() && !reply::has_go_structs(line) {
+            return self.read_entries(line, words, &starts, after);
         }
-        let mut wrapped = 0;
-        for (at, &begin) in begins.iter().enumerate() {
-            let end = match begins.get(at + 1) {
-                Some(&end) => end,
-                None => {
-                    wrapped = join_wrapped_lines(&mut words, begin, after, &self.whole_ids);
-                    words.len()
-                }
-            };
-            let entry = entry::read(&words[begin..end], &self.whole_ids);
-            if entry.is_err() && begins.len() == 1 {
-                self.signals.extend(signals::of_damaged_entry(line.text));
-            }
-            self.entry(entry, ListingKind::Nodes);
+
+        if let Some(form) = reply::detect_format(line_and_after) {
+            return self.read_reply(form, line_and_after);
         }
-        wrapped
+        self.read_other_line(line, &words);
+        0
     }
 
-    fn reply(&mut self, form: ReplyForm, lines: &[TextLine<'_>]) -> usize {
-        let (entries, count) = reply::read(form, lines, &self.whole_ids);
-        self.at_boundary = true;
+    /// Parses the CLUSTER NODES entries that begin at the word indices in `starts`. Returns the
+    /// number of following lines that were also consumed.
+    fn read_entries<'t>(
+        &mut self,
+        line: TextLine<'t>,
+        mut words: Vec<TextWord<'t>>,
+        starts: &[usize],
+        after: &[TextLine<'t>],
+    ) -> usize {
+        for bounds in starts.windows(2) {
+            let entry = entry::read(&words[bounds[0]..bounds[1]], &self.whole_ids);
+            self.record(entry, ListingKind::Nodes);
+        }
+
+        // The last entry may continue on the following lines.
+        let Some(&last_start) = starts.last() else { return 0 };
+        let extra_lines = join_wrapped_lines(&mut words, last_start, after, &self.whole_ids);
+        let entry = entry::read(&words[last_start..], &self.whole_ids);
+        if entry.is_err() && starts.len() == 1 {
+            self.signals.extend(signals::of_damaged_entry(line.text));
+        }
+        self.record(entry, ListingKind::Nodes);
+        extra_lines
+    }
+
+    /// Parses a structured reply, and returns the number of lines consumed after the first.
+    fn read_reply(&mut self, form: ReplyForm, lines: &[TextLine<'_>]) -> usize {
+        let (entries, line_count) = reply::read(form, lines, &self.whole_ids);
         let kind = match form {
             ReplyForm::Dictionary => ListingKind::Nodes,
             ReplyForm::Shards | ReplyForm::GoShards => ListingKind::Shards,
             ReplyForm::Slots => ListingKind::Slots,
         };
+
+        // A reply is a listing of its own, so it has a boundary on both sides.
+        self.at_boundary = true;
         match entries {
-            Ok(entries) => entries.into_iter().for_each(|entry| self.entry(Ok(entry), kind)),
-            Err(wrong) => self.entry(Err(wrong), kind),
+            Ok(entries) => {
+                for entry in entries {
+                    self.add_entry(entry, kind);
+                }
+            }
+            Err((problem, span)) => self.add_error(problem, span),
         }
         self.at_boundary = true;
-        count.saturating_sub(1)
+
+        line_count.saturating_sub(1)
     }
 
-    fn entry(&mut self, entry: Result<ListedEntry, EntryError>, kind: ListingKind) {
-        let entry = match entry {
-            Ok(entry) => entry,
-            Err((problem, span)) => {
-                return self.errors.push(ListingError { problem, place: span, see: None });
-            }
-        };
-        let is_again = self.ids.contains(&entry.id) || self.has_seen_myself && entry.flags.myself;
-        if self.text.views.is_empty() || self.at_boundary || is_again {
-            self.text.views.push(NodeListing {
-                entries: Vec::new(),
-                queried_host: self.queried_host.take(),
-                queried_pod: std::mem::take(&mut self.target).pod,
-                kind,
-                is_saved: false,
-                is_planned: self.in_plan && kind == ListingKind::Check,
-                filter: self.filter.take(),
-                unreachable: Vec::new(),
-            });
-            self.ids.clear();
-            self.has_seen_myself = false;
-            self.at_boundary = false;
+    fn record(&mut self, entry: Result<ListedEntry, EntryError>, kind: ListingKind) {
+        match entry {
+            Ok(entry) => self.add_entry(entry, kind),
+            Err((problem, span)) => self.add_error(problem, span),
         }
+    }
+
+    fn add_error(&mut self, problem: ListingErrorKind, place: TextRange) {
+        self.errors.push(ListingError { problem, place, see: None });
+    }
+
+    fn add_entry(&mut self, entry: ListedEntry, kind: ListingKind) {
+        // A listing has each ID and the `myself` flag only once.
+        let is_repeated =
+            self.ids.contains(&entry.id) || (self.has_seen_myself && entry.flags.myself);
+        if self.parsed.views.is_empty() || self.at_boundary || is_repeated {
+            self.start_listing(kind);
+        }
+
         self.in_manager_output = kind == ListingKind::Check;
         self.ids.insert(entry.id);
         self.has_seen_myself |= entry.flags.myself;
-        if let Some(view) = self.text.views.last_mut() {
+        if let Some(view) = self.parsed.views.last_mut() {
             view.entries.push(entry);
         }
     }
 
-    fn other_line(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
-        let aside = noise::classify(line);
+    fn start_listing(&mut self, kind: ListingKind) {
+        self.parsed.views.push(NodeListing {
+            entries: Vec::new(),
+            queried_host: self.queried_host.take(),
+            queried_pod: std::mem::take(&mut self.target).pod,
+            kind,
+            is_saved: false,
+            is_planned: self.in_plan && kind == ListingKind::Check,
+            filter: self.filter.take(),
+            unreachable: Vec::new(),
+        });
+        self.ids.clear();
+        self.has_seen_myself = false;
+        self.at_boundary = false;
+    }
+
+    /// Handles a line that is not part of a listing.
+    fn read_other_line(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
+        let class = noise::classify(line);
         match signals::of_damaged_entry(line.text) {
             Some(signal) => self.signals.push(signal),
-            None => self.signals.extend(signals::of_line(line, &aside)),
+            None => self.signals.extend(signals::of_line(line, &class)),
         }
-        if let Some(id) = words.iter().find(|word| ids::parse_full(word.text).is_some())
-            && !matches!(aside, NoiseLine::Output(_) | NoiseLine::Boundary)
-        {
-            let end = words.last().map_or(0, |word| word.span().end);
-            // After a few other words, the ID is part of a sentence or a command.
-            let problem = if words.iter().take(2).any(|word| word == id) {
-                ListingErrorKind::CutOff("the node's address")
-            } else {
-                ListingErrorKind::NoNode
-            };
-            return self.errors.push(ListingError { problem, place: id.at..end, see: None });
+
+        let may_have_id = matches!(class, NoiseLine::Output(_) | NoiseLine::Boundary);
+        if !may_have_id && let Some((problem, span)) = stray_id_error(words) {
+            self.add_error(problem, span);
+            return;
         }
 
         let place = line.span();
-        match aside {
+        match class {
             NoiseLine::Blank => {}
-            NoiseLine::Boundary => {
-                self.at_boundary = true;
-                // Any connection errors seen so far came from an earlier redis-cli command, so
-                // discard them.
-                if self.text.views.is_empty() && line.text.contains("-cli ") {
-                    self.unreachable.clear();
-                    while self
-                        .signals
-                        .last()
-                        .is_some_and(|it| it.kind == SignalKind::CommandRejected)
-                    {
-                        self.signals.pop();
-                    }
-                }
-                let names_nodes = line.text.to_ascii_lowercase().contains("cluster nodes");
-                self.filter = (names_nodes && command::is_filtered(line.text)).then_some(place);
-                self.target.follow(line);
-                self.queried_host = noise::queried_host(line).or(self.queried_host.take());
-            }
-            NoiseLine::Output(command) => {
-                self.at_boundary = true;
-                if command == "INFO" {
-                    self.target = Target::default();
-                }
-                self.in_manager_output |= command.contains("--cluster");
-                self.open_slots(line);
-                self.set_fallback_error(ListingErrorKind::OtherCommand(command), place);
-            }
-            NoiseLine::Prose | NoiseLine::Unknown if self.in_manager_output => {}
+            NoiseLine::Boundary => self.read_boundary(line),
+            NoiseLine::Output(command) => self.read_other_output(line, command),
             NoiseLine::Refusal(problem) => {
                 self.unreachable.extend(noise::unreachable(line));
                 self.set_fallback_error(problem, place);
             }
             // redis-cli prints a dot for each second that it waits.
             NoiseLine::Gap if self.is_joining => {}
-            NoiseLine::Gap => {
-                self.errors.push(ListingError { problem: ListingErrorKind::Gap, place, see: None })
-            }
-            NoiseLine::Prose => self.text.prose.push(place),
-            NoiseLine::Unknown => {
-                self.errors.push(ListingError {
-                    problem: ListingErrorKind::NoNode,
-                    place,
-                    see: None,
-                });
+            NoiseLine::Gap => self.add_error(ListingErrorKind::Gap, place),
+            NoiseLine::Prose | NoiseLine::Unknown if self.in_manager_output => {}
+            NoiseLine::Prose => self.parsed.prose.push(place),
+            NoiseLine::Unknown => self.add_error(ListingErrorKind::NoNode, place),
+        }
+    }
+
+    /// Handles a command, prompt or heading, which may show where the next listing is from.
+    fn read_boundary(&mut self, line: TextLine<'_>) {
+        self.at_boundary = true;
+
+        // Any connection errors so far came from an earlier redis-cli command, so discard them.
+        if self.parsed.views.is_empty() && line.text.contains("-cli ") {
+            self.unreachable.clear();
+            while let Some(Signal { kind: SignalKind::CommandRejected, .. }) = self.signals.last() {
+                self.signals.pop();
             }
         }
+
+        let is_cluster_nodes = line.text.to_ascii_lowercase().contains("cluster nodes");
+        let is_filtered = is_cluster_nodes && command::is_filtered(line.text);
+        self.filter = is_filtered.then_some(line.span());
+
+        self.target.follow(line);
+        if let Some(host) = noise::queried_host(line) {
+            self.queried_host = Some(host);
+        }
+    }
+
+    fn read_other_output(&mut self, line: TextLine<'_>, command: &'static str) {
+        self.at_boundary = true;
+        if command == "INFO" {
+            self.target = Target::default();
+        }
+        self.in_manager_output |= command.contains("--cluster");
+        self.open_slots(line);
+        self.set_fallback_error(ListingErrorKind::OtherCommand(command), line.span());
     }
 
     /// Records an error that is only reported if the text contains no listing.
@@ -328,65 +381,82 @@ impl ListingReader {
     fn open_slots(&mut self, line: TextLine<'_>) {
         let Some((address, open)) = check::open_slots(line) else { return };
         let Ok((host, port, _)) = entry::endpoint(address) else { return };
-        let entries = self.text.views.last_mut().into_iter().flat_map(|view| &mut view.entries);
+        let entries = self.parsed.views.last_mut().into_iter().flat_map(|view| &mut view.entries);
         for entry in entries.filter(|entry| entry.host == host && entry.port == port) {
             entry.open.extend(&open);
         }
     }
 
     fn finish(mut self, lines: &[TextLine<'_>]) -> ParsedListings {
-        let only_unknown =
+        // If the text is not a listing at all, report that once instead of for every line.
+        let only_unknown_lines =
             self.errors.iter().all(|error| error.problem == ListingErrorKind::NoNode);
-        if self.text.views.is_empty() && only_unknown {
-            let first = lines.iter().find(|line| !line.text.trim().is_empty());
-            let nothing = first.map_or((ListingErrorKind::Empty, 0..0), |line| {
-                (ListingErrorKind::NoNodes, line.span())
-            });
-            let (problem, span) = nothing;
-            self.errors = vec![self.fallback_error.unwrap_or(ListingError {
-                problem,
-                place: span,
-                see: None,
-            })];
-        }
-        self.text.notes.extend(self.whole_ids.note());
-        let checks = self.text.views.iter_mut().filter(|view| view.kind == ListingKind::Check);
-        for view in checks {
-            view.unreachable.clone_from(&self.unreachable);
+        if self.parsed.views.is_empty() && only_unknown_lines {
+            self.errors = vec![self.fallback_error.unwrap_or_else(|| no_listing_error(lines))];
         }
         self.errors.sort_by_key(|error| error.place.start);
-        ParsedListings { signals: self.signals, errors: self.errors, ..self.text }
+
+        self.parsed.notes.extend(self.whole_ids.note());
+        for view in &mut self.parsed.views {
+            if view.kind == ListingKind::Check {
+                view.unreachable.clone_from(&self.unreachable);
+            }
+        }
+        ParsedListings { signals: self.signals, errors: self.errors, ..self.parsed }
     }
 }
 
 /// Joins an entry that was wrapped across lines, and returns the number of extra lines consumed.
 fn join_wrapped_lines<'t>(
     words: &mut Vec<TextWord<'t>>,
-    begin: usize,
+    start: usize,
     after: &[TextLine<'t>],
     ids: &ListedIds,
 ) -> usize {
-    let mut taken = 0;
+    let mut joined = 0;
     for line in after {
-        let more = line.words();
+        let next_words = line.words();
         // An entry ignores everything from `vars` on, so it would swallow all further lines.
-        let has_ended = words[begin..].iter().chain(more.first()).any(|word| word.text == "vars");
-        if has_ended || more.is_empty() || !entry_starts(&more).is_empty() {
+        let has_ended =
+            words[start..].iter().chain(next_words.first()).any(|word| word.text == "vars");
+        if has_ended || next_words.is_empty() || !entry_starts(&next_words).is_empty() {
             break;
         }
-        let before = words.len();
-        let was_whole = entry::read(&words[begin..], ids).is_ok();
-        words.extend(more);
-        let (is_whole, is_begun) = match entry::read(&words[begin..], ids) {
-            Ok(_) => (true, false),
-            Err((ListingErrorKind::CutOff(_), _)) => (false, !was_whole),
-            Err(_) => (false, false),
+
+        // Append the line, and undo that unless the entry is then valid or still incomplete.
+        let old_length = words.len();
+        let was_complete = entry::read(&words[start..], ids).is_ok();
+        words.extend(next_words);
+        let is_continuation = match entry::read(&words[start..], ids) {
+            Ok(_) => true,
+            Err((ListingErrorKind::CutOff(_), _)) => !was_complete,
+            Err(_) => false,
         };
-        if !is_whole && !is_begun {
-            words.truncate(before);
+        if !is_continuation {
+            words.truncate(old_length);
             break;
         }
-        taken += 1;
+        joined += 1;
     }
-    taken
+    joined
+}
+
+/// Returns an error if a line without a valid entry contains a node ID.
+fn stray_id_error(words: &[TextWord<'_>]) -> Option<EntryError> {
+    let index = words.iter().position(|word| ids::parse_full(word.text).is_some())?;
+    // After a few other words, the ID is part of a sentence or a command.
+    let problem = if index < 2 {
+        ListingErrorKind::CutOff("the node's address")
+    } else {
+        ListingErrorKind::NoNode
+    };
+    Some((problem, words[index].at..words.last()?.span().end))
+}
+
+fn no_listing_error(lines: &[TextLine<'_>]) -> ListingError {
+    let (problem, place) = match lines.iter().find(|line| !line.text.trim().is_empty()) {
+        Some(line) => (ListingErrorKind::NoNodes, line.span()),
+        None => (ListingErrorKind::Empty, 0..0),
+    };
+    ListingError { problem, place, see: None }
 }

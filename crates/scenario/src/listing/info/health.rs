@@ -10,6 +10,11 @@ use sim_store::id::NodeId;
 /// The lag in seconds above which a replica is not in sync, as for `min-replicas-max-lag`.
 const LAG_MAX: u64 = 10;
 
+fn running_master<'n>(replica: &ListedNode, nodes: &'n [ListedNode]) -> Option<&'n ListedNode> {
+    let master = replica.master()?;
+    nodes.iter().find(|node| node.id == master && node.is_up)
+}
+
 impl InfoReply {
     /// Returns the signals in a reply from the node `author`.
     pub(in crate::listing) fn signals(
@@ -20,34 +25,44 @@ impl InfoReply {
         let node = nodes.iter().find(|node| Some(node.id) == author);
         let mut signals = Vec::new();
         for (name, value) in &self.fields {
-            let kind =
-                self.warning(name, value).or_else(|| self.difference(name, value, node?, nodes));
+            let mut kind = self.warning(name, value);
+            if kind.is_none()
+                && let Some(node) = node
+            {
+                kind = self.difference(name, value, node, nodes);
+            }
             if let Some(kind) = kind {
                 signals.push(Signal::new(kind, &format!("{name}:{value}"), author));
             }
         }
 
-        if let (Some(used), Some(limit @ 1..)) =
-            (self.number("used_memory"), self.number("maxmemory"))
-            && used.saturating_sub(self.number("mem_not_counted_for_evict").unwrap_or(0)) > limit
-            && self.get("maxmemory_policy") == Some("noeviction")
-        {
-            let quote = format!("used_memory:{used} maxmemory:{limit} maxmemory_policy:noeviction");
-            signals.push(Signal::new(SignalKind::WritesBlocked, &quote, author));
-        }
+        signals.extend(self.out_of_memory(author));
         signals
     }
 
-    fn number(&self, name: &str) -> Option<u64> {
-        self.get(name)?.parse().ok()
+    /// Returns a signal if the node is over its memory limit and may not evict keys.
+    fn out_of_memory(&self, author: Option<NodeId>) -> Option<Signal> {
+        let used = self.number("used_memory")?;
+        let limit = self.number("maxmemory")?;
+        let exempt = self.number("mem_not_counted_for_evict").unwrap_or(0);
+        let is_over_limit = limit != 0 && used.saturating_sub(exempt) > limit;
+        if !is_over_limit || self.get("maxmemory_policy") != Some("noeviction") {
+            return None;
+        }
+
+        let quote = format!("used_memory:{used} maxmemory:{limit} maxmemory_policy:noeviction");
+        Some(Signal::new(SignalKind::WritesBlocked, &quote, author))
     }
 
+    /// Returns the problem that a single INFO field shows, if any.
     fn warning(&self, name: &str, value: &str) -> Option<SignalKind> {
+        // A master describes each replica as `slave0:ip=…,state=online,offset=…,lag=0`.
         if name.starts_with("slave")
             && let Some(state) = part(value, "state")
         {
             let lag = part(value, "lag").and_then(|lag| lag.parse::<u64>().ok());
-            return (state != "online" || lag > Some(LAG_MAX)).then_some(SignalKind::NotInSync);
+            let is_in_sync = state == "online" && lag.is_none_or(|lag| lag <= LAG_MAX);
+            return if is_in_sync { None } else { Some(SignalKind::NotInSync) };
         }
 
         match (name, value) {
@@ -73,6 +88,7 @@ impl InfoReply {
         }
     }
 
+    /// Returns a signal if a field in the INFO output of `node` contradicts the listing.
     fn difference(
         &self,
         name: &str,
@@ -82,27 +98,39 @@ impl InfoReply {
     ) -> Option<SignalKind> {
         match name {
             "role" => {
-                let is_replica = node.master().is_some() || node.facts.is_orphan;
-                (is_replica == (value == "master")).then_some(SignalKind::RoleDiffers)
+                let is_listed_as_master = node.master().is_none() && !node.facts.is_orphan;
+                let reports_master = value == "master";
+                (reports_master != is_listed_as_master).then_some(SignalKind::RoleDiffers)
             }
-            "master_host" | "master_port" => {
-                let master = nodes.iter().find(|it| Some(it.id) == node.master())?;
-                let ip: IpAddr = self.get("master_host")?.parse().ok()?;
-                let address = SocketAddr::new(ip, self.get("master_port")?.parse().ok()?);
+            "master_host" => {
+                let listed = running_master(node, nodes)?.address.ip();
+                let reported = self.master_address()?.ip();
+                let differs = reported != listed && !is_synthetic(listed);
+                differs.then_some(SignalKind::RoleDiffers)
+            }
+            "master_port" => {
+                let listed = running_master(node, nodes)?.address;
+                let reported = self.master_address()?;
                 // With TLS, the listing can show another port than the one used for replication.
-                let differs = if name == "master_host" {
-                    ip != master.address.ip() && !is_synthetic(master.address.ip())
-                } else {
-                    address.port() != master.address.port()
-                        && nodes.iter().any(|it| it.address == address)
-                };
-                (master.is_up && differs).then_some(SignalKind::RoleDiffers)
+                let is_known_node = nodes.iter().any(|peer| peer.address == reported);
+                let differs = reported.port() != listed.port() && is_known_node;
+                differs.then_some(SignalKind::RoleDiffers)
             }
             "connected_slaves" => {
-                let replicas = nodes.iter().filter(|it| it.is_up && it.master() == Some(node.id));
-                (value.parse::<usize>().ok()? < replicas.count()).then_some(SignalKind::NotInSync)
+                let connected: usize = value.parse().ok()?;
+                let running = nodes
+                    .iter()
+                    .filter(|peer| peer.is_up && peer.master() == Some(node.id))
+                    .count();
+                (connected < running).then_some(SignalKind::NotInSync)
             }
             _ => None,
         }
+    }
+
+    fn master_address(&self) -> Option<SocketAddr> {
+        let ip: IpAddr = self.get("master_host")?.parse().ok()?;
+        let port = self.get("master_port")?.parse().ok()?;
+        Some(SocketAddr::new(ip, port))
     }
 }

@@ -36,40 +36,52 @@ const FIELDS: [&str; 9] = [
 
 /// Finds go-redis structs in a line, and returns their format and the line without any prefix.
 pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>)> {
-    let from = |at: usize| TextLine { text: &line.text[at..], at: line.at + at };
-    let known = PREFIXES.iter().find_map(|(beginning, form)| {
-        let at = line.text.find(beginning)?;
-        Some((*form, from(at)))
-    });
-    let is_range = |at: &usize| line.text[at + 2..].starts_with(|c: char| c.is_ascii_digit());
-    known.or_else(|| line.text.find("[{").filter(is_range).map(|at| (ReplyForm::Slots, from(at))))
+    for (prefix, form) in PREFIXES {
+        if let Some(start) = line.text.find(prefix) {
+            return Some((form, line.skip(start)));
+        }
+    }
+
+    // Without field names, CLUSTER SLOTS starts with a slot number.
+    let (before, after) = line.text.split_once("[{")?;
+    if !after.starts_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    Some((ReplyForm::Slots, line.skip(before.len())))
 }
 
 /// Parses shards that were printed without field names: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379
 /// 0 master 224 online}]}]`.
 pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, EntryError> {
+    const BETWEEN_SHARDS: &str = "]} {[";
+    const AFTER_SLOTS: &str = "] [{";
+    const BETWEEN_NODES: &str = "} {";
+
     let mut entries = Vec::new();
-    for shard in parts(line, "]} {[") {
-        let [slots, nodes @ ..] = &parts(shard, "] [{")[..] else { continue };
+    for shard in split(line, BETWEEN_SHARDS) {
+        let [slots, nodes @ ..] = &split(shard, AFTER_SLOTS)[..] else { continue };
         let slots = ranges(*slots)?;
         let mut members = Vec::new();
-        for node in nodes.iter().flat_map(|nodes| parts(*nodes, "} {")) {
-            let end = node.text.find('}').unwrap_or(node.text.len());
-            let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
-            if words.len() != FIELDS.len() {
-                let end = node.at + end;
-                return Err((
-                    ListingErrorKind::CutOff("the remaining fields of the node"),
-                    end..end,
-                ));
-            }
-            let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
-            let fields: Vec<_> = FIELDS.into_iter().zip(values).collect();
-            members.push(shards::member(&fields, ids)?);
+        for node in nodes.iter().flat_map(|nodes| split(*nodes, BETWEEN_NODES)) {
+            members.push(member(node, ids)?);
         }
         entries.extend(shards::shard(slots, members));
     }
     Ok(entries)
+}
+
+/// Parses the fields of one node, up to its closing brace.
+fn member<'t>(node: TextLine<'t>, ids: &ListedIds) -> Result<shards::ShardMember<'t>, EntryError> {
+    let length = node.text.find('}').unwrap_or(node.text.len());
+    let words = split(TextLine { text: &node.text[..length], ..node }, " ");
+    if words.len() != FIELDS.len() {
+        let end = node.at + length;
+        return Err((ListingErrorKind::CutOff("the remaining fields of the node"), end..end));
+    }
+
+    let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
+    let fields: Vec<_> = FIELDS.into_iter().zip(values).collect();
+    shards::member(&fields, ids)
 }
 
 /// Parses slot ranges such as `0 5460} {7000 7001`, ignoring all brackets.
@@ -87,13 +99,13 @@ fn ranges(line: TextLine<'_>) -> Result<SlotSet, EntryError> {
     Ok(slots)
 }
 
-/// Splits a line at `mark`, keeping the byte offset of each part.
-fn parts<'t>(line: TextLine<'t>, mark: &str) -> Vec<TextLine<'t>> {
-    let mut at = line.at;
-    let part = |text: &'t str| {
-        let part = TextLine { text, at };
-        at += text.len() + mark.len();
-        part
-    };
-    line.text.split(mark).map(part).collect()
+/// Splits a line at `separator`, keeping the byte offset of each part.
+fn split<'t>(line: TextLine<'t>, separator: &str) -> Vec<TextLine<'t>> {
+    let mut parts = Vec::new();
+    let mut offset = line.at;
+    for text in line.text.split(separator) {
+        parts.push(TextLine { text, at: offset });
+        offset += text.len() + separator.len();
+    }
+    parts
 }

@@ -40,27 +40,62 @@ pub(super) struct ShardMember<'t> {
     last: ListedValue<'t>,
 }
 
+impl ShardMember<'_> {
+    fn is_up(&self) -> bool {
+        !self.health.starts_with("fail")
+    }
+
+    /// Converts the member to an entry without slots or a master.
+    fn into_entry(self) -> ListedEntry {
+        let health = if self.is_up() { ListedHealth::Healthy } else { ListedHealth::Failed };
+        let span = self.first.at.min(self.last.at)..self.last.span().end;
+        ListedEntry {
+            host_name: self.host_name,
+            flags: ListedFlags { health, is_replica: !self.is_master, ..ListedFlags::default() },
+            details: EntryDetails {
+                is_loading: self.health == "loading",
+                offset: Some(self.offset),
+                zone: self.zone,
+                is_tls: self.is_tls,
+                ..EntryDetails::default()
+            },
+            ..ListedEntry::new(self.id, self.host, self.port, span)
+        }
+    }
+}
+
 pub(super) fn read(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries = Vec::new();
-    // The first key of a shard varies, because some libraries sort the keys.
-    let first_key = reply.text(0);
     while !reply.values.is_empty() {
-        let (mut slots, mut members) = (SlotSet::default(), Vec::new());
-        let mut is_first = true;
-        while let Some(key) = reply.peek().filter(|key| is_first || key.text != first_key) {
-            is_first = false;
-            reply.next();
-            match key.text {
-                "slots" => slots = reply.slots()?,
-                // Valkey's shard ID comes first if the keys are sorted.
-                "id" => _ = reply.next(),
-                "nodes" => members = nodes(&mut reply, key)?,
-                _ => return Err((ListingErrorKind::NoShard, key.span())),
-            }
-        }
-        entries.extend(shard(slots, members));
+        entries.extend(read_shard(&mut reply)?);
     }
     Ok(entries)
+}
+
+/// Parses one shard, which ends when its first key appears again.
+fn read_shard(reply: &mut ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
+    // The first key of a shard varies, because some libraries sort the keys.
+    let first_key = reply.text(0);
+    let mut slots = SlotSet::default();
+    let mut members = Vec::new();
+
+    while let Some(key) = reply.next() {
+        match key.text {
+            "slots" => slots = reply.slots()?,
+            "nodes" => members = nodes(reply, key)?,
+            // Skip Valkey's shard ID, which comes first if the keys are sorted.
+            "id" => _ = reply.next(),
+            _ => return Err((ListingErrorKind::NoShard, key.span())),
+        }
+        if reply.text(0) == first_key {
+            break;
+        }
+    }
+    Ok(shard(slots, members))
+}
+
+fn is_shard_key(text: &str) -> bool {
+    matches!(text, "slots" | "nodes")
 }
 
 fn nodes<'t>(
@@ -68,7 +103,7 @@ fn nodes<'t>(
     key: ListedValue<'t>,
 ) -> Result<Vec<ShardMember<'t>>, EntryError> {
     let mut members = Vec::new();
-    while reply.peek().is_some_and(|key| !matches!(key.text, "slots" | "nodes")) {
+    while reply.peek().is_some_and(|key| !is_shard_key(key.text)) {
         members.extend(node(reply)?);
     }
     if members.is_empty() { truncated(key.span(), "the nodes of this shard") } else { Ok(members) }
@@ -79,22 +114,22 @@ fn nodes<'t>(
 fn node<'t>(reply: &mut ReplyCursor<'_, 't>) -> Result<Option<ShardMember<'t>>, EntryError> {
     let mut fields: Vec<(&str, ListedValue<'t>)> = Vec::new();
     while let Some(key) = reply.peek() {
-        let is_over = matches!(key.text, "slots" | "nodes")
-            || fields.iter().any(|(known, _)| *known == key.text);
-        if is_over {
+        let is_repeated = fields.iter().any(|(name, _)| *name == key.text);
+        if is_repeated || is_shard_key(key.text) {
             break;
         }
         reply.next();
-        let is_empty = matches!(reply.text(0), "slots" | "nodes") || NAMES.contains(&reply.text(0));
-        if is_empty {
-            fields.push((key.text, ListedValue { text: "", ..key }));
-            continue;
-        }
-        let Some(value) = reply.next() else {
-            return truncated(key.span(), "a value for this field");
+
+        // Raw output omits an empty value, so that the next key follows directly.
+        let following = reply.text(0);
+        let value = if is_shard_key(following) || NAMES.contains(&following) {
+            ListedValue { text: "", ..key }
+        } else {
+            reply.value_of(key)?
         };
         fields.push((key.text, value));
     }
+
     if matches!(&fields[..], [("id", _)]) {
         return Ok(None);
     }
@@ -106,35 +141,43 @@ pub(super) fn member<'t>(
     fields: &[(&str, ListedValue<'t>)],
     ids: &ListedIds,
 ) -> Result<ShardMember<'t>, EntryError> {
-    let (Some(first), Some(last)) = (fields.first(), fields.last()) else {
+    let (Some(&(_, first)), Some(&(_, last))) = (fields.first(), fields.last()) else {
         return Err((ListingErrorKind::NoShard, 0..0));
     };
-    let (first, last) = (first.1, last.1);
-    let value = |name: &str| fields.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
-    let must =
-        |name: &str, missing| value(name).map_or_else(|| truncated(last.span(), missing), Ok);
-    let id = must("id", "the node ID")?;
-    let role = must("role", "the node's role")?;
-    let is_open = |port: &ListedValue<'_>| port.text != "0";
-    let port = value("port").filter(is_open).or(value("tls-port"));
-    let port = port.map_or_else(|| truncated(last.span(), "the node's port"), Ok)?;
-    let name = value("hostname").map(|name| name.text).filter(|name| !name.is_empty());
-    let addresses = ["ip", "endpoint", "hostname"].into_iter().filter_map(value);
-    let host = addresses.filter_map(|value| ListedHost::read(value.text).ok().flatten()).next();
+    let field = |name: &str| fields.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
+
+    // A missing field is reported before an invalid one.
+    let Some(id) = field("id") else { return truncated(last.span(), "the node ID") };
+    let Some(role) = field("role") else { return truncated(last.span(), "the node's role") };
+    let plain_port = field("port").filter(|port| port.text != "0");
+    let Some(port) = plain_port.or(field("tls-port")) else {
+        return truncated(last.span(), "the node's port");
+    };
+
+    let id = ids.read_at(id.text, id.span())?;
+    let port = port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?;
+    let is_master = match role.text {
+        "master" | "primary" => true,
+        "slave" | "replica" => false,
+        _ => return Err((ListingErrorKind::NoFlags, role.span())),
+    };
+
+    let host = ["ip", "endpoint", "hostname"]
+        .into_iter()
+        .filter_map(field)
+        .find_map(|address| ListedHost::read(address.text).ok().flatten());
+    let host_name = field("hostname").map(|name| name.text).filter(|name| !name.is_empty());
+
     Ok(ShardMember {
-        id: ids.read(id.text).map_err(|problem| (problem, id.span()))?,
+        id,
         host,
-        port: port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?,
-        host_name: name.map(str::to_owned),
-        is_master: match role.text {
-            "master" | "primary" => true,
-            "slave" | "replica" => false,
-            _ => return Err((ListingErrorKind::NoFlags, role.span())),
-        },
-        health: value("health").map_or("online", |health| health.text),
-        offset: value("replication-offset").and_then(|offset| offset.number()).unwrap_or(0),
-        zone: value("availability-zone").and_then(|zone| host::name(zone.text)),
-        is_tls: value("port").filter(is_open).is_none(),
+        port,
+        host_name: host_name.map(str::to_owned),
+        is_master,
+        health: field("health").map_or("online", |health| health.text),
+        offset: field("replication-offset").and_then(|offset| offset.number()).unwrap_or(0),
+        zone: field("availability-zone").and_then(|zone| host::name(zone.text)),
+        is_tls: plain_port.is_none(),
         first,
         last,
     })
@@ -145,31 +188,19 @@ pub(super) fn member<'t>(
 /// Right after a failover, a shard can list two masters. The healthy master gets the slots. The
 /// other master is treated as a replica, because it will become one when it learns of the failover.
 pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<ListedEntry> {
-    let masters = members.iter().filter(|member| member.is_master);
-    let runs = |member: &ShardMember<'_>| !member.health.starts_with("fail");
-    let master = masters.max_by_key(|member| (runs(member), member.offset)).map(|master| master.id);
-    let entry = |member: ShardMember<'_>| {
-        let is_master = Some(member.id) == master;
-        let health = if runs(&member) { ListedHealth::Healthy } else { ListedHealth::Failed };
-        ListedEntry {
-            id: member.id,
-            host: member.host,
-            port: member.port,
-            host_name: member.host_name,
-            flags: ListedFlags { health, is_replica: !member.is_master, ..ListedFlags::default() },
-            master: master.filter(|_| !is_master),
-            config_epoch: 0,
-            slots: if is_master { slots.clone() } else { SlotSet::default() },
-            open: Vec::new(),
-            span: member.first.at.min(member.last.at)..member.last.span().end,
-            details: EntryDetails {
-                is_loading: member.health == "loading",
-                offset: Some(member.offset),
-                zone: member.zone,
-                is_tls: member.is_tls,
-                ..EntryDetails::default()
-            },
+    let master = members
+        .iter()
+        .filter(|member| member.is_master)
+        .max_by_key(|member| (member.is_up(), member.offset))
+        .map(|master| master.id);
+
+    let mut entries: Vec<_> = members.into_iter().map(ShardMember::into_entry).collect();
+    for entry in &mut entries {
+        if Some(entry.id) == master {
+            entry.slots = slots.clone();
+        } else {
+            entry.master = master;
         }
-    };
-    members.into_iter().map(entry).collect()
+    }
+    entries
 }
