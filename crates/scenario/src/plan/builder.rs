@@ -37,9 +37,12 @@ impl ScriptBuilder {
     /// Creates a builder that appends to the script of `plan`.
     #[must_use]
     pub fn new(mut plan: Plan) -> ScriptBuilder {
-        let (roster, steps) = (plan.roster.clone(), std::mem::take(&mut plan.steps));
+        let roster = plan.roster.clone();
+        let steps = std::mem::take(&mut plan.steps);
         let mut builder = ScriptBuilder { plan, roster, errors: Vec::new(), gaps: Vec::new() };
-        steps.into_iter().for_each(|step| builder.add(step));
+        for step in steps {
+            builder.add(step);
+        }
         builder
     }
 
@@ -53,22 +56,31 @@ impl ScriptBuilder {
         let line = match timed.line(&self.roster) {
             Ok(line) => line,
             Err(error) => {
-                let why = error.to_string();
+                let label = error.to_string();
                 let span = self.locate(GENERATED, &error.into_line());
-                self.errors.push(Diagnostic::new("invalid step", span, why));
-                return self.gaps.push(self.plan.steps.len());
+                self.errors.push(Diagnostic::new("invalid step", span, label));
+                self.gaps.push(self.plan.steps.len());
+                return;
             }
         };
-        let span = self.locate(GENERATED, &line);
+
+        let quoted_span = self.locate(GENERATED, &line);
+        let span = self.plan.source.inside_quotes(&quoted_span);
+
+        // The text of a planned step excludes its `after` prefix.
         let TimedStep { after, lasts, step } = timed;
-        let is_name = |name| template::resolve(name, &self.roster, |_| None).is_some();
-        let mut pieces = template::pieces(&line).into_iter();
-        let has_names =
-            pieces.any(|it| matches!(it, TemplatePiece::Pair(_, name) if is_name(name)));
-        let text = line[step::times(None, after).len()..].to_owned();
-        let span = self.plan.source.inside_quotes(&span);
+        let prefix = step::times(None, after);
+        let text = line[prefix.len()..].to_owned();
+
         let step = PlannedStep::new(text, span, lasts, step.with_rest(&self.roster));
-        self.add(PlannedStep { after, has_names, ..step });
+        self.add(PlannedStep { after, has_names: self.has_placeholders(&line), ..step });
+    }
+
+    fn has_placeholders(&self, line: &str) -> bool {
+        template::pieces(line).into_iter().any(|piece| {
+            let TemplatePiece::Pair(_, name) = piece else { return false };
+            template::resolve(name, &self.roster, |_| None).is_some()
+        })
     }
 
     /// Parses and appends lines that the user has written.
@@ -78,13 +90,17 @@ impl ScriptBuilder {
             value: ScriptStep::Line(text.to_owned()),
         });
         let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
+
         let Plan { source, header, steps: earlier, notes, .. } = &mut self.plan;
         let mut reader = ValueReader { source, errors: Vec::new(), notes: std::mem::take(notes) };
         let script = script::read(&table, earlier, &self.roster, header.start, &mut reader);
+
         *notes = reader.notes;
         self.errors.extend(reader.errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
-        script.steps.into_iter().for_each(|step| self.add(step));
+        for step in script.steps {
+            self.add(step);
+        }
     }
 
     /// Validates the whole script.
@@ -92,17 +108,19 @@ impl ScriptBuilder {
     /// # Errors
     /// Fails with the same errors as loading the script from a file.
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
-        let ScriptBuilder { mut plan, errors: mut mistakes, gaps, .. } = self;
-        mistakes.extend(validate::check(&plan, &gaps, plan.header.limit, true));
+        let ScriptBuilder { mut plan, mut errors, gaps, .. } = self;
+        errors.extend(validate::check(&plan, &gaps, plan.header.limit, true));
         let (mut notes, unmodelled) = newer_commands::commands(&plan);
-        mistakes.extend(unmodelled);
+        errors.extend(unmodelled);
         notes.retain(|note| !plan.notes.contains(note));
         plan.notes.extend(notes);
-        if mistakes.is_empty() { Ok(plan) } else { crate::reject(plan.source, mistakes) }
+        if errors.is_empty() { Ok(plan) } else { crate::reject(plan.source, errors) }
     }
 
     fn add(&mut self, step: PlannedStep) {
-        step.step.moves().for_each(|(_, to)| self.roster.add_future_address(to));
+        for (_, address) in step.step.moves() {
+            self.roster.add_future_address(address);
+        }
         self.plan.steps.push(step);
     }
 

@@ -36,6 +36,7 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
         return Err(reader.errors);
     }
 
+    // Append the new steps temporarily, because validation works on a whole plan.
     let executed = plan.steps.len();
     plan.steps.extend(script.steps);
     let mut errors = validate::check_continuation(plan, executed, header::LIMIT_MAX);

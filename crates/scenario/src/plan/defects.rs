@@ -22,20 +22,25 @@ pub fn named(
     errors: &mut Vec<Diagnostic>,
 ) -> Vec<Defect> {
     let mut defects = Vec::new();
-    for (at, name) in names.iter().enumerate() {
-        if let Some(first) = names[..at].iter().find(|other| other.value == name.value) {
+    for (index, name) in names.iter().enumerate() {
+        if let Some(first) = names[..index].iter().find(|other| other.value == name.value) {
             let message = format!("duplicate defect `{}`", name.value);
             let error = Diagnostic::new(message, name.span.clone(), "listed again here");
             errors.push(error.see(first.span.clone(), "first listed here"));
-        } else if let Some(defect) = Defect::named(&name.value) {
-            defects.push(defect);
-        } else {
-            let names = Defect::ALL.iter().map(|defect| defect.name());
-            let message = format!("unknown defect `{}`", name.value);
-            let span = source.inside_quotes(&name.span);
-            let error = Diagnostic::new(message, span, "expected the name of a defect");
-            errors.push(error.maybe_hint(suggest::hint(&name.value, names)));
+            continue;
+        }
+
+        match Defect::named(&name.value) {
+            Some(defect) => defects.push(defect),
+            None => errors.push(unknown_defect(name, source)),
         }
     }
     defects
+}
+
+fn unknown_defect(name: &Located<String>, source: &Source) -> Diagnostic {
+    let message = format!("unknown defect `{}`", name.value);
+    let known = Defect::ALL.iter().map(|defect| defect.name());
+    Diagnostic::new(message, source.inside_quotes(&name.span), "expected the name of a defect")
+        .maybe_hint(suggest::hint(&name.value, known))
 }

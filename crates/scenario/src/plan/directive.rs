@@ -45,13 +45,10 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
                     "set `version` in `[cluster]` or `[[node]]`; `sim versions` lists the choices",
                 );
             }
-            let known = config::directives().flat_map(|known| known.names());
-            let known = known.filter(|known| *known != name.value);
-            let same = shape::config_directive(&name.value).filter(|same| *same != name.value);
-            let near = same.or_else(|| suggest::nearest(&name.value, known));
+
             let message = format!("unknown directive `{}`", name.value);
             Diagnostic::new(message, name.span.clone(), format!("not a {server} directive"))
-                .maybe_hint(near.map(|near| format!("did you mean `{near}`?")))
+                .maybe_hint(spelling_hint(&name.value))
         }
         ConfigError::NotModelled(known) => {
             let message = format!("the directive `{known}` is not modelled");
@@ -66,10 +63,23 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
     }
 }
 
+/// Suggests the directive that an unknown `name` was probably meant to be.
+fn spelling_hint(name: &str) -> Option<String> {
+    let equivalent = shape::config_directive(name).filter(|directive| *directive != name);
+    let others =
+        config::directives().flat_map(|directive| directive.names()).filter(|other| *other != name);
+    let suggestion = equivalent.or_else(|| suggest::nearest(name, others))?;
+    Some(format!("did you mean `{suggestion}`?"))
+}
+
 /// Returns the name of a directive's time unit and its length in microseconds.
 fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
-    let is_here = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(directive));
-    TIMES.iter().find(|(_, _, names)| is_here(names)).map(|&(unit, micros, _)| (unit, micros))
+    for (unit, micros, names) in TIMES {
+        if names.iter().any(|name| name.eq_ignore_ascii_case(directive)) {
+            return Some((unit, micros));
+        }
+    }
+    None
 }
 
 /// Converts a duration such as `5s` to the unit that the directive expects. Returns `None` if the
@@ -82,7 +92,10 @@ pub(crate) fn in_own_unit(directive: &str, value: &str) -> Option<u64> {
 
 /// Returns a hint that converts a duration such as `5s` to the directive's unit.
 fn as_number(directive: &str, value: &str) -> Option<String> {
-    let (unit, _) = unit_of(directive).filter(|_| units::duration(value).is_ok())?;
+    let (unit, _) = unit_of(directive)?;
+    if units::duration(value).is_err() {
+        return None;
+    }
     Some(match in_own_unit(directive, value) {
         Some(number) => format!("use {number}, the value in {unit}"),
         None => format!("use a whole number of {unit}"),

@@ -3,9 +3,8 @@
 use std::net::Ipv4Addr;
 
 use crate::diagnostic::Diagnostic;
-use crate::file::{DiskTable, NetworkTable, ScenarioFile};
-use crate::located::Located;
-use crate::plan::{Header, ValueReader};
+use crate::file::{DiskTable, ScenarioFile};
+use crate::plan::{Header, ValueReader, value_or};
 use crate::units::{self, InvalidValue, SpanRange};
 use sim_engine::network::NetworkConfig;
 use sim_engine::world::disk::DiskConfig;
@@ -30,6 +29,7 @@ const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 0);
 const START_UP: Span = Span::millis(3);
 const TYPING: Span = Span::millis(200);
 
+/// Parses the global settings. A missing or invalid value is replaced by its default.
 pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header {
     let host = file.host.as_ref();
     let session = file.session.as_ref();
@@ -38,9 +38,10 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
     let start_up = session.and_then(|session| session.start_up.as_ref());
     let typing = session.and_then(|session| session.typing.as_ref());
     let pods = file.network.as_ref().and_then(|network| network.pod_network.as_ref());
+
     Header {
         title: title(file, reader),
-        seed: Seed(file.seed.as_ref().map_or(1, |seed| seed.value)),
+        seed: Seed(value_or(&file.seed, 1)),
         start: reader.unit("a date", file.start.as_ref(), START, units::date),
         limit: limit(file, reader),
         memory_budget: reader.unit(
@@ -93,55 +94,54 @@ fn size(text: &str) -> Result<u64, InvalidValue> {
 }
 
 fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
-    let config = NetworkConfig::default();
-    let default = SpanRange { low: config.latency_low, high: config.latency_high };
-    let latency = file.network.as_ref().and_then(|network| network.latency.as_ref());
-    let what = "a duration or a range such as `200us..1ms`";
-    // Zero latency is rejected, because a client that retries in a loop would stop virtual time
-    // from advancing.
-    let read = |text: &str| units::nonzero_span_range(text).map_err(|it| it.for_latency(text));
-    let latency = reader.unit(what, latency, default, read);
-    let handshake = file.network.as_ref().and_then(|network| network.handshake.as_ref());
-    let handshake = reader.unit(what, handshake, latency, read);
-    let flag = |of: fn(&NetworkTable) -> &Option<Located<bool>>| {
-        file.network.as_ref().and_then(|table| of(table).as_ref()).is_none_or(|it| it.value)
-    };
-    let kernel = file.network.as_ref().and_then(|network| network.kernel.as_ref());
+    let default = NetworkConfig::default();
+    let table = file.network.clone().unwrap_or_default();
+
+    let expected = "a duration or a range such as `200us..1ms`";
+    let default_latency = SpanRange { low: default.latency_low, high: default.latency_high };
+    let latency = reader.unit(expected, table.latency.as_ref(), default_latency, parse_latency);
+    let handshake = reader.unit(expected, table.handshake.as_ref(), latency, parse_latency);
+
     NetworkConfig {
-        kernel: reader.unit("a Linux version", kernel, config.kernel, units::kernel),
+        kernel: reader.unit(
+            "a Linux version",
+            table.kernel.as_ref(),
+            default.kernel,
+            units::kernel,
+        ),
         latency_low: latency.low,
         latency_high: latency.high,
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
-        orphans: flag(|table| &table.orphans),
-        syn_back_off: flag(|table| &table.syn_back_off),
-        back_off: flag(|table| &table.back_off),
-        nagle: flag(|table| &table.nagle),
-        ..config
+        orphans: value_or(&table.orphans, true),
+        syn_back_off: value_or(&table.syn_back_off, true),
+        back_off: value_or(&table.back_off, true),
+        nagle: value_or(&table.nagle, true),
+        ..default
     }
+}
+
+/// Parses a latency. Zero is rejected, because a client that retries in a loop would stop virtual
+/// time from advancing.
+fn parse_latency(text: &str) -> Result<SpanRange, InvalidValue> {
+    units::nonzero_span_range(text).map_err(|error| error.for_latency(text))
 }
 
 fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
     let default = DiskConfig::default();
     let Some(table) = &file.disk else { return default };
-    let is = |given: &Option<Located<bool>>, default: bool| {
-        given.as_ref().map_or(default, |it| it.value)
-    };
-    let mut takes = |given: &Option<Located<String>>, default| {
-        reader.unit(
-            "a duration such as `5ms` or `about 5ms`",
-            given.as_ref(),
-            default,
-            units::takes,
-        )
-    };
+
+    let expected = "a duration such as `5ms` or `about 5ms`";
+    let write_takes = table.write_takes.as_ref();
+    let sync_takes = table.sync_takes.as_ref();
     let disks = DiskConfig {
-        syncs: is(&table.syncs, default.syncs),
-        loses_unsynced: is(&table.loses_unsynced, default.loses_unsynced),
-        tears: is(&table.torn_writes, default.tears),
-        save_first: is(&table.save_first, default.save_first),
-        write_takes: takes(&table.write_takes, default.write_takes),
-        sync_takes: takes(&table.sync_takes, default.sync_takes),
+        syncs: value_or(&table.syncs, default.syncs),
+        loses_unsynced: value_or(&table.loses_unsynced, default.loses_unsynced),
+        tears: value_or(&table.torn_writes, default.tears),
+        save_first: value_or(&table.save_first, default.save_first),
+        write_takes: reader.unit(expected, write_takes, default.write_takes, units::takes),
+        sync_takes: reader.unit(expected, sync_takes, default.sync_takes, units::takes),
     };
+
     if !disks.loses_unsynced {
         check_unused_disk_settings(table, disks, reader);
     }
@@ -150,15 +150,16 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
 
 /// Reports disk settings that have no effect when `loses-unsynced` is false.
 fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReader<'_>) {
+    let Some(loses_unsynced) = &table.loses_unsynced else { return };
     let contradictions = [
         (&table.syncs, !disks.syncs, "`syncs = false` has no effect"),
         (&table.torn_writes, disks.tears, "`torn-writes` has no effect"),
     ];
     for (key, is_set, message) in contradictions {
-        if let (Some(key), true, Some(keeps)) = (key, is_set, &table.loses_unsynced) {
+        if is_set && let Some(key) = key {
             let label = "only applies if a power failure loses data";
             let error = Diagnostic::new(message, key.span.clone(), label);
-            reader.report(error.see(keeps.span.clone(), "data loss is disabled here"));
+            reader.report(error.see(loses_unsynced.span.clone(), "data loss is disabled here"));
         }
     }
 }
@@ -166,15 +167,11 @@ fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut
 fn machine(file: &ScenarioFile) -> Host {
     let default = Host::default();
     let Some(host) = &file.host else { return default };
-    let value = |located: &Option<Located<u32>>| located.as_ref().map(|located| located.value);
     Host {
-        open_files: value(&host.open_files).or(default.open_files),
-        somaxconn: value(&host.somaxconn).unwrap_or(default.somaxconn),
-        first_pid: value(&host.first_pid).unwrap_or(default.first_pid),
-        overcommit_warning: host
-            .overcommit_warning
-            .as_ref()
-            .map_or(default.overcommit_warning, |warning| warning.value),
+        open_files: host.open_files.as_ref().map(|limit| limit.value).or(default.open_files),
+        somaxconn: value_or(&host.somaxconn, default.somaxconn),
+        first_pid: value_or(&host.first_pid, default.first_pid),
+        overcommit_warning: value_or(&host.overcommit_warning, default.overcommit_warning),
         ..default
     }
 }

@@ -82,22 +82,27 @@ impl QuizQuestion {
     /// Returns true if `answer` is a valid response, whether or not it is correct.
     #[must_use]
     pub fn is_answered_by(&self, answer: &str) -> bool {
-        let is_number =
-            answer.trim().parse().is_ok_and(|number| (1..=self.choices.len()).contains(&number));
-        let is_choice = |choice: &String| normalise(choice) == normalise(answer);
-        let is_free = self.choices.is_empty() && !answer.trim().is_empty();
-        is_free || is_number || self.choices.iter().any(is_choice)
+        if self.choices.is_empty() {
+            return !answer.trim().is_empty();
+        }
+        self.numbered_choice(answer).is_some()
+            || self.choices.iter().any(|choice| normalise(choice) == normalise(answer))
     }
 
     /// Returns true if `answer` is correct. The answer can be given as text, ignoring case and
     /// spacing, or as the number of a choice.
     #[must_use]
     pub fn is_right(&self, answer: &str) -> bool {
-        let chosen = answer.trim().parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-        match chosen.and_then(|number| self.choices.get(number)) {
+        match self.numbered_choice(answer) {
             Some(choice) => *choice == self.answer,
             None => normalise(answer) == normalise(&self.answer),
         }
+    }
+
+    /// Returns the choice that `answer` selects by its number, counted from 1.
+    fn numbered_choice(&self, answer: &str) -> Option<&String> {
+        let number: usize = answer.trim().parse().ok()?;
+        self.choices.get(number.checked_sub(1)?)
     }
 }
 
@@ -118,23 +123,29 @@ pub(super) fn read(
     if reader.errors.is_empty() {
         check_ask(file.lesson.as_ref(), steps, reader);
     }
+
     let table = &file.lesson.as_ref()?.value;
-    let text = |text: &Option<Located<String>>| {
-        text.as_ref().map(|text| text.value.trim().to_owned()).unwrap_or_default()
-    };
-    let before = steps.iter().take_while(|step| step.step != Step::Ask);
-    let given: Vec<String> = before.flat_map(PlannedStep::lines).collect();
+    let before_ask: Vec<String> = steps
+        .iter()
+        .take_while(|step| step.step != Step::Ask)
+        .flat_map(PlannedStep::lines)
+        .collect();
     let QuestionTable { question, choices, answer } = &table.predict;
+
     Some(Lesson {
         begin: table.begin.value.trim().to_owned(),
-        predict: answered(question, choices.as_ref(), answer, reader),
-        task: text(&table.task),
-        see: text(&table.see),
+        predict: read_question(question, choices.as_ref(), answer, reader),
+        task: trimmed_or_empty(&table.task),
+        see: trimmed_or_empty(&table.see),
         answer: table.answer.value.trim().to_owned(),
-        more: text(&table.more),
-        check: table.check.as_ref().and_then(|check| self::check(check, &given, reader)),
+        more: trimmed_or_empty(&table.more),
+        check: table.check.as_ref().and_then(|check| read_check(check, &before_ask, reader)),
         figures: table.figure.iter().map(|table| figure(table, reader)).collect(),
     })
+}
+
+fn trimmed_or_empty(text: &Option<Located<String>>) -> String {
+    text.as_ref().map(|text| text.value.trim().to_owned()).unwrap_or_default()
 }
 
 /// Checks that a lesson has exactly one `ask` step, and that other scenarios have none.
@@ -143,44 +154,34 @@ fn check_ask(
     steps: &[PlannedStep],
     reader: &mut ValueReader<'_>,
 ) {
-    let mut ask_steps = steps.iter().filter(|step| step.step == Step::Ask);
-    match (lesson, ask_steps.next(), ask_steps.next()) {
-        (None, Some(step), _) => {
-            let error = Diagnostic::new(
-                "`ask` requires a `[lesson]` table",
-                step.span.clone(),
-                "there is no question to ask",
-            );
-            reader.report(error.hint("add a `[lesson]`, or use `# TEXT` to print a comment"));
+    let ask_steps: Vec<_> = steps.iter().filter(|step| step.step == Step::Ask).collect();
+    let error = match (lesson, &ask_steps[..]) {
+        (None, []) | (Some(_), [_]) => return,
+        (None, [step, ..]) => {
+            let message = "`ask` requires a `[lesson]` table";
+            Diagnostic::new(message, step.span.clone(), "there is no question to ask")
+                .hint("add a `[lesson]`, or use `# TEXT` to print a comment")
         }
-        (Some(lesson), None, _) => {
+        (Some(lesson), []) => {
             let span = lesson.value.predict.question.span.clone();
-            let error = Diagnostic::new(
-                "this question is never asked",
-                span,
-                "the script has no `ask` step",
-            );
-            reader.report(
-                error.hint("add an \"ask\" step where the script should pause for the question"),
-            );
+            Diagnostic::new("this question is never asked", span, "the script has no `ask` step")
+                .hint("add an \"ask\" step where the script should pause for the question")
         }
-        (Some(_), Some(first), Some(second)) => {
-            let error = Diagnostic::new(
-                "duplicate `ask` step",
-                second.span.clone(),
-                "a lesson can only ask once",
-            );
-            reader.report(error.see(first.span.clone(), "first asked here"));
+        (Some(_), [first, second, ..]) => {
+            let message = "duplicate `ask` step";
+            Diagnostic::new(message, second.span.clone(), "a lesson can only ask once")
+                .see(first.span.clone(), "first asked here")
         }
-        _ => {}
-    }
+    };
+    reader.report(error);
 }
 
 fn texts(list: Option<&Vec<Located<String>>>) -> Vec<String> {
     list.into_iter().flatten().map(|text| text.value.clone()).collect()
 }
 
-fn answered(
+/// Builds a question, and reports an answer that is not among its choices.
+fn read_question(
     question: &Located<String>,
     choices: Option<&Vec<Located<String>>>,
     answer: &Located<String>,
@@ -198,6 +199,7 @@ fn answered(
         let known = choices.iter().map(|choice| choice.value.as_str()).collect::<Vec<_>>();
         reader.report(error.maybe_hint(suggest::hint(&answer.value, known)));
     }
+
     QuizQuestion {
         text: question.value.trim().to_owned(),
         choices: texts(choices),
@@ -205,24 +207,16 @@ fn answered(
     }
 }
 
-fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> Option<Check> {
+/// Parses a lesson's final check, which is a question or a goal. `given` holds the steps that
+/// run before the learner's.
+fn read_check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> Option<Check> {
     match (&table.answer, &table.steps) {
         (Some(answer), None) => {
-            Some(Check::Question(answered(&table.question, table.choices.as_ref(), answer, reader)))
+            let question = read_question(&table.question, table.choices.as_ref(), answer, reader);
+            Some(Check::Question(question))
         }
         (None, Some(steps)) => {
-            let known: Vec<&str> = verbs().collect();
-            for word in table.without.iter().flatten() {
-                if !known.contains(&word.value.as_str()) {
-                    let span = reader.inside_quotes(&word.span);
-                    let error = Diagnostic::new(
-                        "unknown step in `without`",
-                        span,
-                        "expected the first word of a step",
-                    );
-                    reader.report(error.maybe_hint(suggest::hint(&word.value, known.clone())));
-                }
-            }
+            check_forbidden_steps(table, reader);
             Some(Check::Goal(Goal {
                 text: table.question.value.trim().to_owned(),
                 steps: texts(Some(steps)),
@@ -231,14 +225,23 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
             }))
         }
         _ => {
-            let place = table.question.span.clone();
-            let error = Diagnostic::new(
-                "`check` needs exactly one of `answer` and `steps`",
-                place,
-                "in this check",
-            );
+            let message = "`check` needs exactly one of `answer` and `steps`";
+            let error = Diagnostic::new(message, table.question.span.clone(), "in this check");
             reader.report(error.hint("use `answer` for a question, or `steps` to verify a goal"));
             None
+        }
+    }
+}
+
+/// Reports the words in `without` that do not start any step.
+fn check_forbidden_steps(table: &CheckTable, reader: &mut ValueReader<'_>) {
+    let known: Vec<&str> = verbs().collect();
+    for word in table.without.iter().flatten() {
+        if !known.contains(&word.value.as_str()) {
+            let span = reader.inside_quotes(&word.span);
+            let label = "expected the first word of a step";
+            let error = Diagnostic::new("unknown step in `without`", span, label);
+            reader.report(error.maybe_hint(suggest::hint(&word.value, known.clone())));
         }
     }
 }

@@ -223,8 +223,16 @@ impl PlannedStep {
             Step::Process(action, _) => lasts.or(action.default_duration()),
             _ => lasts,
         };
-        let (at, after) = (None, None);
-        PlannedStep { text, span, at, after, lasts, round: None, has_names: false, step }
+        PlannedStep {
+            text,
+            span,
+            at: None,
+            after: None,
+            lasts,
+            round: None,
+            has_names: false,
+            step,
+        }
     }
 
     /// Returns the script lines of this step, including any input typed into redis-cli.
@@ -264,81 +272,107 @@ fn assemble(
     let has_all_keys = errors.is_empty();
     let mut reader = ValueReader { source: &source, errors, notes: Vec::new() };
     let header = header::read(file, &mut reader);
-    let is_limit_known = reader.errors.is_empty();
-    let nodes::Nodes { roster, nodes, formed, is_complete } =
+    let limit = if reader.errors.is_empty() { header.limit } else { header::LIMIT_MAX };
+
+    let nodes::Nodes { roster, nodes, formed, is_complete: has_all_nodes } =
         nodes::read(file, &header, &mut reader);
     let (formation, masters) = formed.unzip();
-    let masters = masters.unwrap_or_default();
-    let strict = file.script.value.strict.as_ref().is_none_or(|strict| strict.value);
-    let before = reader.errors.len();
+    let errors_after_nodes = reader.errors.len();
+
     let workloads = workloads::read(file, &roster, &mut reader);
-    let has_all_workloads = has_all_keys && reader.errors.len() == before;
+    let has_all_workloads = has_all_keys && reader.errors.len() == errors_after_nodes;
+
     let recording = recording::read(file.recording.as_ref(), &mut reader);
-    let script::Script { steps, gaps } =
-        script::read(&file.script, &[], &roster, header.start, &mut reader);
-    let lesson = lesson::read(file, &steps, &mut reader);
+    let script = script::read(&file.script, &[], &roster, header.start, &mut reader);
+    let lesson = lesson::read(file, &script.steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
-    let ValueReader { errors: mut mistakes, notes, .. } = reader;
-    let (mut directives, mut nodes_confs) = (file.config.0.clone(), Vec::new());
-    for Located { value: node, .. } in &file.node {
-        directives.extend_from_slice(&node.config.0);
-        if let Some(Located { value: NodesConf::Text(value), span }) = &node.nodes_conf {
-            nodes_confs.push(Located { value: value.clone(), span: span.clone() });
-        }
-    }
+
+    let ValueReader { mut errors, notes, .. } = reader;
     let mut plan = Plan {
         source,
         header,
         roster,
         nodes,
         formation,
-        masters,
+        masters: masters.unwrap_or_default(),
         workloads,
-        strict,
+        strict: value_or(&file.script.value.strict, true),
         lesson,
         test,
         recording,
-        steps,
+        steps: script.steps,
         notes,
-        directives,
+        directives: all_directives(file),
         unknown_directives: Vec::new(),
-        nodes_confs,
+        nodes_confs: nodes_confs(file),
         model_keys: model_keys(file),
     };
-    if is_complete {
-        let limit = if is_limit_known { plan.header.limit } else { header::LIMIT_MAX };
-        mistakes.extend(validate::check(&plan, &gaps, limit, has_all_workloads));
+
+    if has_all_nodes {
+        errors.extend(validate::check(&plan, &script.gaps, limit, has_all_workloads));
     } else {
         // Some node definitions are invalid, so "unknown node" errors could be spurious.
-        let later_errors = mistakes.split_off(before);
-        mistakes.extend(later_errors.into_iter().filter(|at| at.topic != Topic::UnknownNode));
+        let later_errors = errors.split_off(errors_after_nodes);
+        errors.extend(later_errors.into_iter().filter(|error| error.topic != Topic::UnknownNode));
     }
-    let (about_commands, unmodelled) = newer_commands::commands(&plan);
-    plan.notes.extend(about_commands);
+
+    let (command_notes, command_errors) = newer_commands::commands(&plan);
+    errors.extend(command_errors);
+    plan.notes.extend(command_notes);
     plan.notes.extend(plan.incompatible_replicas());
     plan.notes.extend(plan.missing_password());
     plan.allow_ignored_settings();
-    mistakes.extend(unmodelled);
-    (plan, mistakes)
+    (plan, errors)
 }
 
+fn all_directives(file: &ScenarioFile) -> Vec<Directive> {
+    let per_node = file.node.iter().flat_map(|node| &node.value.config.0);
+    file.config.0.iter().chain(per_node).cloned().collect()
+}
+
+fn nodes_confs(file: &ScenarioFile) -> Vec<Located<String>> {
+    let mut confs = Vec::new();
+    for node in &file.node {
+        if let Some(Located { value: NodesConf::Text(text), span }) = &node.value.nodes_conf {
+            confs.push(Located { value: text.clone(), span: span.clone() });
+        }
+    }
+    confs
+}
+
+/// Returns the keys in `file` that only apply to simulated nodes.
 fn model_keys(file: &ScenarioFile) -> Vec<Located<&'static str>> {
     let mut keys = Vec::new();
-    let mut add = |value, span: Option<&ByteSpan>| {
-        keys.extend(span.map(|span| Located { value, span: span.clone() }));
-    };
-    add("recording", file.recording.as_ref().map(|it| &it.span));
-    for node in &file.node {
-        add("real", node.value.real.as_ref().filter(|it| it.value).map(|it| &it.span));
+    if let Some(recording) = &file.recording {
+        keys.push(Located { value: "recording", span: recording.span.clone() });
     }
-    let of_cluster = file.cluster.iter().map(|it| (&it.value.rules, &it.value.defects));
-    let of_nodes = file.node.iter().map(|it| (&it.value.rules, &it.value.defects));
-    for (rules, defects) in of_cluster.chain(of_nodes) {
+    for node in &file.node {
+        if let Some(Located { value: true, span }) = &node.value.real {
+            keys.push(Located { value: "real", span: span.clone() });
+        }
+    }
+
+    let shared = file.cluster.iter().map(|cluster| (&cluster.value.rules, &cluster.value.defects));
+    let per_node = file.node.iter().map(|node| (&node.value.rules, &node.value.defects));
+    for (rules, defects) in shared.chain(per_node) {
         for (name, list) in [("rules", rules), ("defects", defects)] {
-            add(name, list.as_ref().filter(|it| !it.value.is_empty()).map(|it| &it.span));
+            if let Some(list) = list
+                && !list.value.is_empty()
+            {
+                keys.push(Located { value: name, span: list.span.clone() });
+            }
         }
     }
     keys
+}
+
+/// Returns the value of an optional key, or `default` if the key is missing.
+fn value_or<T: Copy>(key: &Option<Located<T>>, default: T) -> T {
+    key.as_ref().map_or(default, |key| key.value)
+}
+
+fn span_of<T>(key: &Option<Located<T>>) -> Option<ByteSpan> {
+    key.as_ref().map(|key| key.span.clone())
 }
 
 #[warn(missing_docs)]
@@ -392,7 +426,11 @@ struct ValueReader<'a> {
 impl ValueReader<'_> {
     /// Adds a note for the user, skipping duplicates.
     fn note(&mut self, note: Option<String>) {
-        self.notes.extend(note.filter(|note| !self.notes.contains(note)));
+        if let Some(note) = note
+            && !self.notes.contains(&note)
+        {
+            self.notes.push(note);
+        }
     }
 
     /// Parses a value such as a duration or a size. Returns `default` if the value is missing or

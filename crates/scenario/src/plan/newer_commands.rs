@@ -16,6 +16,7 @@ use sim_node::clients::command::{is_later_and_not_modelled, later};
 /// modelled.
 pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
     let Plan { steps, roster, nodes, source, .. } = plan;
+    // The set sorts the notes by source offset, and drops the duplicates from `repeat` blocks.
     let mut notes = BTreeSet::new();
     let mut errors = Vec::new();
     for step in steps {
@@ -23,12 +24,14 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             let Some((since, name)) = later(&words) else { continue };
             let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
             let name = name.replace('|', " ");
+
             if since.is_in(config.version.release()) {
                 if is_later_and_not_modelled(&words) {
                     errors.push(not_modelled(&name, step.span.clone()));
                 }
                 continue;
             }
+
             let server = format!("{} {}", config.version.product(), config.version);
             if !matches!(step.step, Step::Command(_)) {
                 // An unsupported command only prints an error in a redis-cli step, but it makes
@@ -38,20 +41,26 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
                 errors.push(Diagnostic::new(message, step.span.clone(), label));
                 continue;
             }
-            let (location, node) = (source.location(step.span.start), roster.name(node));
-            notes.insert((
-                step.span.start,
-                format!(
-                    "{}:{}: `{name}` will fail because {node} runs {server}; it is only available {since}",
-                    location.name, location.line
-                ),
-            ));
+
+            let location = source.location(step.span.start);
+            let node = roster.name(node);
+            let note = format!(
+                "{}:{}: `{name}` will fail because {node} runs {server}; it is only available {since}",
+                location.name, location.line
+            );
+            notes.insert((step.span.start, note));
         }
     }
     (notes.into_iter().map(|(_, note)| note).collect(), errors)
 }
 
+fn split_words(line: &str) -> Vec<String> {
+    let words = split_args(line.as_bytes()).unwrap_or_default();
+    words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
 /// Returns the commands that a step sends, as pairs of a target node and the command's arguments.
+/// The first node stands in for a target that is only known at run time.
 pub(super) fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
@@ -60,14 +69,13 @@ pub(super) fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
                 _ => roster.find(&cli.port().to_string()).ok(),
             };
             let node = node.unwrap_or(NodeNo(0));
-            let typed = cli.typed.iter().filter(|_| cli.is_session()).map(|line| {
-                let words = split_args(line.text.as_bytes()).unwrap_or_default();
-                words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
-            });
-            std::iter::once(cli.command().to_vec())
-                .chain(typed)
-                .map(|words| (node, words))
-                .collect()
+
+            let mut commands = vec![(node, cli.command().to_vec())];
+            // In an interactive session, each input line is a command.
+            if cli.is_session() {
+                commands.extend(cli.typed.iter().map(|line| (node, split_words(&line.text))));
+            }
+            commands
         }
         Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
             let node = match &inquiry.asked {

@@ -13,7 +13,8 @@ use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, Sce
 use crate::located::Located;
 use crate::plan::directive::bad_directive;
 use crate::plan::{
-    Formation, Header, NodePlan, ServerChoice, ValueReader, defects, start, versions,
+    Formation, Header, NodePlan, ServerChoice, ValueReader, defects, span_of, start, value_or,
+    versions,
 };
 use crate::roster::{DEFAULT_IP, GroupKind, Roster};
 use crate::source::ByteSpan;
@@ -47,49 +48,30 @@ pub(super) struct Nodes {
 
 type Formed = (Formation, Vec<FormedMaster>);
 
+/// Builds the nodes of `[cluster]`, followed by those of the `[[node]]` tables.
 pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReader<'_>) -> Nodes {
-    let shared = file.cluster.as_ref().map(|cluster| &cluster.value);
-    let (version, rules) = (
-        shared.and_then(|cluster| cluster.version.as_ref()),
-        shared.and_then(|cluster| cluster.rules.as_ref()),
-    );
-    let mut builder = Builder {
-        version: versions::read(Version::default(), version, rules, reader),
-        defects: defects::read(shared.and_then(|cluster| cluster.defects.as_ref()), reader),
-        header,
-        roster: Roster::default(),
-        nodes: Vec::new(),
-        places: Vec::new(),
-        ids: BTreeMap::new(),
-        shared: &file.config,
-        reader,
-    };
+    let mut builder = Builder::new(file, header, reader);
     builder.check_directives(&file.config);
-    let before = builder.reader.errors.len();
-    let formed = file.cluster.as_ref().and_then(|cluster| match &cluster.value.nodes {
-        Some(listing) => builder.listed(listing, &cluster.value),
-        None if only_sets_defaults(&cluster.value) && !file.node.is_empty() => None,
-        None => builder.cluster(&cluster.value, &cluster.span),
-    });
+    let errors_before = builder.reader.errors.len();
+
+    let formed = builder.add_cluster(file);
     for node in &file.node {
-        builder.node(&node.value, formed.is_some());
+        builder.read_node(&node.value, formed.is_some());
     }
-    if builder.roster.is_empty() && builder.reader.errors.is_empty() {
-        let end = file.script.span.start;
-        let error = Diagnostic::new(
-            "the scenario has no nodes",
-            end..end,
-            "expected `[cluster]` or `[[node]]`",
-        );
-        builder.reader.report(
-            error.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"),
-        );
+    let Builder { roster, nodes, .. } = builder;
+
+    if roster.is_empty() && reader.errors.is_empty() {
+        let offset = file.script.span.start;
+        let label = "expected `[cluster]` or `[[node]]`";
+        let hint = "add `[cluster]` with `masters = 3`, or one `[[node]]` table per node";
+        let error = Diagnostic::new("the scenario has no nodes", offset..offset, label);
+        reader.report(error.hint(hint));
     }
-    let (earlier, own) = builder.reader.errors.split_at(before);
-    let is_complete = !builder.roster.is_empty()
-        && own.is_empty()
-        && earlier.iter().all(|error| error.topic != Topic::Structure);
-    Nodes { roster: builder.roster, nodes: builder.nodes, formed, is_complete }
+
+    let has_node_errors = reader.errors.len() > errors_before;
+    let has_invalid_keys = reader.errors.iter().any(|error| error.topic == Topic::Structure);
+    let is_complete = !roster.is_empty() && !has_node_errors && !has_invalid_keys;
+    Nodes { roster, nodes, formed, is_complete }
 }
 
 /// Returns true if `[cluster]` defines no nodes and only sets the version, rules or defects for the
@@ -118,7 +100,36 @@ struct Builder<'a, 's> {
     reader: &'a mut ValueReader<'s>,
 }
 
-impl Builder<'_, '_> {
+impl<'a, 's> Builder<'a, 's> {
+    fn new(file: &'a ScenarioFile, header: &'a Header, reader: &'a mut ValueReader<'s>) -> Self {
+        let cluster = file.cluster.as_ref().map(|cluster| &cluster.value);
+        let version = cluster.and_then(|cluster| cluster.version.as_ref());
+        let rules = cluster.and_then(|cluster| cluster.rules.as_ref());
+        let defects = cluster.and_then(|cluster| cluster.defects.as_ref());
+
+        Builder {
+            version: versions::read(Version::default(), version, rules, reader),
+            defects: defects::read(defects, reader),
+            header,
+            roster: Roster::default(),
+            nodes: Vec::new(),
+            places: Vec::new(),
+            ids: BTreeMap::new(),
+            shared: &file.config,
+            reader,
+        }
+    }
+
+    /// Adds the nodes of `[cluster]`, and returns their formation if the cluster starts formed.
+    fn add_cluster(&mut self, file: &ScenarioFile) -> Option<Formed> {
+        let Located { value: cluster, span } = file.cluster.as_ref()?;
+        match &cluster.nodes {
+            Some(listing) => self.add_listing(listing, cluster),
+            None if only_sets_defaults(cluster) && !file.node.is_empty() => None,
+            None => self.add_even_cluster(cluster, span),
+        }
+    }
+
     /// Validates the shared directives, so that each error is reported once rather than per node.
     fn check_directives(&mut self, directives: &Directives) {
         let mut config = Config::of(self.version);
@@ -127,13 +138,55 @@ impl Builder<'_, '_> {
         }
     }
 
-    fn cluster(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<Formed> {
-        let masters = cluster.masters.value;
-        let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
-        let first = cluster.first_port.as_ref().map_or(7_000, |port| port.value);
-        let formed = cluster.formed.as_ref().is_some_and(|formed| formed.value);
-        let span = cluster.masters.span.clone();
-        if masters == 0 && span.is_empty() {
+    /// Adds `masters` equal shards on consecutive ports. Returns `None` after an error, or if the
+    /// cluster does not start formed.
+    fn add_even_cluster(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<Formed> {
+        let masters = self.read_master_count(cluster, table)?;
+        let replicas = value_or(&cluster.replicas_per_master, 0);
+        let first_port = value_or(&cluster.first_port, 7_000);
+        let is_formed = value_or(&cluster.formed, false);
+
+        if !(1..=PORT_MAX).contains(&first_port) {
+            self.port_out_of_range("first-port", span_of(&cluster.first_port).unwrap_or_default());
+            return None;
+        }
+        self.must_be_in_cluster_mode();
+
+        // If there are too many nodes, point at the larger of the two counts.
+        let count = u64::from(masters) * (1 + u64::from(replicas));
+        let count_span = match &cluster.replicas_per_master {
+            Some(key) if replicas > masters => &key.span,
+            _ => &cluster.masters.span,
+        };
+        if let Some(error) = too_many(masters, count, first_port, is_formed, count_span) {
+            self.reader.report(error);
+            return None;
+        }
+
+        for port in (first_port..=PORT_MAX).take(count as usize) {
+            let config = self.configure(port, &Directives::default(), self.version);
+            self.add(SocketAddr::new(DEFAULT_IP, port), config, cluster.masters.span.clone());
+        }
+        if let Some(zones) = &cluster.zones {
+            self.assign_zones(&zones.value, &zones.span, masters as usize);
+        }
+
+        let (start, spread) = start::of(cluster, is_formed, self.header, self.reader);
+        if !is_formed {
+            return None;
+        }
+        // `too_many` has already rejected counts that do not fit.
+        let running = u32::try_from(count).ok()?;
+        let masters = world::Formation::even(masters, replicas).masters;
+        Some((Formation { running, current_epoch: None, start, spread }, masters))
+    }
+
+    /// Returns `masters` of a `[cluster]` without a listing, unless it is missing or zero.
+    fn read_master_count(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<u32> {
+        let Located { value: masters, span } = cluster.masters.clone();
+
+        let is_missing = masters == 0 && span.is_empty();
+        if is_missing {
             // An invalid `masters` has already been reported and removed, so do not report it as
             // missing.
             if self.reader.errors.iter().any(|error| error.topic == Topic::Structure) {
@@ -145,57 +198,30 @@ impl Builder<'_, '_> {
             self.reader.report(error.hint(hint));
             return None;
         }
+
         if let Some(zones) = &cluster.zone_hosts {
-            let message = "`zone-hosts` has no effect";
-            let error = Diagnostic::new(
-                message,
-                zones.span.clone(),
-                "only applies to a cluster defined by `nodes`",
-            );
+            let label = "only applies to a cluster defined by `nodes`";
+            let error = Diagnostic::new("`zone-hosts` has no effect", zones.span.clone(), label);
             self.reader.report(error.hint("use `zones` to distribute the nodes across zones"));
         }
+
         if masters == 0 {
             let error = Diagnostic::new("the cluster has no nodes", span, "expected at least 1");
             self.reader.report(error);
             return None;
         }
-        if !(1..=PORT_MAX).contains(&first) {
-            let span = cluster.first_port.as_ref().map_or(0..0, |port| port.span.clone());
-            self.port_out_of_range("first-port", span);
-            return None;
-        }
-        self.must_be_in_cluster_mode();
-        let count = u64::from(masters) * (1 + u64::from(replicas));
-        // If there are too many nodes, point at the larger of the two counts.
-        let greater = cluster.replicas_per_master.as_ref().filter(|given| given.value > masters);
-        let greater = greater.map_or(&span, |given| &given.span);
-        if let Some(error) = too_many(masters, count, first, formed, greater) {
-            self.reader.report(error);
-            return None;
-        }
-        for port in (first..=PORT_MAX).take(count as usize) {
-            let config = self.configure(port, &Directives::default(), self.version);
-            self.add(SocketAddr::new(DEFAULT_IP, port), config, span.clone());
-        }
-        if let Some(zones) = &cluster.zones {
-            self.assign_zones(&zones.value, &zones.span, masters as usize);
-        }
-        let (start, spread) = start::of(cluster, formed, self.header, self.reader);
-        // `too_many` has already rejected counts that do not fit.
-        let running = u32::try_from(count).ok().filter(|_| formed)?;
-        let masters = world::Formation::even(masters, replicas).masters;
-        Some((Formation { running, current_epoch: None, start, spread }, masters))
+        Some(masters)
     }
 
     /// Reports a shared `cluster-enabled no`, which would make the `[cluster]` nodes standalone
     /// servers.
     fn must_be_in_cluster_mode(&mut self) {
         let directive = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
-        let Some(directive) =
-            directive.filter(|directive| directive.value.value.eq_ignore_ascii_case("no"))
-        else {
+        let Some(directive) = directive else { return };
+        if !directive.value.value.eq_ignore_ascii_case("no") {
             return;
-        };
+        }
+
         let message = "standalone servers cannot form a cluster";
         let label = "the nodes of `[cluster]` must be in cluster mode";
         let error = Diagnostic::new(message, directive.value.span.clone(), label);
@@ -213,22 +239,29 @@ impl Builder<'_, '_> {
             self.reader.report(error.hint("list the zones, as in `zones = [\"a\", \"b\", \"c\"]`"));
             return;
         }
-        for (at, zone) in zones.iter().enumerate() {
-            if let Some(first) = zones[..at].iter().find(|other| other.value == zone.value) {
+
+        for (index, zone) in zones.iter().enumerate() {
+            if let Some(first) = zones[..index].iter().find(|other| other.value == zone.value) {
                 let message = format!("duplicate zone `{}`", zone.value);
                 let error = Diagnostic::new(message, zone.span.clone(), "listed again here");
                 self.reader.report(error.see(first.span.clone(), "first listed here"));
             }
         }
-        let wrong =
-            zones.iter().filter(|zone| !self.check_group_name(GroupKind::Zone, zone)).count();
-        if wrong > 0 {
+
+        let mut all_names_valid = true;
+        for zone in zones {
+            all_names_valid &= self.check_group_name(GroupKind::Zone, zone);
+        }
+        if !all_names_valid {
             return;
         }
-        for (at, node) in self.roster.all().enumerate() {
-            let zone = &zones[(at % masters + at / masters) % zones.len()];
-            self.join(GroupKind::Zone, zone, node);
+
+        for (index, node) in self.roster.all().enumerate() {
+            let shard = index % masters;
+            let position_in_shard = index / masters;
+            self.join(GroupKind::Zone, &zones[(shard + position_in_shard) % zones.len()], node);
         }
+
         for zone in zones {
             if self.roster.group(GroupKind::Zone, &zone.value).is_empty() {
                 let message = format!("no node is in zone `{}`", zone.value);
@@ -240,8 +273,11 @@ impl Builder<'_, '_> {
 
     /// Adds a node to the zone and host named in its table.
     fn join_groups(&mut self, table: &NodeTable, node: NodeNo) {
-        for (kind, name) in [(GroupKind::Zone, &table.zone), (GroupKind::Host, &table.host)] {
-            name.iter().for_each(|name| self.join(kind, name, node));
+        if let Some(zone) = &table.zone {
+            self.join(GroupKind::Zone, zone, node);
+        }
+        if let Some(host) = &table.host {
+            self.join(GroupKind::Host, host, node);
         }
     }
 
@@ -286,12 +322,14 @@ impl Builder<'_, '_> {
         self.reader.report(Diagnostic::new(format!("`{key}` is out of range"), span, label));
     }
 
-    fn node(&mut self, node: &NodeTable, is_formed: bool) {
+    /// Applies a `[[node]]` table, which either adds a node or changes a member of `[cluster]`.
+    fn read_node(&mut self, node: &NodeTable, is_formed: bool) {
         let port = node.port.value;
         let version =
             versions::read(self.version, node.version.as_ref(), node.rules.as_ref(), self.reader);
         let mut config = self.configure(port, &node.config, version);
         config.defects = config.defects.and(defects::read(node.defects.as_ref(), self.reader));
+
         self.check_port(&node.port, config.mode);
         if config.mode == Mode::Standalone {
             self.reject_cluster_keys(node);
@@ -299,38 +337,45 @@ impl Builder<'_, '_> {
         let ip =
             self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
         let address = SocketAddr::new(ip, port);
-        if let Some(member) = node.member.as_ref().filter(|member| member.value) {
-            if is_formed && config.mode == Mode::Standalone {
-                let message = "a standalone server cannot be a member of a formed cluster";
-                let label = "this node has `cluster-enabled = false`";
-                let error = Diagnostic::new(message, member.span.clone(), label);
-                self.reader.report(error.hint("remove `member` and give the server its own port"));
-            }
-            return self.change_member(node, address, config);
+
+        let Some(Located { value: true, span: member_span }) = &node.member else {
+            self.add_from_table(node, address, config, version);
+            return;
+        };
+        if is_formed && config.mode == Mode::Standalone {
+            let message = "a standalone server cannot be a member of a formed cluster";
+            let label = "this node has `cluster-enabled = false`";
+            let error = Diagnostic::new(message, member_span.clone(), label);
+            self.reader.report(error.hint("remove `member` and give the server its own port"));
         }
-        let added = self.add(address, config, node.port.span.clone());
-        let id = node.id.as_ref().and_then(|id| self.id(id));
-        let pids = self.pids(node);
-        let nodes_conf = node.nodes_conf.as_ref().and_then(|conf| self.nodes_conf(conf, id));
-        let offset = self.clock_offset(node.clock_offset.as_ref());
-        let server = self.server(node, version);
-        if let Some(last) = self.roster.all().last().filter(|_| added) {
-            self.join_groups(node, last);
-        }
-        if let Some(plan) = self.nodes.last_mut().filter(|_| added) {
-            let real = node.real.as_ref().is_some_and(|real| real.value);
-            let (address, config) = (plan.address, plan.config.clone());
-            *plan = NodePlan {
-                address,
-                config,
-                id,
-                pids,
-                nodes_conf,
-                clock_offset: offset,
-                real,
-                server,
-            };
-        }
+        self.change_member(node, address, config);
+    }
+
+    fn add_from_table(
+        &mut self,
+        table: &NodeTable,
+        address: SocketAddr,
+        config: Config,
+        version: Version,
+    ) {
+        let added = self.add(address, config, table.port.span.clone());
+
+        // Validate the other keys even if the address is taken, to report all errors at once.
+        let id = table.id.as_ref().and_then(|id| self.id(id));
+        let pids = self.pids(table);
+        let nodes_conf = table.nodes_conf.as_ref().and_then(|conf| self.nodes_conf(conf, id));
+        let clock_offset = self.clock_offset(table.clock_offset.as_ref());
+        let server = self.server(table, version);
+        let Some(node) = added else { return };
+
+        self.join_groups(table, node);
+        let plan = &mut self.nodes[node.index()];
+        plan.id = id;
+        plan.pids = pids;
+        plan.nodes_conf = nodes_conf;
+        plan.clock_offset = clock_offset;
+        plan.real = value_or(&table.real, false);
+        plan.server = server;
     }
 
     /// Applies a `[[node]]` with `member = true` to the matching `[cluster]` node.
@@ -341,24 +386,29 @@ impl Builder<'_, '_> {
             self.reader.report(Diagnostic::new(message, node.port.span.clone(), label));
             return;
         };
+
+        let label = "not allowed with `member = true`";
         if let Some(real) = node.real.as_ref().filter(|real| real.value) {
             let message = "a `[cluster]` node cannot be a real server";
-            let label = "not allowed with `member = true`";
             self.reader.report(Diagnostic::new(message, real.span.clone(), label));
         }
-        let id = node.id.as_ref().map(|id| ("id", &id.span));
-        let nodes_conf = node.nodes_conf.as_ref().map(|conf| ("nodes-conf", &conf.span));
-        for (key, span) in id.into_iter().chain(nodes_conf) {
+        for (key, span) in [("id", span_of(&node.id)), ("nodes-conf", span_of(&node.nodes_conf))] {
+            let Some(span) = span else { continue };
             let message = format!("cannot set `{key}` for a `[cluster]` node");
-            let label = "not allowed with `member = true`";
-            self.reader.report(Diagnostic::new(message, span.clone(), label));
+            self.reader.report(Diagnostic::new(message, span, label));
         }
-        let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
+
+        let pids = self.pids(node);
+        let clock_offset = self.clock_offset(node.clock_offset.as_ref());
         self.join_groups(node, member);
         self.roster.configure(member, &config);
         let server = self.server(node, config.version);
+
         let plan = &mut self.nodes[member.index()];
-        *plan = NodePlan { config, pids, clock_offset: offset, server, ..plan.clone() };
+        plan.config = config;
+        plan.pids = pids;
+        plan.clock_offset = clock_offset;
+        plan.server = server;
     }
 
     fn server(&mut self, node: &NodeTable, version: Version) -> Option<Located<ServerChoice>> {
@@ -395,8 +445,9 @@ impl Builder<'_, '_> {
     /// Parses a clock offset, and checks that the resulting date is in the supported range.
     fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
         let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
-        let shown = self.header.start.0.checked_add_signed(offset);
-        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::is_supported_date))
+        let date = self.header.start.0.checked_add_signed(offset).map(Wall);
+        if let Some(text) = text
+            && !date.is_some_and(units::is_supported_date)
         {
             let span = self.reader.inside_quotes(&text.span);
             let message = "`clock-offset` is out of range";
@@ -406,8 +457,8 @@ impl Builder<'_, '_> {
         offset
     }
 
-    /// Adds a node. Returns false if its address is already in use.
-    fn add(&mut self, address: SocketAddr, config: Config, span: ByteSpan) -> bool {
+    /// Adds a node. Returns `None` if its address is already in use.
+    fn add(&mut self, address: SocketAddr, config: Config, span: ByteSpan) -> Option<NodeNo> {
         let added = match self.roster.add(address) {
             Ok(added) => added,
             Err(taken) => {
@@ -415,9 +466,10 @@ impl Builder<'_, '_> {
                 let first = self.places[taken.index()].clone();
                 let error = Diagnostic::new(message, span, "used again here");
                 self.reader.report(error.see(first, "first used here"));
-                return false;
+                return None;
             }
         };
+
         self.roster.configure(added, &config);
         self.check_bus_port(added, &span);
         self.places.push(span);
@@ -431,19 +483,14 @@ impl Builder<'_, '_> {
             real: false,
             server: None,
         });
-        true
+        Some(added)
     }
 
     /// Reports a conflict between one node's bus port and another node's client port.
     fn check_bus_port(&mut self, node: NodeNo, span: &ByteSpan) {
-        let address = self.roster.address(node);
-        let at = |port: Option<u16>| self.roster.at(SocketAddr::new(address.ip(), port?));
-        let above = at(address.port().checked_add(BUS_OFFSET));
-        let above = above.filter(|_| self.roster.is_member(node));
-        let below = at(address.port().checked_sub(BUS_OFFSET));
-        let below = below.filter(|&below| self.roster.is_member(below));
-        let Some(other) = above.or(below) else { return };
-        let port = address.port().max(self.roster.address(other).port());
+        let Some(other) = self.bus_port_conflict(node) else { return };
+
+        let port = self.roster.address(node).port().max(self.roster.address(other).port());
         let message = format!("port {port} is used twice");
         let label = format!("the bus port of {} is {port}", port - BUS_OFFSET);
         let first = self.places[other.index()].clone();
@@ -451,11 +498,28 @@ impl Builder<'_, '_> {
         self.reader.report(error.see(first, "the other node"));
     }
 
+    /// Returns the node that listens on `node`'s bus port, or whose bus port `node` listens on.
+    fn bus_port_conflict(&self, node: NodeNo) -> Option<NodeNo> {
+        let address = self.roster.address(node);
+        if self.roster.is_member(node)
+            && let Some(bus_port) = address.port().checked_add(BUS_OFFSET)
+            && let Some(other) = self.roster.at(SocketAddr::new(address.ip(), bus_port))
+        {
+            return Some(other);
+        }
+
+        let client_port = address.port().checked_sub(BUS_OFFSET)?;
+        let other = self.roster.at(SocketAddr::new(address.ip(), client_port))?;
+        self.roster.is_member(other).then_some(other)
+    }
+
     /// Builds a node's configuration from the shared directives and the node's own directives. The
     /// node's own directives take precedence.
-    fn configure(&mut self, port: u16, own: &Directives, version: Version) -> Config {
+    fn configure(&mut self, port: u16, overrides: &Directives, version: Version) -> Config {
         let mut config = Config { port, defects: self.defects, ..Config::of(version) };
+        // The names and values in the node's redis.conf.
         let mut lines = vec![("port".to_owned(), port.to_string())];
+
         for directive in &self.shared.0 {
             // Errors in the shared directives have already been reported.
             let value = for_port(&directive.value.value, port);
@@ -463,21 +527,22 @@ impl Builder<'_, '_> {
                 lines.push((directive.name.value.clone(), value));
             }
         }
-        for directive in &own.0 {
-            if let Some(value) = self.set(&mut config, directive, port) {
-                let name = &directive.name.value;
-                match lines.iter_mut().find(|(other, _)| other.eq_ignore_ascii_case(name)) {
-                    Some(line) => line.1 = value,
-                    None => lines.push((name.clone(), value)),
-                }
+
+        for directive in &overrides.0 {
+            let Some(value) = self.set(&mut config, directive, port) else { continue };
+            let name = &directive.name.value;
+            match lines.iter_mut().find(|(other, _)| other.eq_ignore_ascii_case(name)) {
+                Some((_, old_value)) => *old_value = value,
+                None => lines.push((name.clone(), value)),
             }
         }
-        let is_explicit =
-            lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
+
+        // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
+        let is_explicit = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_ENABLED));
         if config.mode == Mode::Cluster && !is_explicit {
-            // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
-            lines.insert(1, ("cluster-enabled".to_owned(), "yes".to_owned()));
+            lines.insert(1, (CLUSTER_ENABLED.to_owned(), "yes".to_owned()));
         }
+
         config.lines = lines.iter().flat_map(|(name, value)| rewrite::lines(name, value)).collect();
         config
     }
@@ -503,8 +568,7 @@ impl Builder<'_, '_> {
     fn id(&mut self, text: &Located<String>) -> Option<NodeId> {
         let span = self.reader.inside_quotes(&text.span);
         let Ok(id) = text.value.parse::<NodeId>() else {
-            let digit = |c: &char| matches!(c, '0'..='9' | 'a'..='f');
-            let label = match text.value.chars().find(|c| !digit(c)) {
+            let label = match text.value.chars().find(|c| !matches!(c, '0'..='9' | 'a'..='f')) {
                 Some(other) => format!("unexpected character `{}`", other.escape_debug()),
                 None => format!("found {} digits", text.value.len()),
             };
@@ -539,6 +603,7 @@ impl Builder<'_, '_> {
         pids.iter().map(|pid| pid.value).collect()
     }
 
+    /// Returns the contents of a node's initial nodes.conf. `true` stands for a node without peers.
     fn nodes_conf(&mut self, conf: &Located<NodesConf>, id: Option<NodeId>) -> Option<String> {
         match (&conf.value, id) {
             (NodesConf::Exists(false), _) => None,
@@ -565,12 +630,12 @@ impl Builder<'_, '_> {
     /// Checks that `id` matches the `myself` entry of the node's nodes.conf.
     fn check_myself(&mut self, text: &str, id: Option<NodeId>, span: &ByteSpan) {
         let myself = text.lines().find(|line| line.contains("myself"));
-        let own = myself.and_then(|line| line.split(' ').next()?.parse::<NodeId>().ok());
-        if let (Some(id), Some(own)) = (id, own)
-            && id != own
+        let saved_id = myself.and_then(|line| line.split(' ').next()?.parse::<NodeId>().ok());
+        if let Some(saved_id) = saved_id
+            && id.is_some_and(|id| id != saved_id)
         {
             let message = "`id` does not match the node's nodes.conf";
-            let label = format!("the `myself` entry has ID {own}");
+            let label = format!("the `myself` entry has ID {saved_id}");
             self.reader.report(Diagnostic::new(message, span.clone(), label));
         }
     }
@@ -580,26 +645,27 @@ impl Builder<'_, '_> {
 fn too_many(
     masters: u32,
     count: u64,
-    first: u16,
-    formed: bool,
+    first_port: u16,
+    is_formed: bool,
     span: &ByteSpan,
 ) -> Option<Diagnostic> {
-    let available = u64::from(PORT_MAX) + 1 - u64::from(first);
-    let (message, label) = if formed && masters > u32::from(SLOTS) {
+    if is_formed && masters > u32::from(SLOTS) {
         let message = format!("{masters} masters cannot share {SLOTS} slots");
-        (message, "each master needs at least one slot".to_owned())
-    } else if count > available {
+        return Some(Diagnostic::new(message, span.clone(), "each master needs at least one slot"));
+    }
+
+    let ports = u64::from(PORT_MAX) + 1 - u64::from(first_port);
+    if count > ports {
         let message = format!("not enough ports for {count} nodes");
-        (message, format!("ports {first} to {PORT_MAX} allow at most {available} nodes"))
-    } else if count > NODES_MAX {
-        (
-            format!("too many nodes: {count}"),
-            format!("the maximum is {NODES_MAX}, including replicas"),
-        )
-    } else {
-        return None;
-    };
-    Some(Diagnostic::new(message, span.clone(), label))
+        let label = format!("ports {first_port} to {PORT_MAX} allow at most {ports} nodes");
+        return Some(Diagnostic::new(message, span.clone(), label));
+    }
+
+    if count > NODES_MAX {
+        let label = format!("the maximum is {NODES_MAX}, including replicas");
+        return Some(Diagnostic::new(format!("too many nodes: {count}"), span.clone(), label));
+    }
+    None
 }
 
 /// Returns true if `name` is valid for a zone, a host or a server label.

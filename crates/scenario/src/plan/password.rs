@@ -20,7 +20,9 @@ impl Plan {
     pub(super) fn missing_password(&self) -> Option<String> {
         for planned in &self.steps {
             match &planned.step {
+                // All later steps use the exported password.
                 Step::Command(Command::Password(_)) => return None,
+                // A redis-cli command line can pass a password with `-a`.
                 Step::Command(Command::RedisCli(cli))
                     if !matches!(cli.manner, CliRunMode::Direct(_)) =>
                 {
@@ -28,6 +30,7 @@ impl Plan {
                 }
                 _ => {}
             }
+
             for (node, _) in sent(&planned.step, &self.roster) {
                 let password = self.nodes.get(node.index())?.config.get("requirepass");
                 if password.is_some_and(|password| !password.is_empty()) {

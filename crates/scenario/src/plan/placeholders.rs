@@ -27,6 +27,12 @@ pub(super) struct PlaceholderScope<'a> {
     pub(super) repeated: bool,
 }
 
+/// The reason why a placeholder is invalid.
+struct Problem {
+    label: &'static str,
+    hint: String,
+}
+
 impl PlaceholderScope<'_> {
     /// Returns an error for the first unknown placeholder in a comment step.
     pub(super) fn in_comment(&self, line: &Line) -> Option<Diagnostic> {
@@ -40,53 +46,59 @@ impl PlaceholderScope<'_> {
                 Some(near) => format!("did you mean `{{{near}}}`?"),
                 None => format!("use one of: {}", known.join(", ")),
             };
-            Some(("not defined".to_owned(), hint))
+            Some(Problem { label: "not defined", hint })
         })
     }
 
     /// Returns an error for the first placeholder that is clearly a mistake rather than a hash tag.
     pub(super) fn in_step(&self, line: &Line) -> Option<Diagnostic> {
-        self.find(line, |inner| {
-            let problem = |label: &str, hint: String| Some((label.to_owned(), hint));
-            if self.is_known(inner) || inner == "n" {
-                return None;
-            }
-            if inner == "round" {
-                let hint = "wrap the step in `{ repeat = 3, steps = […] }`";
-                return problem("not inside a `repeat` block", hint.to_owned());
-            }
-            let name = inner.strip_suffix(".id").or(inner.strip_suffix(".port"));
-            let of = name.unwrap_or(inner);
-            if self.all_names.contains(of) && !self.names.contains_key(of) {
-                let hint = format!("move `let {of} = …` before this step");
-                return problem("used before it is defined", hint);
-            }
-            if name.is_some() {
-                let nodes = self.roster.names();
-                let known = nodes.iter().chain(self.nodes_named()).map(String::as_str);
-                let near = suggest::nearest(of, known);
-                let hint = match near {
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => "use a port or a name defined by `let`".to_owned(),
-                };
-                return problem("unknown node", hint);
-            }
-            let known = self.names.keys().map(String::as_str).chain(["round"]);
-            let near = suggest::nearest(inner, known).filter(|_| inner.len() >= MIN_TYPO_LENGTH)?;
-            problem("not defined", format!("did you mean `{{{near}}}`?"))
-        })
+        self.find(line, |inner| self.problem_in_step(inner))
     }
 
-    fn find(
-        &self,
-        line: &Line,
-        is_wrong: impl Fn(&str) -> Option<(String, String)>,
-    ) -> Option<Diagnostic> {
+    /// Checks the text between braces. Returns `None` if it is valid or may be a hash tag.
+    fn problem_in_step(&self, inner: &str) -> Option<Problem> {
+        if self.is_known(inner) || inner == "n" {
+            return None;
+        }
+        if inner == "round" {
+            let hint = "wrap the step in `{ repeat = 3, steps = […] }`".to_owned();
+            return Some(Problem { label: "not inside a `repeat` block", hint });
+        }
+
+        let node = inner.strip_suffix(".id").or(inner.strip_suffix(".port"));
+        let variable = node.unwrap_or(inner);
+        if self.all_names.contains(variable) && !self.names.contains_key(variable) {
+            let hint = format!("move `let {variable} = …` before this step");
+            return Some(Problem { label: "used before it is defined", hint });
+        }
+
+        if let Some(node) = node {
+            let nodes = self.roster.names();
+            let known = nodes.iter().chain(self.nodes_named()).map(String::as_str);
+            let hint = match suggest::nearest(node, known) {
+                Some(nearest) => format!("did you mean `{nearest}`?"),
+                None => "use a port or a name defined by `let`".to_owned(),
+            };
+            return Some(Problem { label: "unknown node", hint });
+        }
+
+        // Anything else is a hash tag, unless it looks like a misspelt variable.
+        if inner.len() < MIN_TYPO_LENGTH {
+            return None;
+        }
+        let known = self.names.keys().map(String::as_str).chain(["round"]);
+        let nearest = suggest::nearest(inner, known)?;
+        Some(Problem { label: "not defined", hint: format!("did you mean `{{{nearest}}}`?") })
+    }
+
+    /// Returns an error for the first placeholder that `check` finds a problem with.
+    fn find(&self, line: &Line, check: impl Fn(&str) -> Option<Problem>) -> Option<Diagnostic> {
         template::pieces(&line.text).into_iter().find_map(|piece| {
-            let TemplatePiece::Pair(at, inner) = piece else { return None };
-            let (label, hint) = is_wrong(inner)?;
+            let TemplatePiece::Pair(start, inner) = piece else { return None };
+            let Problem { label, hint } = check(inner)?;
+
             let message = format!("unknown placeholder `{{{inner}}}`");
-            let span = line.source_span(at..at + inner.len() + 2);
+            let span = line.source_span(start..start + inner.len() + "{}".len());
             let hint = format!("{hint}\nfor literal braces, write `{{{{{inner}}}}}`");
             Some(Diagnostic::new(message, span, label).hint(hint).about(Topic::UnknownNode))
         })
@@ -108,25 +120,31 @@ impl PlaceholderScope<'_> {
 
     /// Returns the valid placeholders, for use in hints.
     fn known(&self) -> Vec<String> {
-        let round = self.repeated.then(|| "round".to_owned());
-        let names = self.names.keys().cloned();
-        let nodes = self.nodes_named();
-        let parts = nodes.flat_map(|name| [format!("{name}.id"), format!("{name}.port")]);
-        let mut known: Vec<String> = round.into_iter().chain(names).chain(parts).collect();
-        let first = self.roster.all().next().map(|node| self.roster.name(node));
-        known.extend(
-            first.into_iter().flat_map(|name| [format!("{name}.id"), format!("{name}.port")]),
-        );
+        let mut known = Vec::new();
+        if self.repeated {
+            known.push("round".to_owned());
+        }
+        known.extend(self.names.keys().cloned());
+
+        let example_node = self.roster.all().next().map(|node| self.roster.name(node));
+        for node in self.nodes_named().chain(&example_node) {
+            known.push(format!("{node}.id"));
+            known.push(format!("{node}.port"));
+        }
         known
     }
 }
 
 /// Returns the names that `let` steps define in `lines`.
 pub(super) fn defined_names<'t>(lines: impl Iterator<Item = &'t str>) -> BTreeSet<String> {
-    let name = |line: &'t str| {
+    let mut names = BTreeSet::new();
+    for line in lines {
         let mut words = step::from_verb(line);
-        words.next().filter(|&verb| verb == "let")?;
-        words.next().map(str::to_owned)
-    };
-    lines.filter_map(name).collect()
+        if words.next() == Some("let")
+            && let Some(name) = words.next()
+        {
+            names.insert(name.to_owned());
+        }
+    }
+    names
 }

@@ -33,39 +33,42 @@ pub(super) fn read(
     reader: &mut ValueReader<'_>,
 ) -> Vec<RecordedAction> {
     let Some(text) = text else { return Vec::new() };
-    let (mut acts, mut begin) = (Vec::new(), 0);
+
+    let mut actions: Vec<RecordedAction> = Vec::new();
+    let mut offset = 0;
     for line in text.value.split_inclusive('\n') {
-        let end = begin + line.trim_end().len();
-        if !line.trim().is_empty() {
-            let last = acts.last().map_or(Time::ZERO, |last: &RecordedAction| last.at);
-            match act(line.trim()).filter(|act| act.at >= last) {
-                Some(act) => acts.push(act),
-                None => {
-                    let label = "expected a time (in order), a client number and an action";
-                    let message = "invalid line in the recording";
-                    let hint = "a valid line looks like `+5.003412s 1: SET key value`";
-                    let error = Diagnostic::new(message, span_in(text, &(begin..end)), label);
-                    reader.report(error.hint(hint));
-                    return acts;
-                }
+        let range = offset..offset + line.trim_end().len();
+        offset += line.len();
+        if line.trim().is_empty() {
+            continue;
+        }
+
+        let previous_time = actions.last().map_or(Time::ZERO, |previous| previous.at);
+        match parse_line(line.trim()) {
+            Some(action) if action.at >= previous_time => actions.push(action),
+            _ => {
+                let message = "invalid line in the recording";
+                let label = "expected a time (in order), a client number and an action";
+                let hint = "a valid line looks like `+5.003412s 1: SET key value`";
+                reader.report(Diagnostic::new(message, span_in(text, &range), label).hint(hint));
+                break;
             }
         }
-        begin += line.len();
     }
-    acts
+    actions
 }
 
-fn act(line: &str) -> Option<RecordedAction> {
-    let (at, rest) = timed(line)?;
+fn parse_line(line: &str) -> Option<RecordedAction> {
+    let (at, rest) = split_timestamp(line)?;
     let act = match rest.strip_prefix("link ") {
-        Some(rest) => act_of_server(rest)?,
-        None => act_of_client(rest)?,
+        Some(rest) => parse_server_action(rest)?,
+        None => parse_client_action(rest)?,
     };
     Some(RecordedAction { at, act })
 }
 
 /// Splits a line into its timestamp and the remainder.
-fn timed(line: &str) -> Option<(Time, &str)> {
+fn split_timestamp(line: &str) -> Option<(Time, &str)> {
     let (at, rest) = line.strip_prefix('+')?.split_once("s ")?;
     let (seconds, micros) = at.split_once('.')?;
     if micros.len() != 6 {
@@ -76,16 +79,16 @@ fn timed(line: &str) -> Option<(Time, &str)> {
     Some((at, rest))
 }
 
-fn act_of_server(rest: &str) -> Option<ExternalAction> {
+fn parse_server_action(rest: &str) -> Option<ExternalAction> {
     let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-    let (link, what) = rest.split_at(digits);
-    let act = match what {
+    let (link, action) = rest.split_at(digits);
+    let act = match action {
         " is accepted" => RemoteAction::Accept,
         " closes" => RemoteAction::Close,
-        _ => match what.strip_prefix(':') {
+        _ => match action.strip_prefix(':') {
             Some(message) => RemoteAction::Say(bytes::read(message)?),
             None => {
-                let (from, to) = what.strip_prefix(" from ")?.split_once(" to ")?;
+                let (from, to) = action.strip_prefix(" from ")?.split_once(" to ")?;
                 RemoteAction::Connect(from.parse().ok()?, to.parse().ok()?)
             }
         },
@@ -93,15 +96,15 @@ fn act_of_server(rest: &str) -> Option<ExternalAction> {
     Some(ExternalAction::Server(link.parse().ok()?, act))
 }
 
-fn act_of_client(rest: &str) -> Option<ExternalAction> {
+fn parse_client_action(rest: &str) -> Option<ExternalAction> {
     let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-    let (client, what) = rest.split_at(digits);
-    let act = match what.strip_prefix(": ") {
+    let (client, action) = rest.split_at(digits);
+    let act = match action.strip_prefix(": ") {
         Some(command) => ClientAction::Send(Arc::new(split_args(command.as_bytes())?)),
-        None if what == " closes" => ClientAction::Close,
+        None if action == " closes" => ClientAction::Close,
         None => {
             // Recordings from early releases do not include the client's port.
-            let ends = what.strip_prefix(" connects to ")?;
+            let ends = action.strip_prefix(" connects to ")?;
             let (to, port) = match ends.split_once(" from ") {
                 Some((to, port)) => (to, Some(port.parse().ok()?)),
                 None => (ends, None),
@@ -122,21 +125,22 @@ pub fn write_line(at: Time, act: &ExternalAction, text: &mut String) {
     // Zero-pad the microseconds by adding a leading 1 and slicing it off.
     text.push_str(&digits.format(1_000_000 + at.0 % 1_000_000)[1..]);
     text.push_str("s ");
+
     match act {
         ExternalAction::Client(client, act) => {
             text.push_str(digits.format(*client));
-            write_act_of_client(act, text);
+            write_client_action(act, text);
         }
         ExternalAction::Server(link, act) => {
             text.push_str("link ");
             text.push_str(digits.format(*link));
-            write_act_of_server(act, text);
+            write_server_action(act, text);
         }
     }
     text.push('\n');
 }
 
-fn write_act_of_server(act: &RemoteAction, text: &mut String) {
+fn write_server_action(act: &RemoteAction, text: &mut String) {
     match act {
         RemoteAction::Connect(from, to) => {
             let _ = write!(text, " from {from} to {to}");
@@ -150,7 +154,7 @@ fn write_act_of_server(act: &RemoteAction, text: &mut String) {
     }
 }
 
-fn write_act_of_client(act: &ClientAction, text: &mut String) {
+fn write_client_action(act: &ClientAction, text: &mut String) {
     match act {
         ClientAction::Connect(to, port) => {
             let _ = write!(text, " connects to {to}");
@@ -172,15 +176,17 @@ fn write_act_of_client(act: &ClientAction, text: &mut String) {
 /// Appends an argument in redis-cli syntax. Single quotes are escaped, because they would end a
 /// TOML literal string.
 fn push_word(word: &[u8], line: &mut String) {
-    let is_plain =
-        |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/,+*?@%=()[]{}~".contains(byte);
-    if !word.is_empty()
-        && word.iter().all(is_plain)
+    let is_plain = word
+        .iter()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/,+*?@%=()[]{}~".contains(byte));
+    if is_plain
+        && !word.is_empty()
         && let Ok(word) = std::str::from_utf8(word)
     {
         line.push_str(word);
         return;
     }
+
     line.push('"');
     for &byte in word {
         match byte {
@@ -232,12 +238,12 @@ mod tests {
             write_line(recorded.at, &recorded.act, &mut text);
             let line = text.strip_suffix('\n').unwrap();
             prop_assert!(!line.contains(['\'', '\n']));
-            prop_assert_eq!(super::act(line), Some(recorded));
+            prop_assert_eq!(super::parse_line(line), Some(recorded));
         }
 
         #[test]
         fn arbitrary_line_never_panics(line in "\\+?[0-9.]{0,9}s? ?[0-9]{0,3}:? ?.{0,12}") {
-            let _ = act(&line);
+            let _ = parse_line(&line);
         }
     }
 }

@@ -41,41 +41,44 @@ pub(super) fn read(
     start: Wall,
     reader: &mut ValueReader<'_>,
 ) -> Script {
-    let (source, mut roster) = (reader.source, roster.clone());
+    // Scan the whole script first for the addresses and names that it introduces.
+    let source = reader.source;
     let single_steps = split_sequences(&script.value.steps, source);
+    let mut roster = roster.clone();
     for address in moved_to(&single_steps, source, Context { roster: &roster, start }) {
         roster.add_future_address(address);
     }
-    let context = Context { roster: &roster, start };
-    let all_names = placeholders::defined_names(lines(&single_steps).into_iter());
-    let names = earlier.iter().filter_map(|step| defined_name(&step.step)).collect();
     let all_lines = lines(&single_steps);
-    let mut block = StepReader {
+    let all_names = placeholders::defined_names(all_lines.iter().copied());
+
+    let mut step_reader = StepReader {
         source,
         earlier,
         earlier_lines: Vec::new(),
         all_lines,
         writes: None,
-        context,
-        names,
+        context: Context { roster: &roster, start },
+        names: earlier.iter().filter_map(|step| defined_name(&step.step)).collect(),
         all_names,
         invalid: Vec::new(),
         reader,
     };
-    let steps = block.read(&script.value.steps, false);
-    let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
-    let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
+    let steps = step_reader.read(&script.value.steps, false);
+    let gaps = step_reader.invalid.iter().map(|&offset| first_step_after(offset, &steps)).collect();
+
     // Do not report an empty script if its entries were dropped because of errors. Also allow an
     // empty generated script (one without a span), since its steps are added later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
-        let error = Diagnostic::new(
-            "the script has no steps",
-            script.span.clone(),
-            "expected at least one step",
-        );
+        let label = "expected at least one step";
+        let error = Diagnostic::new("the script has no steps", script.span.clone(), label);
         reader.report(error.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
     Script { steps, gaps }
+}
+
+/// Returns the index of the first step after a source offset, or the number of steps.
+fn first_step_after(offset: usize, steps: &[PlannedStep]) -> usize {
+    steps.iter().position(|step| step.span.start > offset).unwrap_or(steps.len())
 }
 
 struct StepReader<'a, 's> {
@@ -103,35 +106,38 @@ struct ScriptWrites {
 }
 
 impl StepReader<'_, '_> {
+    /// Parses a list of entries and unrolls its loops. `repeated` is true inside a `repeat` block.
     fn read(&mut self, entries: &[Located<ScriptStep>], repeated: bool) -> Vec<PlannedStep> {
         let mut steps: Vec<PlannedStep> = Vec::new();
         // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
-        let mut last_is_known = true;
+        let mut last_is_valid = true;
         for entry in entries {
             let text = match &entry.value {
                 ScriptStep::Line(text) => text,
                 ScriptStep::Repeat(table) => {
                     let rounds = self.repeat(table, &entry.span, steps.len());
                     steps.extend(rounds);
-                    last_is_known = true;
+                    last_is_valid = true;
                     continue;
                 }
             };
+
+            // One line can hold several steps, optionally in a loop.
             match Sequence::split(Line::new(text.clone(), entry.span.clone(), self.source)) {
                 Ok(Sequence { rounds: None, steps: lines }) => {
                     for line in lines {
-                        last_is_known = self.read_line(line, repeated, last_is_known, &mut steps);
+                        last_is_valid = self.read_line(line, repeated, last_is_valid, &mut steps);
                     }
                 }
                 Ok(Sequence { rounds: Some(rounds), steps: lines }) => {
                     let mut block = Vec::new();
                     for line in lines {
-                        last_is_known = self.read_line(line, true, last_is_known, &mut block);
+                        last_is_valid = self.read_line(line, true, last_is_valid, &mut block);
                     }
                     steps.extend(self.unroll(block, &rounds, steps.len()));
                 }
                 Err(error) => {
-                    last_is_known = false;
+                    last_is_valid = false;
                     self.invalid.push(entry.span.start);
                     self.reader.report(error);
                 }
@@ -145,30 +151,33 @@ impl StepReader<'_, '_> {
         &mut self,
         line: Line,
         repeated: bool,
-        last_is_known: bool,
+        last_is_valid: bool,
         steps: &mut Vec<PlannedStep>,
     ) -> bool {
         let text = line.text.clone();
         let span = line.span.clone();
-        let line = match self.as_typed(line, steps) {
+        let line = match self.strip_prompt(line, steps) {
             Ok(line) => line,
             Err(error) => {
                 self.reject(&text, &span, error);
                 return false;
             }
         };
-        if let Some(error) = self.braces(&line, repeated) {
+        if let Some(error) = self.placeholder_error(&line, repeated) {
             self.reject(&line.text, &span, error);
             return false;
         }
-        let shown = template::expand(&line.text, |braces| self.example(braces, repeated));
-        let has_names = shown.text != line.text;
-        let example = match has_names {
-            true => Line::example(shown, span.clone(), self.source),
-            false => line.clone(),
+
+        // Placeholders are resolved at run time, so parse the line with sample values.
+        let expanded = template::expand(&line.text, |name| self.sample_value(name, repeated));
+        let has_names = expanded.text != line.text;
+        let parsed = if has_names {
+            self.parse(&Line::example(expanded, span.clone(), self.source))
+        } else {
+            self.parse(&line)
         };
-        let parsed = self.parse(&example);
         self.earlier_lines.push(line.text.clone());
+
         match parsed {
             Ok(Entry::Step { at, after, lasts, begin, step }) => {
                 // The `at` prefix has no placeholders, so `begin` is the same offset before and
@@ -179,13 +188,14 @@ impl StepReader<'_, '_> {
                 steps.push(PlannedStep { at, after, has_names, ..step });
                 true
             }
-            Ok(Entry::Typed(_)) if last_is_known => {
+            Ok(Entry::Typed(_)) if last_is_valid => {
                 let typed = TypedLine { text: typed(&line.text), span: line.whole() };
                 if let Err(typed) = type_into(steps.last_mut(), typed, has_names) {
                     self.reject(&text, &span, unexpected_input(typed, steps.last()));
                 }
                 true
             }
+            // Skip the input of an invalid step, to avoid follow-on errors.
             Ok(Entry::Typed(_)) => false,
             Err(error) => {
                 self.reject(&line.text, &span, error);
@@ -196,27 +206,33 @@ impl StepReader<'_, '_> {
 
     /// Parses a line, and records any note about its meaning.
     fn parse(&mut self, line: &Line) -> Result<Entry, Diagnostic> {
+        let context = self.context;
         if let Some(comparison) = AmbiguousComparison::find(line) {
-            let writes = self.writes.get_or_insert_with(|| {
-                let earlier = self.earlier.iter().flat_map(PlannedStep::lines);
-                ScriptWrites {
-                    so_far: earlier.flat_map(|it| AmbiguousWrite::all_in(&it)).collect(),
-                    all: self.all_lines.iter().flat_map(|it| AmbiguousWrite::all_in(it)).collect(),
-                }
-            });
-            writes
-                .so_far
-                .extend(self.earlier_lines.drain(..).flat_map(|it| AmbiguousWrite::all_in(&it)));
-            if let Some((entry, note)) =
-                comparison.resolve(&writes.so_far, &writes.all, self.context)
-            {
+            let writes = self.collect_writes();
+            if let Some((entry, note)) = comparison.resolve(&writes.so_far, &writes.all, context) {
                 self.reader.note(Some(note));
                 return Ok(entry);
             }
         }
-        let (entry, note) = step::parse_with_note(line, self.context)?;
+
+        let (entry, note) = step::parse_with_note(line, context)?;
         self.reader.note(note);
         Ok(entry)
+    }
+
+    /// Returns the script's writes, after searching the lines that were read since the last call.
+    fn collect_writes(&mut self) -> &ScriptWrites {
+        let writes = self.writes.get_or_insert_with(|| {
+            let earlier = self.earlier.iter().flat_map(PlannedStep::lines);
+            ScriptWrites {
+                so_far: earlier.flat_map(|line| AmbiguousWrite::all_in(&line)).collect(),
+                all: self.all_lines.iter().flat_map(|line| AmbiguousWrite::all_in(line)).collect(),
+            }
+        });
+        for line in self.earlier_lines.drain(..) {
+            writes.so_far.extend(AmbiguousWrite::all_in(&line));
+        }
+        writes
     }
 
     /// Reports an invalid line, and suppresses the follow-on errors that skipping the line would
@@ -241,29 +257,31 @@ impl StepReader<'_, '_> {
     ///
     /// Text after a redis-cli prompt becomes input to the previous step if that session could be
     /// connected to the prompt's port. Otherwise, a new redis-cli step is inserted.
-    fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
+    fn strip_prompt(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
         let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
-        let mut typed = line.clone();
-        typed.replace(0..prompted.typed, "> ");
-        let Some((host, port)) = &prompted.address else { return Ok(typed) };
-        let has_session = steps.last().is_some_and(|step| match &step.step {
-            Step::Command(Command::RedisCli(cli)) => cli.can_be_at(*port),
-            _ => false,
-        });
-        if !has_session {
-            let mut command = line.part(prompted.prompt.clone());
-            let host_option = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
-                String::new()
-            } else {
-                format!("-h {host} ")
-            };
-            command.replace(0..prompted.prompt.len(), &format!("redis-cli {host_option}-p {port}"));
-            if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
-                steps.push(PlannedStep::new(command.text.clone(), line.whole(), None, step));
-            }
+
+        let mut input = line.clone();
+        input.replace(0..prompted.typed, "> ");
+        let Some((host, port)) = &prompted.address else { return Ok(input) };
+        if let Some(previous) = steps.last()
+            && let Step::Command(Command::RedisCli(cli)) = &previous.step
+            && cli.can_be_at(*port)
+        {
+            return Ok(input);
         }
-        Ok(typed)
+
+        // The new step replaces the prompt, so that any error in it points at the prompt.
+        let text = match host.as_str() {
+            "127.0.0.1" | "localhost" => format!("redis-cli -p {port}"),
+            _ => format!("redis-cli -h {host} -p {port}"),
+        };
+        let mut command = line.part(prompted.prompt.clone());
+        command.replace(0..prompted.prompt.len(), &text);
+        if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
+            steps.push(PlannedStep::new(command.text.clone(), line.whole(), None, step));
+        }
+        Ok(input)
     }
 
     /// Expands a `repeat` block.
@@ -294,6 +312,7 @@ impl StepReader<'_, '_> {
         if block.is_empty() {
             return block;
         }
+
         let rounds = count.value;
         let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
         if total > STEPS_MAX {
@@ -302,34 +321,36 @@ impl StepReader<'_, '_> {
             self.reader.report(Diagnostic::new(message, count.span.clone(), label));
             return block;
         }
-        let in_round = |round: u64| {
-            block
-                .iter()
-                .map(move |step| PlannedStep { round: step.round.or(Some(round)), ..step.clone() })
-        };
-        (1..=rounds).flat_map(in_round).collect()
+
+        let mut steps = Vec::new();
+        for round in 1..=rounds {
+            for step in &block {
+                // A step in nested loops keeps the round of the innermost one.
+                steps.push(PlannedStep { round: step.round.or(Some(round)), ..step.clone() });
+            }
+        }
+        steps
     }
 
     /// Returns an error if the line contains an unknown placeholder.
-    fn braces(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
-        let (names, all_names) = (&self.names, &self.all_names);
-        let braces = PlaceholderScope { roster: self.context.roster, names, all_names, repeated };
-        match step::is_comment(line) {
-            true => braces.in_comment(line),
-            false => braces.in_step(line),
-        }
+    fn placeholder_error(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
+        let scope = PlaceholderScope {
+            roster: self.context.roster,
+            names: &self.names,
+            all_names: &self.all_names,
+            repeated,
+        };
+        if step::is_comment(line) { scope.in_comment(line) } else { scope.in_step(line) }
     }
 
     /// Returns a sample value for a placeholder, so that the step can be validated before the real
     /// value is known.
-    fn example(&self, braces: &str, repeated: bool) -> Option<String> {
-        let named = |name: &str| self.names.get(name).copied();
+    fn sample_value(&self, placeholder: &str, repeated: bool) -> Option<String> {
         let roster = self.context.roster;
-        match template::resolve(braces, roster, named)? {
-            PlaceholderValue::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
-            PlaceholderValue::Port(node) => {
-                (!roster.is_empty()).then(|| roster.address(node).port().to_string())
-            }
+        match template::resolve(placeholder, roster, |name| self.names.get(name).copied())? {
+            PlaceholderValue::Name(_) | PlaceholderValue::Port(_) if roster.is_empty() => None,
+            PlaceholderValue::Name(node) => Some(roster.name(node)),
+            PlaceholderValue::Port(node) => Some(roster.address(node).port().to_string()),
             PlaceholderValue::Number(number) => Some(number.to_string()),
             PlaceholderValue::Id(_) => Some("0".repeat(40)),
             PlaceholderValue::SavedId(id) => Some(id.to_string()),
@@ -346,30 +367,33 @@ pub(crate) fn split_sequences(
 ) -> Vec<Located<ScriptStep>> {
     let mut split = Vec::new();
     for entry in entries {
-        let block = |repeat, steps| Located {
-            value: ScriptStep::Repeat(RepeatTable { repeat, steps }),
-            span: entry.span.clone(),
-        };
-        let line = match &entry.value {
-            ScriptStep::Line(text) => Line::new(text.clone(), entry.span.clone(), source),
+        let (rounds, steps) = match &entry.value {
             ScriptStep::Repeat(table) => {
-                split.push(block(table.repeat.clone(), split_sequences(&table.steps, source)));
-                continue;
+                (Some(table.repeat.clone()), split_sequences(&table.steps, source))
+            }
+            ScriptStep::Line(text) => {
+                let line = Line::new(text.clone(), entry.span.clone(), source);
+                match Sequence::split(line) {
+                    Ok(Sequence { rounds, steps }) => {
+                        (rounds, steps.into_iter().map(line_entry).collect())
+                    }
+                    Err(_) => (None, vec![entry.clone()]),
+                }
             }
         };
-        let Ok(Sequence { rounds, steps }) = Sequence::split(line) else {
-            split.push(entry.clone());
-            continue;
-        };
-        let steps = steps
-            .into_iter()
-            .map(|line| Located { value: ScriptStep::Line(line.text), span: line.span });
-        match rounds {
-            Some(rounds) => split.push(block(rounds, steps.collect())),
-            None => split.extend(steps),
+
+        if let Some(repeat) = rounds {
+            let block = ScriptStep::Repeat(RepeatTable { repeat, steps });
+            split.push(Located { value: block, span: entry.span.clone() });
+        } else {
+            split.extend(steps);
         }
     }
     split
+}
+
+fn line_entry(line: Line) -> Located<ScriptStep> {
+    Located { value: ScriptStep::Line(line.text), span: line.span }
 }
 
 /// Returns the name defined by a `let` step, together with a sample value.
@@ -425,18 +449,11 @@ fn type_into(
     typed: TypedLine,
     has_names: bool,
 ) -> Result<(), TypedLine> {
-    match step {
-        Some(PlannedStep {
-            step: Step::Command(Command::RedisCli(cli)),
-            has_names: already,
-            ..
-        }) => {
-            cli.typed.push(typed);
-            *already |= has_names;
-            Ok(())
-        }
-        _ => Err(typed),
-    }
+    let Some(planned) = step else { return Err(typed) };
+    let Step::Command(Command::RedisCli(cli)) = &mut planned.step else { return Err(typed) };
+    cli.typed.push(typed);
+    planned.has_names |= has_names;
+    Ok(())
 }
 
 fn unexpected_input(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {

@@ -24,12 +24,17 @@ pub(super) fn of(
         has_no_effect("spread", table.spread.as_ref(), reader);
         has_no_effect("start", table.start.as_ref(), reader);
     }
+
     let start = match (&table.start, &table.spread) {
         (Some(given), _) => named(given, reader),
         (None, Some(_)) => Start::Cold,
         (None, None) => Start::Settled,
     };
-    if let (Some(given), Some(spread), Start::Settled) = (&table.start, &table.spread, start) {
+
+    if start == Start::Settled
+        && let Some(given) = &table.start
+        && let Some(spread) = &table.spread
+    {
         let label = "the nodes of a settled cluster are already running";
         let error = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
         let hint = "set `start = \"cold\"`, or remove `spread`";
@@ -60,7 +65,9 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
 
 fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueReader<'_>) -> Span {
     let spread = reader.unit("a duration", given, SPREAD, units::duration);
-    if let Some(text) = given.filter(|_| spread > header.limit) {
+    if let Some(text) = given
+        && spread > header.limit
+    {
         let label = format!("the time limit is {}", human(header.limit));
         let span = reader.inside_quotes(&text.span);
         let error = Diagnostic::new("some nodes would start after the time limit", span, label);

@@ -29,32 +29,40 @@ pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
 pub(super) fn infer(
     file: &mut ScenarioFile,
     source: Source,
-    earlier: Vec<Diagnostic>,
+    parse_errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
-    let Some(size) = cluster_size(file) else { return assemble(file, source, earlier) };
-    let (mut plan, errors) = assemble(file, source, earlier.clone());
-    let first_start =
-        plan.steps.iter().find(|step| starts_any(step, size)).map(|step| step.span.start);
-    let is_used_before_start = errors.iter().any(|error| {
-        error.topic == Topic::NeverStarted
-            && first_start.is_none_or(|start| error.span.start < start)
-    });
-    if is_used_before_start && plan.strict && !plan.steps.iter().any(creates_cluster) {
-        let mut formed = file.clone();
-        if let Some(cluster) = &mut formed.cluster {
+    let Some(size) = cluster_size(file) else { return assemble(file, source, parse_errors) };
+    let (mut plan, errors) = assemble(file, source, parse_errors.clone());
+
+    // Try again with a formed cluster, and keep that plan if it has fewer errors.
+    if expects_formed_cluster(&plan, &errors, size) {
+        let mut formed_file = file.clone();
+        if let Some(cluster) = &mut formed_file.cluster {
             cluster.value.formed = Some(Located::new(true));
         }
-        let (mut plan, remaining) = assemble(&formed, plan.source.clone(), earlier);
-        if remaining.len() < errors.len() {
-            *file = formed;
-            plan.notes.push(ASSUMED.to_owned());
-            return (plan, remaining);
+        let (mut formed_plan, formed_errors) =
+            assemble(&formed_file, plan.source.clone(), parse_errors);
+        if formed_errors.len() < errors.len() {
+            *file = formed_file;
+            formed_plan.notes.push(ASSUMED.to_owned());
+            return (formed_plan, formed_errors);
         }
     }
+
     if !plan.steps.iter().any(joins_nodes) {
         plan.notes.push(NEVER_FORMED.to_owned());
     }
     (plan, errors)
+}
+
+/// Returns true if a strict script uses a node before it starts any, and does not create a cluster.
+fn expects_formed_cluster(plan: &Plan, errors: &[Diagnostic], size: u64) -> bool {
+    let first_start = plan.steps.iter().find(|step| starts_any(step, size));
+    let is_used_before_start = errors
+        .iter()
+        .filter(|error| error.topic == Topic::NeverStarted)
+        .any(|error| first_start.is_none_or(|step| error.span.start < step.span.start));
+    is_used_before_start && plan.strict && !plan.steps.iter().any(creates_cluster)
 }
 
 /// Returns the number of nodes in `[cluster]`, or `None` if `formed` or `nodes` is set or there are
@@ -77,12 +85,12 @@ fn starts_any(step: &PlannedStep, size: u64) -> bool {
     }
 }
 
+fn is_joining(word: &str) -> bool {
+    let commands = ["create", "add-node", "meet", "addslots", "addslotsrange"];
+    commands.iter().any(|command| word.eq_ignore_ascii_case(command))
+}
+
 fn joins_nodes(step: &PlannedStep) -> bool {
-    let is_joining = |word: &str| {
-        ["create", "add-node", "meet", "addslots", "addslotsrange"]
-            .iter()
-            .any(|it| word.eq_ignore_ascii_case(it))
-    };
     match &step.step {
         Step::Command(Command::RedisCli(cli)) => {
             let typed = cli.typed.iter().flat_map(|line| line.text.split_whitespace());

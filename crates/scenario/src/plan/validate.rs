@@ -46,6 +46,8 @@ pub(super) fn check_continuation(plan: &Plan, executed: usize, limit: Span) -> V
     check_from(plan, &[], limit, true, Some(executed))
 }
 
+/// Returns the errors in the script. See [`check`] and [`check_continuation`] for the
+/// parameters.
 fn check_from(
     plan: &Plan,
     gaps: &[usize],
@@ -53,73 +55,44 @@ fn check_from(
     knows_workloads: bool,
     executed: Option<usize>,
 ) -> Vec<Diagnostic> {
-    let Plan { roster, nodes, steps, .. } = plan;
-    let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
-    let formed = plan.formation.map_or(0, Formation::nodes);
-    let status = |node: NodeNo| {
-        if u64::from(node.0) < formed {
-            KnownStatus::Running(None)
-        } else {
-            KnownStatus::NeverStarted
-        }
-    };
-    let mut check = ScriptCheck {
-        roster,
-        nodes,
-        strict: plan.strict,
-        start: plan.header.start,
-        limit,
-        earliest: Time::ZERO,
-        status: roster.all().map(status).collect(),
-        formed: formed.try_into().unwrap_or(usize::MAX),
-        is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
-        places: KnownAddresses::new(roster),
-        workloads: workloads::Workloads::new(workloads),
-        has_subscriber: false,
-        background: None,
-        has_waited_for_background: false,
-        active_faults: FaultsInForce::default(),
-        errors: Vec::new(),
-    };
+    let mut check = ScriptCheck::new(plan, limit, knows_workloads);
     check.check_initial_workloads();
-    for (number, step) in steps.iter().enumerate() {
-        if gaps.contains(&number) {
+
+    for (index, step) in plan.steps.iter().enumerate() {
+        // A gap is an invalid line, which might have done anything.
+        if gaps.contains(&index) {
             check.forget();
         }
-        if executed.is_some_and(|executed| number <= executed) {
-            check.status.fill(KnownStatus::Unknown);
-            check.is_untouched = false;
-            check.places.forget();
-            check.anything_may_be_broken();
-            check.errors.clear();
+        if executed.is_some_and(|executed| index <= executed) {
+            check.forget_executed_steps();
         }
-        check.time(step);
-        check.reach(step, &steps[number + 1..]);
-        let is_after_gap = gaps.first().is_some_and(|&gap| gap <= number);
-        let is_unknown = is_after_gap && depends_on_history(&step.step)
-            || !knows_workloads && step.step.is_about_workload();
-        if !is_unknown {
-            check.step(step);
+
+        check.check_timing(step);
+        check.track_moves(step);
+        check.check_connection(step, &plan.steps[index + 1..]);
+
+        // Skip the checks that an earlier error would make spurious.
+        let is_after_gap = gaps.first().is_some_and(|&gap| gap <= index);
+        let lacks_history = is_after_gap && depends_on_history(&step.step);
+        let lacks_workloads = !knows_workloads && step.step.is_about_workload();
+        if !lacks_history && !lacks_workloads {
+            check.check_step(step);
         }
         if is_after_gap {
             check.background = None;
         }
         check.is_untouched &= prompts::is_read_only(step);
     }
-    let is_complete = gaps.is_empty() && executed.is_none();
-    if is_complete {
+
+    let is_whole_script = gaps.is_empty() && executed.is_none();
+    if is_whole_script {
         check.check_unused_workloads();
+        // A session is not strict, and may end while redis-cli is running.
+        if plan.strict {
+            check.check_background_is_awaited();
+        }
     }
-    // A session is not strict, and may end while redis-cli is running.
-    if is_complete && plan.strict {
-        check.check_background_is_awaited();
-    }
-    let ScriptCheck { errors: mut mistakes, places, .. } = check;
-    mistakes.extend(places.into_mistakes());
-    // An error inside a `repeat` block recurs in every iteration, so report it only once.
-    let mut seen = BTreeSet::new();
-    mistakes.retain(|error| seen.insert((error.span.start, error.message.clone())));
-    mistakes
+    check.into_errors()
 }
 
 /// Returns true if validating the step needs more state from earlier steps than just the process
@@ -130,6 +103,11 @@ fn depends_on_history(step: &Step) -> bool {
             step,
             Step::Disturb(_) | Step::WaitForTool(_) | Step::ExpectHeard(_) | Step::WaitHeard(..)
         )
+}
+
+/// Formats the time since the start of the run.
+fn elapsed(time: Time) -> String {
+    human(Span(time.0))
 }
 
 const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
@@ -179,7 +157,7 @@ struct ScriptCheck<'a> {
     /// True if the steps so far have only started nodes, which means that the state of every node
     /// is known exactly.
     is_untouched: bool,
-    places: KnownAddresses,
+    addresses: KnownAddresses,
     workloads: workloads::Workloads<'a>,
     has_subscriber: bool,
     /// The background redis-cli step that has not been waited for yet.
@@ -189,7 +167,47 @@ struct ScriptCheck<'a> {
     errors: Vec<Diagnostic>,
 }
 
-impl ScriptCheck<'_> {
+impl<'a> ScriptCheck<'a> {
+    fn new(plan: &'a Plan, limit: Span, knows_workloads: bool) -> ScriptCheck<'a> {
+        let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
+
+        // The running nodes of a formed cluster come first in the roster.
+        let formed = plan.formation.map_or(0, Formation::nodes).try_into().unwrap_or(usize::MAX);
+        let mut status = vec![KnownStatus::NeverStarted; plan.roster.len()];
+        for status in status.iter_mut().take(formed) {
+            *status = KnownStatus::Running(None);
+        }
+
+        ScriptCheck {
+            roster: &plan.roster,
+            nodes: &plan.nodes,
+            strict: plan.strict,
+            start: plan.header.start,
+            limit,
+            earliest: Time::ZERO,
+            status,
+            formed,
+            is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
+            addresses: KnownAddresses::new(&plan.roster),
+            workloads: workloads::Workloads::new(workloads),
+            has_subscriber: false,
+            background: None,
+            has_waited_for_background: false,
+            active_faults: FaultsInForce::default(),
+            errors: Vec::new(),
+        }
+    }
+
+    fn into_errors(self) -> Vec<Diagnostic> {
+        let mut errors = self.errors;
+        errors.extend(self.addresses.into_errors());
+
+        // An error inside a `repeat` block recurs in every iteration, so report it only once.
+        let mut seen = BTreeSet::new();
+        errors.retain(|error| seen.insert((error.span.start, error.message.clone())));
+        errors
+    }
+
     fn report(&mut self, message: impl Into<String>, step: &PlannedStep, label: impl Into<String>) {
         self.errors.push(Diagnostic::new(message, step.span.clone(), label));
     }
@@ -199,76 +217,89 @@ impl ScriptCheck<'_> {
         self.status.fill(KnownStatus::Unknown);
         self.is_untouched = false;
         self.background = None;
-        self.places.forget();
+        self.addresses.forget();
     }
 
-    fn time(&mut self, step: &PlannedStep) {
-        let end = Time::ZERO + self.limit;
-        let was_in_time = self.earliest <= end;
-        if let Some(at) = step.at {
-            if at < self.earliest && was_in_time {
-                let late = human(Span(self.earliest.0));
-                self.report(
-                    "this step is scheduled in the past",
-                    step,
-                    format!("the script cannot reach it before +{late}"),
-                );
+    /// Discards the errors and the node states of steps that have already run.
+    fn forget_executed_steps(&mut self) {
+        self.is_untouched = false;
+        self.addresses.forget();
+        self.anything_may_be_broken();
+        self.errors.clear();
+    }
+
+    /// Advances the earliest possible time past a step, and checks it against the time limit.
+    fn check_timing(&mut self, step: &PlannedStep) {
+        // Once one step has exceeded the limit, no further timing errors are reported.
+        let deadline = Time::ZERO + self.limit;
+        let was_within_limit = self.earliest <= deadline;
+
+        if let Some(scheduled) = step.at {
+            if was_within_limit && scheduled < self.earliest {
+                let label =
+                    format!("the script cannot reach it before +{}", elapsed(self.earliest));
+                self.report("this step is scheduled in the past", step, label);
             }
-            self.earliest = self.earliest.max(at);
+            self.earliest = self.earliest.max(scheduled);
         }
-        let period = step.lasts.filter(|_| step.step.is_assertion()).unwrap_or(Span::ZERO);
-        let latest = latest_end(&step.step, self.earliest) + period;
-        if let Step::Wait(range) = step.step {
-            self.earliest += range.low;
-        }
-        if let Step::Pattern(Pattern::Random(partitions)) = &step.step {
-            if partitions.until <= self.earliest && was_in_time {
-                let label = format!(
-                    "the script cannot reach this step before +{}",
-                    human(Span(self.earliest.0))
-                );
-                self.report("the random partitions end before they start", step, label);
+
+        // `for DURATION` delays the script after an assertion, but not after a fault.
+        let assertion_period = match step.lasts {
+            Some(period) if step.step.is_assertion() => period,
+            _ => Span::ZERO,
+        };
+        let latest = latest_end(&step.step, self.earliest) + assertion_period;
+
+        match &step.step {
+            Step::Wait(range) => self.earliest += range.low,
+            Step::Pattern(Pattern::Random(partitions)) => {
+                if was_within_limit && partitions.until <= self.earliest {
+                    let earliest = elapsed(self.earliest);
+                    let label = format!("the script cannot reach this step before +{earliest}");
+                    self.report("the random partitions end before they start", step, label);
+                }
+                if step.after.is_none() {
+                    self.earliest = self.earliest.max(partitions.until);
+                }
             }
-            if step.after.is_none() {
-                self.earliest = self.earliest.max(partitions.until);
+            _ => {}
+        }
+
+        if was_within_limit {
+            if self.earliest > deadline {
+                self.errors.push(self.starts_too_late(step, self.earliest).hint(RAISE_LIMIT));
+            } else if step.after.is_none() && latest > deadline {
+                self.may_last_too_long(step, latest);
             }
         }
-        if was_in_time && self.earliest > end {
-            let label = format!(
-                "starts at +{} or later, but the limit is {}",
-                human(Span(self.earliest.0)),
-                human(self.limit)
-            );
-            let error = Diagnostic::new(
-                "this step would run after the time limit",
-                step.span.clone(),
-                label,
-            );
-            self.errors.push(error.hint(RAISE_LIMIT));
-        } else if was_in_time && step.after.is_none() && latest > end {
-            self.may_last_too_long(step, latest);
-        }
-        self.earliest += period;
+        self.earliest += assertion_period;
+    }
+
+    fn starts_too_late(&self, step: &PlannedStep, start: Time) -> Diagnostic {
+        let limit = human(self.limit);
+        let label = format!("starts at +{} or later, but the limit is {limit}", elapsed(start));
+        Diagnostic::new("this step would run after the time limit", step.span.clone(), label)
     }
 
     fn may_last_too_long(&mut self, step: &PlannedStep, latest: Time) {
-        let (latest, limit) = (human(Span(latest.0)), human(self.limit));
+        let latest = elapsed(latest);
+        let limit = human(self.limit);
         let label = format!("may run until +{latest}, but the limit is {limit}");
         let message = "this step could run past the time limit";
         let error = Diagnostic::new(message, step.span.clone(), label);
         self.errors.push(error.hint(RAISE_LIMIT));
     }
 
-    fn step(&mut self, step: &PlannedStep) {
+    fn check_step(&mut self, step: &PlannedStep) {
         if let Some(after) = step.after {
-            return self.later(after, step);
+            return self.check_delayed(after, step);
         }
         // In a non-strict script, a fault may be skipped at run time, so its effect is unknown.
         let is_fault =
             matches!(step.step, Step::Process(..) | Step::RestartAt(..) | Step::Disturb(_));
         let may_fail = !self.strict && is_fault;
         if !may_fail {
-            self.now(step);
+            self.check_immediate(step);
         }
         if may_fail || step.lasts.is_some() {
             self.mark_unknown(step);
@@ -276,18 +307,19 @@ impl ScriptCheck<'_> {
     }
 
     /// Checks a step that `after` schedules to run in the background.
-    fn later(&mut self, after: Span, step: &PlannedStep) {
-        if self.earliest + after > Time::ZERO + self.limit {
-            let (at, limit) = (human(Span((self.earliest + after).0)), human(self.limit));
-            let label = format!("starts at +{at} or later, but the limit is {limit}");
-            self.report("this step would run after the time limit", step, label);
-        } else if latest_end(&step.step, Time::ZERO) > Time::ZERO + self.limit {
-            self.may_last_too_long(step, latest_end(&step.step, self.earliest + after));
+    fn check_delayed(&mut self, after: Span, step: &PlannedStep) {
+        let start = self.earliest + after;
+        let deadline = Time::ZERO + self.limit;
+        if start > deadline {
+            self.errors.push(self.starts_too_late(step, start));
+        } else if latest_end(&step.step, Time::ZERO) > deadline {
+            self.may_last_too_long(step, latest_end(&step.step, start));
         }
+
         match &step.step {
             Step::StartWorkload(name) => self.start_workload(name, step),
-            Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, step),
-            Step::Pattern(_) => self.now(step),
+            Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, step),
+            Step::Pattern(_) => self.check_immediate(step),
             _ => self.mark_unknown(step),
         }
     }
@@ -297,7 +329,9 @@ impl ScriptCheck<'_> {
     fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
-                nodes.iter().for_each(|node| self.status[node.index()] = KnownStatus::Unknown);
+                for node in nodes {
+                    self.status[node.index()] = KnownStatus::Unknown;
+                }
             }
             Step::RestartAt(node, _) if !step.has_names => {
                 self.status[node.index()] = KnownStatus::Unknown;
@@ -305,14 +339,15 @@ impl ScriptCheck<'_> {
             Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unknown),
             Step::Pods(_) => {
                 self.status.fill(KnownStatus::Unknown);
-                self.places.forget();
+                self.addresses.forget();
             }
             Step::Disturb(_) => self.anything_may_be_broken(),
             _ => {}
         }
     }
 
-    fn now(&mut self, step: &PlannedStep) {
+    /// Checks a step that takes effect immediately, and applies it to the known state.
+    fn check_immediate(&mut self, step: &PlannedStep) {
         match &step.step {
             // The target nodes are placeholders, which are only resolved at run time.
             Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_))
@@ -329,22 +364,25 @@ impl ScriptCheck<'_> {
             {
                 self.track_fatal_command(inquiry.command_at(0));
             }
+
             Step::Process(action, nodes) => {
                 for &node in nodes {
-                    self.process(*action, node, step);
+                    self.check_process(*action, node, step);
                 }
             }
-            Step::RestartAt(node, _) => self.process(ProcessAction::Restart, *node, step),
-            Step::Command(Command::Server(node)) => self.process(ProcessAction::Start, *node, step),
-            Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, step),
+            Step::RestartAt(node, _) => self.check_process(ProcessAction::Restart, *node, step),
+            Step::Command(Command::Server(node)) => {
+                self.check_process(ProcessAction::Start, *node, step)
+            }
+            Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, step),
             Step::WaitUntil(condition, _) | Step::Expect(condition) => {
-                self.condition(condition, step)
+                self.check_condition(condition, step)
             }
             Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
-                self.inquiry(inquiry, step);
+                self.check_inquiry(inquiry, step);
             }
             Step::Listen(inquiry) => {
-                self.inquiry(inquiry, step);
+                self.check_inquiry(inquiry, step);
                 self.has_subscriber = true;
             }
             Step::ExpectHeard(_) | Step::WaitHeard(..) => {
@@ -374,17 +412,8 @@ impl ScriptCheck<'_> {
                     self.require_started(node, step);
                 }
             }
-            Step::WaitForTool(_) => {
-                // In a session, a wait that has timed out may be repeated.
-                self.has_waited_for_background |= self.background.is_some() && !self.strict;
-                if self.background.take().is_none() && !self.has_waited_for_background {
-                    let message = "no redis-cli is running in the background";
-                    let label = "there is nothing to wait for";
-                    let error = Diagnostic::new(message, step.span.clone(), label);
-                    self.errors.push(error.hint("start one with `in background: redis-cli …`"));
-                }
-            }
-            Step::Disturb(faults) => self.faults(faults, step),
+            Step::WaitForTool(_) => self.wait_for_background(step),
+            Step::Disturb(faults) => self.check_faults(faults, step),
             Step::Pods(_) => self.mark_unknown(step),
             Step::Let(_, LetValue::Number(node, _)) => {
                 self.must_be_member(*node, "expected a cluster node", step);
@@ -401,6 +430,22 @@ impl ScriptCheck<'_> {
         }
     }
 
+    fn wait_for_background(&mut self, step: &PlannedStep) {
+        if self.background.is_some() {
+            self.background = None;
+            self.has_waited_for_background = true;
+            return;
+        }
+        // In a session, a wait that has timed out may be repeated.
+        if self.has_waited_for_background && !self.strict {
+            return;
+        }
+
+        let message = "no redis-cli is running in the background";
+        let error = Diagnostic::new(message, step.span.clone(), "there is nothing to wait for");
+        self.errors.push(error.hint("start one with `in background: redis-cli …`"));
+    }
+
     fn check_background_is_awaited(&mut self) {
         if let Some(span) = self.background.take() {
             let message = "the script never waits for this background redis-cli";
@@ -409,88 +454,119 @@ impl ScriptCheck<'_> {
         }
     }
 
-    fn process(&mut self, action: ProcessAction, node: NodeNo, step: &PlannedStep) {
-        let here = step.span.clone();
-        if let Some((problem, because)) = impossible(action, &self.status[node.index()]) {
-            let (message, label) =
-                (format!("node {} {problem}", self.roster.name(node)), "this step would fail");
-            let mut error = match self.status[node.index()] {
-                KnownStatus::NeverStarted => self.never_started(node, step, label),
-                _ => Diagnostic::new(message, here.clone(), label),
+    /// Reports an action that is invalid in the node's current status, and updates that status.
+    fn check_process(&mut self, action: ProcessAction, node: NodeNo, step: &PlannedStep) {
+        let status = &self.status[node.index()];
+        let span = step.span.clone();
+
+        if let Some((problem, cause)) = impossible(action, status) {
+            let label = "this step would fail";
+            let mut error = if *status == KnownStatus::NeverStarted {
+                self.never_started(node, step, label)
+            } else {
+                let message = format!("node {} {problem}", self.roster.name(node));
+                Diagnostic::new(message, span.clone(), label)
             };
-            error.context.extend(because.map(|span| (span, "because of this step".to_owned())));
+            if let Some(cause) = cause {
+                error.context.push((cause, "because of this step".to_owned()));
+            }
             self.errors.push(error);
         }
-        let is_paused = matches!(self.status[node.index()], KnownStatus::Paused(_));
+
         self.status[node.index()] = match action {
             // A paused process only handles SIGTERM once it is resumed.
-            ProcessAction::Stop if is_paused => KnownStatus::Unknown,
-            ProcessAction::Start | ProcessAction::Restart => KnownStatus::Running(Some(here)),
-            ProcessAction::Resume => KnownStatus::Running(Some(here)),
-            ProcessAction::Pause => KnownStatus::Paused(here),
+            ProcessAction::Stop if matches!(status, KnownStatus::Paused(_)) => KnownStatus::Unknown,
+            ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume => {
+                KnownStatus::Running(Some(span))
+            }
+            ProcessAction::Pause => KnownStatus::Paused(span),
             ProcessAction::Stop
             | ProcessAction::Kill
             | ProcessAction::Segfault
             | ProcessAction::PowerOff
-            | ProcessAction::Reboot => KnownStatus::Ended(here),
+            | ProcessAction::Reboot => KnownStatus::Ended(span),
         };
     }
 
-    fn redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
+    fn check_redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
         match cli.manner {
             CliRunMode::Direct(Some(node)) if !step.has_names => self.require_started(node, step),
             CliRunMode::Direct(_) => self.require_any_started(step),
             _ => {}
         }
-        let will_prompt = self.always_prompts(cli);
-        self.errors.extend(prompts::check(cli, step, will_prompt).err());
-        for line in cli.typed.iter().filter(|_| cli.is_session()) {
-            let words = split_args(line.text.as_bytes()).unwrap_or_default();
-            let is_number = |word: &Vec<u8>| word.iter().all(u8::is_ascii_digit);
-            let command = words.iter().find(|word| !is_number(word));
-            let name = command.map(|word| String::from_utf8_lossy(word));
-            let checked = name.map_or(Ok(()), |name| check_name(&name, line.span.clone()));
-            self.errors.extend(checked.err());
+
+        if let Err(error) = prompts::check(cli, step, self.always_prompts(cli)) {
+            self.errors.push(error);
         }
-        if cli.manner == CliRunMode::Background
-            && let Some(other) = self.background.replace(step.span.clone())
-        {
-            let message = "a redis-cli is already running in the background";
-            let error = Diagnostic::new(message, step.span.clone(), "second one started here");
-            let error = error.see(other, "first one started here");
-            self.errors.push(error.hint("add `wait for redis-cli` before starting another"));
+        if cli.is_session() {
+            self.check_typed_commands(cli);
         }
+        if cli.manner == CliRunMode::Background {
+            self.start_background(step);
+        }
+
         let typed = cli.typed.iter().map(|line| &line.text);
         self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
+    fn check_typed_commands(&mut self, cli: &RedisCli) {
+        for line in &cli.typed {
+            let words = split_args(line.text.as_bytes()).unwrap_or_default();
+            // A leading number is a repeat count.
+            let name = words.iter().find(|word| !word.iter().all(u8::is_ascii_digit));
+            let Some(name) = name else { continue };
+            if let Err(error) = check_name(&String::from_utf8_lossy(name), line.span.clone()) {
+                self.errors.push(error);
+            }
+        }
+    }
+
+    fn start_background(&mut self, step: &PlannedStep) {
+        if let Some(running) = &self.background {
+            let message = "a redis-cli is already running in the background";
+            let error = Diagnostic::new(message, step.span.clone(), "second one started here")
+                .see(running.clone(), "first one started here");
+            self.errors.push(error.hint("add `wait for redis-cli` before starting another"));
+        }
+        self.background = Some(step.span.clone());
+    }
+
     /// Sets the status of all running nodes to `Unknown` if the command could terminate a server.
-    fn track_fatal_command(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
-        let fatal = |text: &dyn AsRef<str>| {
-            let text = text.as_ref().to_ascii_lowercase();
-            text.contains("shutdown") || text.contains("debug")
-        };
-        if words.any(|text| fatal(&text)) {
-            for status in &mut self.status {
-                if matches!(status, KnownStatus::Running(_)) {
-                    *status = KnownStatus::Unknown;
-                }
+    fn track_fatal_command(&mut self, words: impl Iterator<Item = impl AsRef<str>>) {
+        let may_be_fatal = words
+            .map(|word| word.as_ref().to_ascii_lowercase())
+            .any(|word| word.contains("shutdown") || word.contains("debug"));
+        if !may_be_fatal {
+            return;
+        }
+
+        for status in &mut self.status {
+            if matches!(status, KnownStatus::Running(_)) {
+                *status = KnownStatus::Unknown;
             }
         }
     }
 
     /// Reports a condition that refers to a node that was never started or is not in cluster mode.
-    fn condition(&mut self, condition: &Condition, step: &PlannedStep) {
+    fn check_condition(&mut self, condition: &Condition, step: &PlannedStep) {
         match condition {
-            Condition::Not(inner) => self.condition(inner, step),
-            Condition::Each(each) => each.iter().for_each(|(_, inner)| self.condition(inner, step)),
+            Condition::Not(inner) => self.check_condition(inner, step),
+            Condition::Each(each) => {
+                for (_, inner) in each {
+                    self.check_condition(inner, step);
+                }
+            }
             Condition::Cluster(_)
             | Condition::NodesAgree
             | Condition::EpochsDiffer
             | Condition::Every(_)
             | Condition::RangeOwner(.., None)
             | Condition::SlotOwner(_, None) => self.require_any_started(step),
-            Condition::All(parts) => parts.iter().for_each(|part| self.condition(part, step)),
+            Condition::All(parts) => {
+                for part in parts {
+                    self.check_condition(part, step);
+                }
+            }
             Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
                 self.must_be_member(*owner, "a standalone server cannot own slots", step);
                 self.require_any_started(step);
@@ -522,12 +598,14 @@ impl ScriptCheck<'_> {
 
     /// Checks that the command's target nodes have been started, and tracks whether the command
     /// could terminate them.
-    fn inquiry(&mut self, inquiry: &ClientQuery, step: &PlannedStep) {
+    fn check_inquiry(&mut self, inquiry: &ClientQuery, step: &PlannedStep) {
         match &inquiry.asked {
             QueryTarget::Running | QueryTarget::AnyNode => self.require_any_started(step),
             QueryTarget::Cluster(node) => self.require_started(*node, step),
             QueryTarget::Nodes(nodes) => {
-                nodes.iter().for_each(|&node| self.require_started(node, step))
+                for &node in nodes {
+                    self.require_started(node, step);
+                }
             }
         }
         self.track_fatal_command(inquiry.command_at(0));

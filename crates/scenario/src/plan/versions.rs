@@ -21,8 +21,13 @@ fn resolve(
     source: &Source,
     errors: &mut Vec<Diagnostic>,
 ) -> Option<ResolvedVersion> {
-    let resolved = Version::resolve(&name.value);
-    resolved.map_err(|error| errors.push(unknown(&error, source.inside_quotes(&name.span)))).ok()
+    match Version::resolve(&name.value) {
+        Ok(resolved) => Some(resolved),
+        Err(error) => {
+            errors.push(unknown(&error, source.inside_quotes(&name.span)));
+            None
+        }
+    }
 }
 
 /// Builds the diagnostic for an unknown version at `span`.
@@ -39,54 +44,87 @@ pub(super) fn read(
     rules: Option<&Located<Vec<Located<String>>>>,
     reader: &mut ValueReader<'_>,
 ) -> Version {
-    let resolved = name.and_then(|name| resolve(name, reader.source, &mut reader.errors));
-    let mut version = resolved.as_ref().map_or(default, |resolved| resolved.version);
-    reader.note(resolved.and_then(|resolved| resolved.note));
-    let mut seen: Vec<(Rule, &Located<String>)> = Vec::new();
-    for entry in rules.iter().flat_map(|rules| &rules.value) {
-        let span = reader.inside_quotes(&entry.span);
-        let signed = ['+', '-'].into_iter().find_map(|sign| entry.value.strip_prefix(sign));
-        let Some(name) = signed else {
-            let message = format!("missing `+` or `-` before `{}`", entry.value);
-            let error = Diagnostic::new(message, span, "expected `+RULE` or `-RULE`");
-            reader.report(error.hint("`+` enables a version rule, and `-` disables it"));
-            continue;
-        };
-        let Some(rule) = Rule::named(name) else {
-            let message = format!("unknown version rule `{name}`");
-            let error = Diagnostic::new(message, span, "not listed by `sim versions`");
-            let names = Rule::ALL.iter().flat_map(|rule| [rule.display_name(), rule.name()]);
-            reader.report(error.maybe_hint(suggest::hint(name, names)));
-            continue;
-        };
-        if let Some((_, first)) = seen.iter().find(|(other, _)| *other == rule) {
-            let message = format!("duplicate version rule `{name}`");
-            let error = Diagnostic::new(message, entry.span.clone(), "listed again here");
-            reader.report(error.see(first.span.clone(), "first listed here"));
-            continue;
-        }
-        seen.push((rule, entry));
-        let adds = entry.value.starts_with('+');
-        if version.has(rule) == adds {
-            let message = format!("`{}` has no effect", entry.value);
-            let label = match adds {
-                true => format!("{} already has this rule", version.title()),
-                false => format!("{} does not have this rule", version.title()),
-            };
-            reader.report(Diagnostic::new(message, span, label));
-            continue;
-        }
-        version = if adds { version.with(rule) } else { version.without(rule) };
+    let mut version = default;
+    if let Some(name) = name
+        && let Some(resolved) = resolve(name, reader.source, &mut reader.errors)
+    {
+        version = resolved.version;
+        reader.note(resolved.note);
     }
-    if let (Some((one, other)), Some(rules)) = (version.contradiction(), rules) {
+    let Some(rules) = rules else { return version };
+
+    let mut overrides = Vec::new();
+    for entry in &rules.value {
+        match RuleOverride::parse(entry, &overrides, reader.source) {
+            Ok(change) => {
+                version = change.apply(version, reader);
+                overrides.push(change);
+            }
+            Err(error) => reader.report(error),
+        }
+    }
+
+    if let Some((first, second)) = version.contradiction() {
         // Use the same kind of name as the scenario does.
-        let has_alias =
-            seen.iter().any(|(rule, entry)| !entry.value.ends_with(rule.display_name()));
+        let has_alias = overrides.iter().any(RuleOverride::uses_alias);
         let name = if has_alias { Rule::name } else { Rule::display_name };
-        let message = format!("`{}` and `{}` are mutually exclusive", name(one), name(other));
+        let message = format!("`{}` and `{}` are mutually exclusive", name(first), name(second));
         let label = format!("{} would have both rules", version.product());
         let error = Diagnostic::new(message, rules.span.clone(), label);
         reader.report(error.hint("disable one of them with `-`"));
     }
     version
+}
+
+/// An entry of `rules`.
+struct RuleOverride<'a> {
+    rule: Rule,
+    enables: bool,
+    entry: &'a Located<String>,
+}
+
+impl<'a> RuleOverride<'a> {
+    /// Parses `+RULE` or `-RULE`. Fails if one of the `earlier` entries has the same rule.
+    fn parse(
+        entry: &'a Located<String>,
+        earlier: &[Self],
+        source: &Source,
+    ) -> Result<Self, Diagnostic> {
+        let span = source.inside_quotes(&entry.span);
+        let Some(name) = entry.value.strip_prefix(['+', '-']) else {
+            let message = format!("missing `+` or `-` before `{}`", entry.value);
+            let error = Diagnostic::new(message, span, "expected `+RULE` or `-RULE`");
+            return Err(error.hint("`+` enables a version rule, and `-` disables it"));
+        };
+
+        let Some(rule) = Rule::named(name) else {
+            let message = format!("unknown version rule `{name}`");
+            let error = Diagnostic::new(message, span, "not listed by `sim versions`");
+            let names = Rule::ALL.iter().flat_map(|rule| [rule.display_name(), rule.name()]);
+            return Err(error.maybe_hint(suggest::hint(name, names)));
+        };
+
+        if let Some(first) = earlier.iter().find(|other| other.rule == rule) {
+            let message = format!("duplicate version rule `{name}`");
+            let error = Diagnostic::new(message, entry.span.clone(), "listed again here");
+            return Err(error.see(first.entry.span.clone(), "first listed here"));
+        }
+        Ok(RuleOverride { rule, enables: entry.value.starts_with('+'), entry })
+    }
+
+    /// Returns the changed version, or reports that the override has no effect.
+    fn apply(&self, version: Version, reader: &mut ValueReader<'_>) -> Version {
+        if version.has(self.rule) == self.enables {
+            let message = format!("`{}` has no effect", self.entry.value);
+            let verb = if self.enables { "already has" } else { "does not have" };
+            let label = format!("{} {verb} this rule", version.title());
+            reader.report(Diagnostic::new(message, reader.inside_quotes(&self.entry.span), label));
+            return version;
+        }
+        if self.enables { version.with(self.rule) } else { version.without(self.rule) }
+    }
+
+    fn uses_alias(&self) -> bool {
+        !self.entry.value.ends_with(self.rule.display_name())
+    }
 }

@@ -9,6 +9,13 @@ use crate::step::{Command, Step};
 use sim_node::config::Config;
 use sim_store::rules::Rule;
 
+/// A directive that the file or a CONFIG SET step sets.
+struct Setting<'a> {
+    name: String,
+    value: String,
+    span: &'a ByteSpan,
+}
+
 impl Plan {
     /// Returns a warning for each place that sets a directive which the model ignores, although it
     /// can affect a real cluster. The warnings do not apply to a run on real servers.
@@ -16,13 +23,20 @@ impl Plan {
     pub fn ignored_directives(&self) -> Vec<String> {
         let configs = self.distinct_versions();
         let evicts = self.nodes.iter().any(|node| node.config.evicts());
+
         let mut warnings = Vec::new();
-        let mut check = |name: &str, value: &str, span: &ByteSpan| {
-            let is_eviction = evicts && name.eq_ignore_ascii_case("maxmemory");
-            let ignored = configs.iter().find_map(|config| config.ignores(name, value));
-            let eviction = is_eviction.then_some("keys are never evicted");
-            let Some(behaviour) = ignored.or(eviction) else { return };
-            let (place, name) = (self.source.location(span.start), name.to_ascii_lowercase());
+        for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
+        {
+            let behaviour = match configs.iter().find_map(|config| config.ignores(&name, &value)) {
+                Some(behaviour) => behaviour,
+                None if evicts && name.eq_ignore_ascii_case("maxmemory") => {
+                    "keys are never evicted"
+                }
+                None => continue,
+            };
+
+            let place = self.source.location(span.start);
+            let name = name.to_ascii_lowercase();
             let warning = format!(
                 "{}:{}: `{name}` has no effect in the simulation: {behaviour}",
                 place.name, place.line
@@ -31,14 +45,6 @@ impl Plan {
             if !warnings.contains(&warning) {
                 warnings.push(warning);
             }
-        };
-        for directive in &self.directives {
-            // Any port will do, because it only has to make the value valid.
-            let value = directive.value.value.replace("{port}", "1");
-            check(&directive.name.value, &value, &directive.name.span);
-        }
-        for ([name, value], span) in self.settings_of_steps() {
-            check(&name, &value, span);
         }
         warnings
     }
@@ -46,27 +52,44 @@ impl Plan {
     /// Makes the nodes accept the ignored directives that steps set. These have a warning, so they
     /// need not fail the run.
     pub(super) fn allow_ignored_settings(&mut self) {
-        let mut settings = self.settings_of_steps();
+        let settings = self.settings_of_steps();
         if settings.is_empty() {
             return;
         }
+
         let configs = self.distinct_versions();
-        settings.retain(|([name, value], _)| {
-            configs.iter().any(|it| it.ignores(name, value).is_some())
-        });
-        let names: BTreeSet<String> = settings.into_iter().map(|([name, _], _)| name).collect();
+        let mut ignored = BTreeSet::new();
+        for Setting { name, value, .. } in settings {
+            if configs.iter().any(|config| config.ignores(&name, &value).is_some()) {
+                ignored.insert(name);
+            }
+        }
+
         for node in &mut self.nodes {
-            names.iter().for_each(|name| node.config.allow_ignored(name));
+            for name in &ignored {
+                node.config.allow_ignored(name);
+            }
         }
     }
 
+    fn settings_of_file(&self) -> impl Iterator<Item = Setting<'_>> {
+        self.directives.iter().map(|directive| Setting {
+            name: directive.name.value.clone(),
+            // Any port will do, because it only has to make the value valid.
+            value: directive.value.value.replace("{port}", "1"),
+            span: &directive.name.span,
+        })
+    }
+
     /// Returns the name, value and location of each setting in a CONFIG SET step.
-    fn settings_of_steps(&self) -> Vec<([String; 2], &ByteSpan)> {
+    fn settings_of_steps(&self) -> Vec<Setting<'_>> {
         let mut found = Vec::new();
         for step in &self.steps {
             let commands = sent(&step.step, &self.roster).into_iter().map(|(_, words)| words);
             for words in commands.chain(called(&step.step)) {
-                found.extend(settings(&words).iter().map(|pair| (pair.clone(), &step.span)));
+                for [name, value] in settings(&words).iter().cloned() {
+                    found.push(Setting { name, value, span: &step.span });
+                }
             }
         }
         found
@@ -99,17 +122,16 @@ impl Plan {
     pub(super) fn incompatible_replicas(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for master in &self.masters {
+            let Some(master_plan) = self.nodes.get(master.node.index()) else { continue };
             for &replica in &master.replicas {
-                let configs = [replica, master.node].map(|node| self.nodes.get(node.index()));
-                if let [Some(own), Some(other)] = configs
-                    && !own.config.can_sync_from(&other.config)
-                {
+                let Some(replica_plan) = self.nodes.get(replica.index()) else { continue };
+                if !replica_plan.config.can_sync_from(&master_plan.config) {
                     notes.push(format!(
                         "{} ({}) cannot load the RDB of its master {} ({}), so it will not sync",
                         self.name(replica),
-                        own.config.version.title(),
+                        replica_plan.config.version.title(),
                         self.name(master.node),
-                        other.config.version.title(),
+                        master_plan.config.version.title(),
                     ));
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::diagnostic::Diagnostic;
 use crate::file::{ScenarioFile, WorkloadTable};
 use crate::located::Located;
-use crate::plan::{ValueReader, WorkloadPlan};
+use crate::plan::{ValueReader, WorkloadPlan, span_of, value_or};
 use crate::roster::Roster;
 use crate::source::ByteSpan;
 use crate::units;
@@ -23,6 +23,7 @@ const PIPELINE_MAX: u32 = 10_000;
 /// The default timeout of the WAIT command.
 const WAIT_LIMIT: Span = Span::millis(100);
 
+/// Parses all workloads, and checks that their names and key prefixes are unique.
 pub(super) fn read(
     file: &ScenarioFile,
     roster: &Roster,
@@ -31,19 +32,21 @@ pub(super) fn read(
     let mut names = BTreeMap::new();
     let mut prefixes = BTreeMap::new();
     let mut workloads = Vec::new();
-    for table in &file.workload {
-        let table = &table.value;
+    for Located { value: table, .. } in &file.workload {
         let settings = settings(table, roster, reader);
-        let started = table.started.as_ref().is_some_and(|started| started.value);
         let span = reader.inside_quotes(&table.name.span);
+        let has_new_name = !names.contains_key(&settings.name);
         check_unique(&mut names, &settings.name, &span, "duplicate workload name", reader);
-        let prefix = table.prefix.as_ref().unwrap_or(&table.name);
-        let place = reader.inside_quotes(&prefix.span);
-        if !workloads.iter().any(|other: &WorkloadPlan| other.settings.name == settings.name) {
+
+        // The default prefix comes from the name, so a duplicate name would be reported twice.
+        if has_new_name {
+            let prefix = table.prefix.as_ref().unwrap_or(&table.name);
+            let prefix_span = reader.inside_quotes(&prefix.span);
             let message = "two workloads write to the same keys";
-            check_unique(&mut prefixes, &settings.prefix, &place, message, reader);
+            check_unique(&mut prefixes, &settings.prefix, &prefix_span, message, reader);
         }
-        workloads.push(WorkloadPlan { settings, started, span });
+
+        workloads.push(WorkloadPlan { settings, started: value_or(&table.started, false), span });
     }
     workloads
 }
@@ -61,68 +64,77 @@ fn check_unique(
     }
 }
 
+/// Parses one `[[workload]]` table, with defaults for the missing keys.
 fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>) -> Settings {
     let default = Settings::new(name(&table.name, reader));
     let clients = at_least_one(table.clients.as_ref(), default.clients, "clients", reader);
     let keys = at_least_one(table.keys.as_ref(), default.keys, "keys", reader);
     if u64::from(clients) * u64::from(keys) > KEYS_MAX {
-        let span =
-            table.keys.as_ref().or(table.clients.as_ref()).map_or(0..0, |at| at.span.clone());
+        let span = span_of(&table.keys).or(span_of(&table.clients)).unwrap_or_default();
+        let message = format!("too many keys: the maximum is {KEYS_MAX}");
         let label = format!("{clients} clients with {keys} keys each");
-        reader.report(Diagnostic::new(
-            format!("too many keys: the maximum is {KEYS_MAX}"),
-            span,
-            label,
-        ));
+        reader.report(Diagnostic::new(message, span, label));
     }
+
+    let back_off = table.back_off.as_ref();
     let mut settings = Settings {
         clients,
         keys,
         pipeline: at_least_one(table.pipeline.as_ref(), default.pipeline, "pipeline", reader),
         pace: pace(table, default.pace, reader),
-        redirections: table.redirections.as_ref().map_or(default.redirections, |at| at.value),
-        retries: table.retries.as_ref().map_or(default.retries, |at| at.value),
+        redirections: value_or(&table.redirections, default.redirections),
+        retries: value_or(&table.retries, default.retries),
         command: command(table, reader),
-        checks: table.checks.as_ref().is_some_and(|checks| checks.value),
+        checks: value_or(&table.checks, false),
         library: library(table, reader),
         site: site(table.beside.as_ref(), roster, reader),
         quorum: quorum(table, reader),
+        reads_per_mille: reader.unit(
+            "a percentage such as `10%`",
+            table.reads.as_ref(),
+            0,
+            units::per_mille,
+        ),
         ..default
     };
     if let Some(prefix) = &table.prefix {
         settings.prefix.clone_from(&prefix.value);
     }
-    settings.reads_per_mille =
-        reader.unit("a percentage such as `10%`", table.reads.as_ref(), 0, units::per_mille);
-    if let (Some(reads), Some(checks)) = (&table.reads, &table.checks)
-        && settings.checks
-        && settings.reads_per_mille > 0
-    {
-        let message = "`reads` cannot be used with `checks = true`";
-        let error = Diagnostic::new(message, reads.span.clone(), "remove this key");
-        let error = error.see(checks.span.clone(), "this already reads each key before writing it");
-        reader.report(error);
+    if settings.checks && settings.reads_per_mille > 0 {
+        report_reads_with_checks(table, reader);
     }
-    let back_off = table.back_off.as_ref();
+
     settings.back_off = reader.unit("a duration", back_off, settings.back_off, units::duration);
-    let timeout = table.timeout.as_ref();
-    settings.timeout = reader.unit("a duration", timeout, settings.timeout, units::duration);
-    if settings.timeout == Span::ZERO {
-        let span = timeout.map_or(0..0, |at| reader.inside_quotes(&at.span));
+    settings.timeout = timeout(table.timeout.as_ref(), settings.timeout, reader);
+    check_pipeline(table, keys.min(PIPELINE_MAX), reader);
+    settings
+}
+
+fn report_reads_with_checks(table: &WorkloadTable, reader: &mut ValueReader<'_>) {
+    let (Some(reads), Some(checks)) = (&table.reads, &table.checks) else { return };
+    let message = "`reads` cannot be used with `checks = true`";
+    let error = Diagnostic::new(message, reads.span.clone(), "remove this key");
+    reader.report(error.see(checks.span.clone(), "this already reads each key before writing it"));
+}
+
+fn timeout(key: Option<&Located<String>>, default: Span, reader: &mut ValueReader<'_>) -> Span {
+    let timeout = reader.unit("a duration", key, default, units::duration);
+    if timeout == Span::ZERO {
+        let span = key.map_or(0..0, |key| reader.inside_quotes(&key.span));
         let message = "`timeout` must not be zero";
         reader.report(Diagnostic::new(message, span, "expected more than `0s`"));
     }
-    if let Some(pipeline) = &table.pipeline
-        && pipeline.value > keys.min(PIPELINE_MAX)
-    {
-        let message = "`pipeline` is too large";
-        let label = format!("expected at most {}", keys.min(PIPELINE_MAX));
-        let error = Diagnostic::new(message, pipeline.span.clone(), label);
-        reader.report(error.hint(
-            "each key can have only one command in flight; raise `keys` or lower `pipeline`",
-        ));
+    timeout
+}
+
+fn check_pipeline(table: &WorkloadTable, max: u32, reader: &mut ValueReader<'_>) {
+    let Some(pipeline) = &table.pipeline else { return };
+    if pipeline.value > max {
+        let label = format!("expected at most {max}");
+        let hint = "each key can have only one command in flight; raise `keys` or lower `pipeline`";
+        let error = Diagnostic::new("`pipeline` is too large", pipeline.span.clone(), label);
+        reader.report(error.hint(hint));
     }
-    settings
 }
 
 fn command(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Write {
@@ -148,12 +160,12 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
         reader.report(Diagnostic::new(message, span, format!("expected {names}")));
         return Library::Usual;
     };
-    let numbers =
-        [&table.redirections, &table.retries].map(|given| given.as_ref().map(|at| &at.span));
-    let back_off = table.back_off.as_ref().map(|at| &at.span);
-    if let Some(other) = numbers.into_iter().chain([back_off]).flatten().next() {
+
+    let retry_key =
+        span_of(&table.redirections).or(span_of(&table.retries)).or(span_of(&table.back_off));
+    if let Some(retry_key) = retry_key {
         let message = format!("`{}` has its own retry policy", given.value);
-        let error = Diagnostic::new(message, other.clone(), "cannot be used with `library`");
+        let error = Diagnostic::new(message, retry_key, "cannot be used with `library`");
         reader.report(error.see(span, "the library is set here"));
     }
     *library
@@ -186,29 +198,25 @@ fn at_least_one(
 
 fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> Pace {
     let unbounded = table.unbounded.as_ref().filter(|unbounded| unbounded.value);
-    match (&table.rate, unbounded) {
-        (None, None) => default,
-        (None, Some(_)) => Pace::Unbounded,
-        (Some(rate), Some(unbounded)) => {
-            let message = "`rate` cannot be used with `unbounded = true`";
-            let error =
-                Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
-            reader.report(error.see(rate.span.clone(), "`rate` is set here"));
-            default
-        }
-        (Some(rate), None) if (1..=RATE_MAX).contains(&rate.value) => {
-            Pace::Every(Span(u64::from(RATE_MAX / rate.value)))
-        }
-        (Some(rate), None) => {
-            let message = "`rate` is out of range";
-            let label = format!("must be between 1 and {RATE_MAX} commands per second");
-            let error = Diagnostic::new(message, rate.span.clone(), label);
-            reader.report(
-                error.hint("use `unbounded = true` to send commands as fast as the replies arrive"),
-            );
-            default
-        }
+    let Some(rate) = &table.rate else {
+        return if unbounded.is_some() { Pace::Unbounded } else { default };
+    };
+
+    if let Some(unbounded) = unbounded {
+        let message = "`rate` cannot be used with `unbounded = true`";
+        let error = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
+        reader.report(error.see(rate.span.clone(), "`rate` is set here"));
+        return default;
     }
+    if !(1..=RATE_MAX).contains(&rate.value) {
+        let label = format!("must be between 1 and {RATE_MAX} commands per second");
+        let hint = "use `unbounded = true` to send commands as fast as the replies arrive";
+        let error = Diagnostic::new("`rate` is out of range", rate.span.clone(), label);
+        reader.report(error.hint(hint));
+        return default;
+    }
+
+    Pace::Every(Span::micros(1_000_000 / u64::from(rate.value)))
 }
 
 fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueReader<'_>) -> Site {
@@ -224,9 +232,10 @@ fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueRea
     }
 }
 
+/// Parses `wait` and `wait-limit`, the arguments of the workload's WAIT command.
 fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum> {
     let limit = table.wait_limit.as_ref();
-    let span = reader.unit("a duration", limit, WAIT_LIMIT, units::duration);
+    let timeout = reader.unit("a duration", limit, WAIT_LIMIT, units::duration);
     let Some(wait) = &table.wait else {
         if let Some(limit) = limit {
             let message = "`wait-limit` requires `wait`";
@@ -236,15 +245,16 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
         }
         return None;
     };
+
     if wait.value == 0 {
         let message = "`wait` needs at least one replica";
         reader.report(Diagnostic::new(message, wait.span.clone(), "expected at least 1"));
     }
     // WAIT takes its timeout in milliseconds, and 0 would block forever.
-    if span.as_millis() == 0 {
-        let at = limit.map_or(0..0, |at| reader.inside_quotes(&at.span));
+    if timeout.as_millis() == 0 {
+        let span = limit.map_or(0..0, |limit| reader.inside_quotes(&limit.span));
         let message = "`wait-limit` is too short";
-        reader.report(Diagnostic::new(message, at, "expected at least `1ms`"));
+        reader.report(Diagnostic::new(message, span, "expected at least `1ms`"));
     }
-    Some(Quorum { replicas: wait.value, limit: span })
+    Some(Quorum { replicas: wait.value, limit: timeout })
 }

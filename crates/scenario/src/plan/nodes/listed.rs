@@ -18,7 +18,7 @@ use sim_store::id::NodeId;
 
 impl Builder<'_, '_> {
     /// Adds the nodes of a listing. Running nodes are numbered before those that are down.
-    pub(super) fn listed(
+    pub(super) fn add_listing(
         &mut self,
         text: &Located<String>,
         cluster: &ClusterTable,
@@ -32,6 +32,7 @@ impl Builder<'_, '_> {
                 return None;
             }
         };
+
         let (up, down): (Vec<&ListedNode>, Vec<&ListedNode>) =
             listing.nodes.iter().partition(|node| node.is_up);
         if up.is_empty() {
@@ -41,21 +42,28 @@ impl Builder<'_, '_> {
             self.reader.report(error);
             return None;
         }
+
         let mut numbers = BTreeMap::new();
         for node in up.iter().chain(&down) {
-            numbers.insert(node.id, self.listed_node(node, span_in(text, &node.place))?);
+            let number = self.add_listed_node(node, span_in(text, &node.place))?;
+            numbers.insert(node.id, number);
         }
         self.add_short_names(&listing.nodes, &numbers);
-        let zones = cluster.zone_hosts.as_ref();
-        let assigned = zones
-            .map(|zones| self.zones_of_hosts(&zones.value, &listing.nodes, &numbers))
-            .unwrap_or_default();
+
         // `zone-hosts` takes precedence over the zones in the listing.
-        for node in listing.nodes.iter().filter(|node| !assigned.contains_key(&numbers[&node.id])) {
-            if let Some(zone) = &node.facts.zone {
-                self.roster.join(GroupKind::Zone, zone, numbers[&node.id]);
+        let assigned = match &cluster.zone_hosts {
+            Some(zones) => self.apply_zone_hosts(&zones.value, &listing.nodes, &numbers),
+            None => BTreeMap::new(),
+        };
+        for node in &listing.nodes {
+            let number = numbers[&node.id];
+            if let Some(zone) = &node.facts.zone
+                && !assigned.contains_key(&number)
+            {
+                self.roster.join(GroupKind::Zone, zone, number);
             }
         }
+
         let (start, spread) = start::of(cluster, true, self.header, self.reader);
         let running = u32::try_from(up.len()).ok()?;
         let current_epoch = listing.current_epoch.map(Epoch);
@@ -77,35 +85,40 @@ impl Builder<'_, '_> {
             let Some(span) = span else { continue };
             let message = format!("`{key}` has no effect");
             let label = "the cluster is already defined by `nodes`";
-            let error = Diagnostic::new(message, span.clone(), label);
-            let hint =
-                (key == "zones").then(|| "use `zone-hosts` to assign hosts to zones".to_owned());
-            self.reader.report(error.maybe_hint(hint));
+            let mut error = Diagnostic::new(message, span.clone(), label);
+            if key == "zones" {
+                error = error.hint("use `zone-hosts` to assign hosts to zones");
+            }
+            self.reader.report(error);
         }
     }
 
-    fn listed_node(&mut self, node: &ListedNode, span: ByteSpan) -> Option<NodeNo> {
-        let port = Located { value: node.address.port(), span: span.clone() };
-        self.check_port(&port, Mode::Cluster);
-        let own =
-            node.never_takes_over.then(|| Directive::new("cluster-replica-no-failover", "yes"));
-        let config =
-            self.configure(port.value, &Directives(own.into_iter().collect()), self.version);
-        if !self.add(node.address, config, span) {
-            return None;
+    /// Adds a node of a listing. Returns `None` if its address is already in use.
+    fn add_listed_node(&mut self, node: &ListedNode, span: ByteSpan) -> Option<NodeNo> {
+        let ip = node.address.ip();
+        let port = node.address.port();
+        self.check_port(&Located { value: port, span: span.clone() }, Mode::Cluster);
+
+        let mut overrides = Vec::new();
+        if node.never_takes_over {
+            overrides.push(Directive::new("cluster-replica-no-failover", "yes"));
         }
-        self.nodes.last_mut()?.id = Some(node.id);
-        let number = self.roster.all().last()?;
-        let ip = node.address.ip().to_string();
-        for host in [Some(&ip), node.host_name.as_ref()].into_iter().flatten() {
-            self.roster.join(GroupKind::Host, host, number);
-        }
+        let config = self.configure(port, &Directives(overrides), self.version);
+        let number = self.add(node.address, config, span)?;
+        self.nodes[number.index()].id = Some(node.id);
+
+        // Register the names by which steps can refer to the node.
+        self.roster.join(GroupKind::Host, &ip.to_string(), number);
         if let Some(name) = &node.host_name {
-            let name = format!("{name}:{}", node.address.port());
-            self.roster.add_alias(number, &name, listing::is_synthetic(node.address.ip()));
+            self.roster.join(GroupKind::Host, name, number);
+            self.roster.add_alias(number, &format!("{name}:{port}"), listing::is_synthetic(ip));
         }
-        node.facts.pod.iter().for_each(|pod| self.roster.set_pod(number, pod));
-        node.facts.worker.iter().for_each(|worker| self.roster.set_machine(number, worker));
+        if let Some(pod) = &node.facts.pod {
+            self.roster.set_pod(number, pod);
+        }
+        if let Some(worker) = &node.facts.worker {
+            self.roster.set_machine(number, worker);
+        }
         Some(number)
     }
 
@@ -127,64 +140,68 @@ impl Builder<'_, '_> {
     }
 
     /// Assigns nodes to zones according to `zone-hosts`, and returns those nodes.
-    fn zones_of_hosts(
+    fn apply_zone_hosts(
         &mut self,
         zones: &ZoneHosts,
         nodes: &[ListedNode],
         numbers: &BTreeMap<NodeId, NodeNo>,
     ) -> BTreeMap<NodeNo, ByteSpan> {
-        let mut taken: BTreeMap<NodeNo, ByteSpan> = BTreeMap::new();
+        let mut assigned = BTreeMap::new();
         for (zone, hosts) in zones {
             let zone = Located { value: zone.clone(), span: hosts.span.clone() };
             for host in &hosts.value {
-                let mut on_host = nodes.iter().filter(|node| node.is_on(&host.value)).peekable();
-                if on_host.peek().is_none() {
-                    let message = format!("no node is on host `{}`", host.value);
-                    let span = self.reader.inside_quotes(&host.span);
-                    let error = Diagnostic::new(message, span, "not in the listing");
-                    self.reader.report(
-                        error.hint(
-                            "use an address or worker from the listing, or a range such as `10.0.1.*` or `10.0.1.0/24`",
-                        ),
-                    );
+                let on_host: Vec<_> = nodes.iter().filter(|node| node.is_on(&host.value)).collect();
+                if on_host.is_empty() {
+                    self.report_unknown_host(host);
                 }
-                for number in on_host.filter_map(|node| numbers.get(&node.id)) {
-                    if let Some(first) = taken.insert(*number, host.span.clone()) {
-                        let message = format!("node {} is in two zones", self.roster.name(*number));
+
+                for node in on_host {
+                    let number = numbers[&node.id];
+                    let previous = assigned.insert(number, host.span.clone());
+                    if let Some(first) = previous {
+                        let message = format!("node {} is in two zones", self.roster.name(number));
                         let error =
                             Diagnostic::new(message, host.span.clone(), "assigned again here");
                         self.reader.report(error.see(first, "first assigned here"));
-                        return taken;
+                        return assigned;
                     }
-                    self.join(GroupKind::Zone, &zone, *number);
+                    self.join(GroupKind::Zone, &zone, number);
                 }
             }
         }
-        taken
+        assigned
+    }
+
+    fn report_unknown_host(&mut self, host: &Located<String>) {
+        let message = format!("no node is on host `{}`", host.value);
+        let span = self.reader.inside_quotes(&host.span);
+        let hint = "use an address or worker from the listing, or a range such as `10.0.1.*` or `10.0.1.0/24`";
+        self.reader.report(Diagnostic::new(message, span, "not in the listing").hint(hint));
     }
 }
 
 fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<FormedMaster> {
-    let of = |master: &ListedNode| {
-        let listing::ListedRole::Master(slots) = &master.role else { return None };
+    let mut masters = Vec::new();
+    for master in nodes {
+        let listing::ListedRole::Master(slots) = &master.role else { continue };
         let replicas = nodes.iter().filter(|node| node.master() == Some(master.id));
-        Some(FormedMaster {
-            node: *numbers.get(&master.id)?,
+        masters.push(FormedMaster {
+            node: numbers[&master.id],
             config_epoch: Epoch(master.config_epoch),
             slots: slots.as_ref().clone(),
-            replicas: replicas.filter_map(|node| numbers.get(&node.id).copied()).collect(),
-        })
-    };
-    nodes.iter().filter_map(of).collect()
+            replicas: replicas.map(|replica| numbers[&replica.id]).collect(),
+        });
+    }
+    masters
 }
 
 /// Converts a range within a listing to a span in the source. If the TOML string contains escapes,
 /// returns the span of the whole string instead.
 pub(in crate::plan) fn span_in(text: &Located<String>, part: &TextRange) -> ByteSpan {
-    match text.span.len() == text.value.len() {
-        true => text.span.start + part.start..text.span.start + part.end,
-        false => text.span.clone(),
+    if text.span.len() != text.value.len() {
+        return text.span.clone();
     }
+    text.span.start + part.start..text.span.start + part.end
 }
 
 /// Converts the errors in a listing to diagnostics.

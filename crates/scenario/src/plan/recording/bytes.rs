@@ -9,19 +9,22 @@ const MIN_RUN: usize = 5;
 
 /// Appends the encoded bytes, with a space before each word.
 pub(super) fn write(bytes: &[u8], text: &mut String) {
-    let mut is_open = false;
-    for row in bytes.chunk_by(|one, next| one == next) {
-        let byte = row[0];
-        if row.len() < MIN_RUN {
-            if !std::mem::replace(&mut is_open, true) {
-                text.push(' ');
-            }
-            for _ in row {
-                let _ = write!(text, "{byte:02x}");
-            }
-        } else {
-            is_open = false;
-            let _ = write!(text, " {byte:02x}*{}", row.len());
+    let mut in_word = false;
+    for run in bytes.chunk_by(|byte, next| byte == next) {
+        let byte = run[0];
+        if run.len() >= MIN_RUN {
+            let _ = write!(text, " {byte:02x}*{}", run.len());
+            in_word = false;
+            continue;
+        }
+
+        // Consecutive short runs form a single word.
+        if !in_word {
+            text.push(' ');
+            in_word = true;
+        }
+        for _ in run {
+            let _ = write!(text, "{byte:02x}");
         }
     }
 }
@@ -35,12 +38,14 @@ pub(super) fn read(text: &str) -> Option<Vec<u8>> {
             Some(_) => return None,
             None => (word, 1),
         };
-        if !digits.len().is_multiple_of(2) || times > MAX_LENGTH - bytes.len().min(MAX_LENGTH) {
+        if !digits.len().is_multiple_of(2) || times > MAX_LENGTH.saturating_sub(bytes.len()) {
             return None;
         }
+
         for pair in digits.as_bytes().chunks_exact(2) {
-            let digit = |at: usize| char::from(pair[at]).to_digit(16);
-            let byte = (digit(0)? << 4 | digit(1)?) as u8;
+            let high = char::from(pair[0]).to_digit(16)?;
+            let low = char::from(pair[1]).to_digit(16)?;
+            let byte = (high << 4 | low) as u8;
             bytes.resize(bytes.len() + times, byte);
         }
     }

@@ -54,7 +54,7 @@ impl ScriptCheck<'_> {
     }
 
     /// Checks the faults of one step, which are all of the same kind.
-    pub(super) fn faults(&mut self, faults: &[Fault], step: &PlannedStep) {
+    pub(super) fn check_faults(&mut self, faults: &[Fault], step: &PlannedStep) {
         match faults {
             [Fault::Partition(_) | Fault::Cut(_)] => self.active_faults.cut = true,
             [fault @ (Fault::Heal | Fault::Mend(_))] => {
@@ -62,7 +62,10 @@ impl ScriptCheck<'_> {
                     let hint = "add a partition first, such as `partition 7000 | rest`";
                     self.report_no_effect("there is no partition to heal", step, hint);
                 }
-                self.active_faults.cut &= *fault != Fault::Heal;
+                // Healing only some paths may leave others cut.
+                if *fault == Fault::Heal {
+                    self.active_faults.cut = false;
+                }
             }
             [Fault::Trap(_, Interception::Hold), ..] => self.active_faults.held = true,
             [Fault::Release(..), ..] if !self.active_faults.held => {
@@ -73,25 +76,31 @@ impl ScriptCheck<'_> {
                 let hint = "set one first, for example with `crash 7001 before fsync`";
                 self.report_no_effect("there is no crash point to disarm", step, hint);
             }
-            [Fault::Snapshot(_), ..] if step.has_names => {
-                self.active_faults.copied.extend(self.roster.all());
-            }
-            // The node is a placeholder, which is only resolved at run time.
-            _ if step.has_names => {
-                self.active_faults.armed |= matches!(faults, [Fault::Arm(..)]);
-                if matches!(faults, [Fault::ClockJump(..), ..]) {
-                    self.active_faults.jumps = None;
+            _ if step.has_names => self.track_faults_on_unknown_node(faults),
+            _ => {
+                for fault in faults {
+                    self.check_fault(fault, step);
                 }
             }
-            _ => faults.iter().for_each(|fault| self.fault(fault, step)),
+        }
+    }
+
+    /// Records faults whose node is a placeholder, which is only resolved at run time.
+    fn track_faults_on_unknown_node(&mut self, faults: &[Fault]) {
+        match faults {
+            [Fault::Snapshot(_), ..] => self.active_faults.copied.extend(self.roster.all()),
+            [Fault::Arm(..)] => self.active_faults.armed = true,
+            [Fault::ClockJump(..), ..] => self.active_faults.jumps = None,
+            _ => {}
         }
     }
 
     /// Checks a fault that affects a single node.
-    fn fault(&mut self, fault: &Fault, step: &PlannedStep) {
+    fn check_fault(&mut self, fault: &Fault, step: &PlannedStep) {
         match *fault {
             Fault::Arm(node, _) => {
                 self.must_run(node, step);
+                // The node may reach the crash point at any time from now on.
                 self.status[node.index()] = KnownStatus::Unknown;
                 self.active_faults.armed = true;
             }

@@ -42,29 +42,39 @@ impl ScriptCheck<'_> {
             // With `-x`, redis-cli reads its input before it connects.
             return true;
         }
-        let node = |address| {
-            let (ip, port) = resolve(&address).ok()?;
-            self.roster.at(SocketAddr::new(ip, port))
-        };
-        let contacts = initial_addresses(&cli.words);
-        let named = contacts.len();
-        let nodes: Option<BTreeSet<NodeNo>> = contacts.into_iter().map(node).collect();
-        let is_certain = |nodes: &BTreeSet<NodeNo>| self.is_untouched && nodes.len() == named;
-        let Some(nodes) = nodes.filter(is_certain) else { return false };
+        // Once the script has changed a node, redis-cli might fail before it prompts.
+        if !self.is_untouched {
+            return false;
+        }
+
+        let Some(nodes) = self.contacted_nodes(cli) else { return false };
         match cli.cluster_command() {
             Some("create") => {
-                let is_fresh = |node: &NodeNo| {
-                    let runs = matches!(self.status[node.index()], KnownStatus::Running(_));
-                    runs && self.nodes[node.index()].nodes_conf.is_none()
-                        && node.index() >= self.formed
-                        && self.roster.is_member(*node)
-                };
-                nodes.iter().all(is_fresh)
-                    && replicas(cli).is_some_and(|each| nodes.len() >= 3 * (1 + each))
+                let Some(replicas) = replicas(cli) else { return false };
+                let has_three_shards = nodes.len() >= 3 * (1 + replicas);
+                has_three_shards && nodes.iter().all(|&node| self.is_running_and_empty(node))
             }
             Some("reshard") => nodes.iter().all(|node| node.index() < self.formed),
             _ => false,
         }
+    }
+
+    /// Returns the nodes on a command line, unless an address is unknown or repeated.
+    fn contacted_nodes(&self, cli: &RedisCli) -> Option<BTreeSet<NodeNo>> {
+        let addresses = initial_addresses(&cli.words);
+        let mut nodes = BTreeSet::new();
+        for address in &addresses {
+            let (ip, port) = resolve(address).ok()?;
+            nodes.insert(self.roster.at(SocketAddr::new(ip, port))?);
+        }
+        (nodes.len() == addresses.len()).then_some(nodes)
+    }
+
+    fn is_running_and_empty(&self, node: NodeNo) -> bool {
+        matches!(self.status[node.index()], KnownStatus::Running(_))
+            && self.nodes[node.index()].nodes_conf.is_none()
+            && node.index() >= self.formed
+            && self.roster.is_member(node)
     }
 }
 
@@ -87,6 +97,7 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
         | Step::Ask => true,
         Step::Process(action, _) => *action == ProcessAction::Start,
         Step::Command(Command::RedisCli(cli)) => {
+            // Skip the host and port options before the command.
             let mut words = cli.words.as_slice();
             while let [option, _, rest @ ..] = words
                 && matches!(option.as_str(), "-p" | "-h")
@@ -100,81 +111,85 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
     }
 }
 
-/// Checks the number of input lines. `will_prompt` is true if the first prompt is certain to appear.
+/// Checks the number of input lines. `reaches_prompt` is true if redis-cli cannot fail before its
+/// first prompt.
 ///
 /// # Errors
 /// Fails if a prompt has no answer, or if an input line would never be read.
 pub(super) fn check(
     cli: &RedisCli,
     step: &PlannedStep,
-    will_prompt: bool,
+    reaches_prompt: bool,
 ) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
+
     // An aborted redis-cli may be killed before it prompts.
-    let may_die = matches!(cli.manner, CliRunMode::Aborted(_));
-    if prompts.will_prompt && will_prompt && !may_die && cli.typed.is_empty() {
-        if cli.reads_argument() {
-            let message = "missing input for the last argument";
-            let error = Diagnostic::new(message, step.span.clone(), prompts.questions);
-            return Err(error.hint("provide it in the next step, such as \"> hello\""));
-        }
-        let error = Diagnostic::new(
-            "missing answer to a redis-cli prompt",
-            step.span.clone(),
-            prompts.questions,
-        );
-        return Err(error.hint(
-            "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
-        ));
+    let is_aborted = matches!(cli.manner, CliRunMode::Aborted(_));
+    let needs_input = prompts.will_prompt && reaches_prompt && !is_aborted;
+    if needs_input && cli.typed.is_empty() {
+        let (message, hint) = if cli.reads_argument() {
+            (
+                "missing input for the last argument",
+                "provide it in the next step, such as \"> hello\"",
+            )
+        } else {
+            (
+                "missing answer to a redis-cli prompt",
+                "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
+            )
+        };
+        return Err(Diagnostic::new(message, step.span.clone(), prompts.questions).hint(hint));
     }
-    match cli.typed.get(prompts.max_lines) {
-        None => Ok(()),
-        Some(line) => {
-            let message = "no redis-cli is waiting for this input";
-            let error = Diagnostic::new(message, line.span.clone(), "unexpected input line");
-            Err(error.see(step.span.clone(), prompts.questions))
-        }
+
+    if let Some(surplus) = cli.typed.get(prompts.max_lines) {
+        let message = "no redis-cli is waiting for this input";
+        let error = Diagnostic::new(message, surplus.span.clone(), "unexpected input line");
+        return Err(error.see(step.span.clone(), prompts.questions));
     }
+    Ok(())
 }
 
 fn prompts(cli: &RedisCli) -> Prompts {
-    let has = |option: &str| cli.words.iter().any(|word| word == option);
     match cli.cluster_command() {
         None if cli.is_session() => Prompts::any(),
-        None if cli.reads_argument() => {
-            let questions =
-                "with `-x`, redis-cli reads the last argument from its input".to_owned();
-            Prompts { will_prompt: true, max_lines: usize::MAX, questions }
-        }
-        Some("create") if has("--cluster-yes") => Prompts::none(),
+        None if cli.reads_argument() => Prompts {
+            will_prompt: true,
+            max_lines: usize::MAX,
+            questions: "with `-x`, redis-cli reads the last argument from its input".to_owned(),
+        },
+        Some("create") if has_option(cli, "--cluster-yes") => Prompts::none(),
         Some("create") => Prompts {
             will_prompt: true,
             max_lines: 1,
             questions: "this command prompts for confirmation".to_owned(),
         },
-        Some("reshard") => {
-            let open = RESHARD.iter().filter(|(option, _)| !has(option));
-            let questions: Vec<&str> = open.map(|(_, question)| *question).collect();
-            match questions.len() {
-                0 => Prompts::none(),
-                _ => {
-                    let questions = format!(
-                        "this command prompts for {}",
-                        crate::suggest::join_list(&questions, "and")
-                    );
-                    // redis-cli prompts again after an invalid answer, so it can read any number of
-                    // lines.
-                    Prompts {
-                        will_prompt: !has("--cluster-to") && !has("--cluster-from"),
-                        max_lines: usize::MAX,
-                        questions,
-                    }
-                }
-            }
-        }
+        Some("reshard") => reshard_prompts(cli),
         Some("fix" | "import") => Prompts::any(),
         _ => Prompts::none(),
     }
+}
+
+fn reshard_prompts(cli: &RedisCli) -> Prompts {
+    let questions: Vec<&str> = RESHARD
+        .iter()
+        .filter(|(option, _)| !has_option(cli, option))
+        .map(|(_, question)| *question)
+        .collect();
+    if questions.is_empty() {
+        return Prompts::none();
+    }
+
+    let questions = crate::suggest::join_list(&questions, "and");
+    Prompts {
+        will_prompt: !has_option(cli, "--cluster-to") && !has_option(cli, "--cluster-from"),
+        // redis-cli prompts again after an invalid answer, so it can read any number of lines.
+        max_lines: usize::MAX,
+        questions: format!("this command prompts for {questions}"),
+    }
+}
+
+fn has_option(cli: &RedisCli, option: &str) -> bool {
+    cli.words.iter().any(|word| word == option)
 }
 
 impl Prompts {

@@ -56,65 +56,78 @@ impl KnownAddresses {
         self.unclear = true;
     }
 
-    pub(super) fn into_mistakes(self) -> impl Iterator<Item = Diagnostic> {
+    pub(super) fn into_errors(self) -> impl Iterator<Item = Diagnostic> {
         self.connection_errors.into_values().flatten()
     }
 }
 
 impl ScriptCheck<'_> {
-    /// Tracks address changes, and checks that a redis-cli step can reach a node. `following`
-    /// contains the remaining steps of the script.
-    pub(super) fn reach(&mut self, step: &PlannedStep, following: &[PlannedStep]) {
+    /// Records the address changes of a step, and reports a move to an address that is in use.
+    pub(super) fn track_moves(&mut self, step: &PlannedStep) {
         for (node, to) in step.step.moves() {
             if step.has_names {
-                self.places.unclear = true;
-            } else if self.must_be_free(node, to, step) {
-                self.places.nodes.insert(to, node);
-                let is_now = step.after.is_none() && step.lasts.is_none();
-                self.places.moved.insert(node, is_now.then_some(to));
-            }
-        }
-        if let Step::Command(Command::RedisCli(cli)) = &step.step {
-            let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
-            let is_certain = !step.has_names && !self.places.unclear && !is_direct;
-            let is_intended = is_expected(following) || reconnects(cli);
-            let error = (is_certain && !is_intended).then(|| self.connection_error(cli, step));
-            let error = error.flatten();
-            match self.places.connection_errors.get_mut(&step.span.start) {
-                Some(before) if error.is_none() => *before = None,
-                Some(_) => {}
-                None => {
-                    self.places.connection_errors.insert(step.span.start, error);
-                }
+                self.addresses.forget();
+            } else if let Some(error) = self.address_conflict(node, to, step) {
+                self.errors.push(error);
+            } else {
+                self.addresses.nodes.insert(to, node);
+                let is_final = step.after.is_none() && step.lasts.is_none();
+                self.addresses.moved.insert(node, is_final.then_some(to));
             }
         }
     }
 
-    /// Reports an error and returns false if another node is known to be running at `to`.
-    fn must_be_free(&mut self, node: NodeNo, to: SocketAddr, step: &PlannedStep) -> bool {
-        let is_certain = self.strict && step.after.is_none() && !self.places.unclear;
-        let holder = self.places.nodes.get(&to).copied().filter(|&other| other != node);
-        let Some(holder) = holder.filter(|_| is_certain) else { return true };
-        let has_left = self.places.moved.get(&holder).is_some_and(|now| *now != Some(to));
-        let runs =
-            matches!(self.status[holder.index()], KnownStatus::Running(_) | KnownStatus::Paused(_));
-        let is_taken = runs && !has_left;
-        if is_taken {
-            let (name, other) = (self.roster.name(node), self.roster.name(holder));
-            let message = format!("cannot move node {name} to {to}");
-            let label = format!("node {other} is running at this address");
-            let error = Diagnostic::new(message, step.span.clone(), label);
-            let hint = format!("add `stop {other}` before this step, or choose another address");
-            self.errors.push(error.hint(hint));
+    /// Checks that a redis-cli step can reach a node. `following` holds the rest of the script.
+    pub(super) fn check_connection(&mut self, step: &PlannedStep, following: &[PlannedStep]) {
+        let Step::Command(Command::RedisCli(cli)) = &step.step else { return };
+
+        let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
+        let is_address_known = !step.has_names && !self.addresses.unclear && !is_direct;
+        let may_fail = expects_connection_error(following) || reconnects(cli);
+        let error =
+            if is_address_known && !may_fail { self.connection_error(cli, step) } else { None };
+
+        // A step in a loop is only reported if it fails in every iteration.
+        let errors = &mut self.addresses.connection_errors;
+        let is_first_iteration = !errors.contains_key(&step.span.start);
+        if is_first_iteration || error.is_none() {
+            errors.insert(step.span.start, error);
         }
-        !is_taken
+    }
+
+    /// Returns an error if another node is known to be running at `to`.
+    fn address_conflict(
+        &self,
+        node: NodeNo,
+        to: SocketAddr,
+        step: &PlannedStep,
+    ) -> Option<Diagnostic> {
+        let is_certain = self.strict && step.after.is_none() && !self.addresses.unclear;
+        let holder = *self.addresses.nodes.get(&to)?;
+        if !is_certain || holder == node {
+            return None;
+        }
+
+        let has_left =
+            self.addresses.moved.get(&holder).is_some_and(|current| *current != Some(to));
+        let is_running =
+            matches!(self.status[holder.index()], KnownStatus::Running(_) | KnownStatus::Paused(_));
+        if has_left || !is_running {
+            return None;
+        }
+
+        let holder = self.roster.name(holder);
+        let message = format!("cannot move node {} to {to}", self.roster.name(node));
+        let label = format!("node {holder} is running at this address");
+        let hint = format!("add `stop {holder}` before this step, or choose another address");
+        Some(Diagnostic::new(message, step.span.clone(), label).hint(hint))
     }
 
     /// Returns an error for the first server that redis-cli needs but cannot reach.
     fn connection_error(&self, cli: &RedisCli, step: &PlannedStep) -> Option<Diagnostic> {
         initial_addresses(&cli.words).iter().find_map(|address| {
             let Ok((ip, port)) = resolve(address) else { return Some(self.no_host(address, step)) };
-            match self.places.nodes.get(&SocketAddr::new(ip, port)) {
+            match self.addresses.nodes.get(&SocketAddr::new(ip, port)) {
                 Some(node) if self.status[node.index()] == KnownStatus::NeverStarted => {
                     let error = self.never_started(*node, step, "redis-cli cannot connect");
                     let hint = error.hint.as_deref().unwrap_or_default();
@@ -138,23 +151,21 @@ impl ScriptCheck<'_> {
         Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example())
     }
 
-    fn no_node_at(&self, at: SocketAddr, cli: &RedisCli, step: &PlannedStep) -> Diagnostic {
-        let error = |label| {
-            Diagnostic::new(format!("no node has the address {at}"), step.span.clone(), label)
+    fn no_node_at(&self, address: SocketAddr, cli: &RedisCli, step: &PlannedStep) -> Diagnostic {
+        let is_default = address == SocketAddr::new(DEFAULT_IP, DEFAULT_PORT);
+        let (label, hint) = if is_default && !cli.is_cluster_manager() {
+            ("without `-p`, redis-cli connects to port 6379", typographic_dash_hint(cli))
+        } else {
+            ("redis-cli cannot connect", self.similar_address_hint(address))
         };
-        if at == SocketAddr::new(DEFAULT_IP, DEFAULT_PORT) && !cli.is_cluster_manager() {
-            let dashed = cli.words.iter().find(|word| word.starts_with(DASHES));
-            let dashed = dashed.map(|word| {
-                let option = word.trim_start_matches(DASHES);
-                format!("`{word}` starts with a typographic dash; write `-{option}`")
-            });
-            let label = "without `-p`, redis-cli connects to port 6379";
-            return error(label).maybe_hint(dashed.or_else(|| self.example()));
-        }
-        let known: Vec<String> = self.places.nodes.keys().map(ToString::to_string).collect();
-        let near = suggest::nearest(&at.to_string(), known.iter().map(String::as_str));
-        let near = near.map(|near| format!("did you mean `{near}`?"));
-        error("redis-cli cannot connect").maybe_hint(near.or_else(|| self.example()))
+        Diagnostic::new(format!("no node has the address {address}"), step.span.clone(), label)
+            .maybe_hint(hint.or_else(|| self.example()))
+    }
+
+    fn similar_address_hint(&self, address: SocketAddr) -> Option<String> {
+        let known: Vec<String> = self.addresses.nodes.keys().map(ToString::to_string).collect();
+        let nearest = suggest::nearest(&address.to_string(), known.iter().map(String::as_str))?;
+        Some(format!("did you mean `{nearest}`?"))
     }
 
     /// Returns a hint that shows how to connect to the first node.
@@ -167,12 +178,19 @@ impl ScriptCheck<'_> {
 }
 
 /// Returns true if an `expect output` step checks for a connection error before the next command.
-fn is_expected(following: &[PlannedStep]) -> bool {
-    let is_command = |step: &&PlannedStep| matches!(step.step, Step::Command(_));
-    following.iter().take_while(|step| !is_command(step)).any(|step| match &step.step {
+fn expects_connection_error(following: &[PlannedStep]) -> bool {
+    let mut before_command =
+        following.iter().take_while(|step| !matches!(step.step, Step::Command(_)));
+    before_command.any(|step| match &step.step {
         Step::Expect(Condition::Output(text)) => text.to_ascii_lowercase().contains("connect"),
         _ => false,
     })
+}
+
+fn typographic_dash_hint(cli: &RedisCli) -> Option<String> {
+    let word = cli.words.iter().find(|word| word.starts_with(DASHES))?;
+    let option = word.trim_start_matches(DASHES);
+    Some(format!("`{word}` starts with a typographic dash; write `-{option}`"))
 }
 
 /// Returns true if the session's input includes `connect HOST PORT`.

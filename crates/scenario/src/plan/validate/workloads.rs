@@ -13,7 +13,7 @@ use sim_engine::workload::{Figure, Settings};
 /// The workloads and their state at the current step.
 pub(super) struct Workloads<'a> {
     plans: &'a [WorkloadPlan],
-    runs: Vec<WorkloadState>,
+    states: Vec<WorkloadState>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,11 +26,14 @@ enum WorkloadState {
 
 impl<'a> Workloads<'a> {
     pub(super) fn new(plans: &'a [WorkloadPlan]) -> Workloads<'a> {
-        let runs = |plan: &WorkloadPlan| match plan.started {
-            true => WorkloadState::Since(plan.span.clone()),
-            false => WorkloadState::NotStarted,
-        };
-        Workloads { plans, runs: plans.iter().map(runs).collect() }
+        let states = plans.iter().map(|plan| {
+            if plan.started {
+                WorkloadState::Since(plan.span.clone())
+            } else {
+                WorkloadState::NotStarted
+            }
+        });
+        Workloads { plans, states: states.collect() }
     }
 }
 
@@ -42,24 +45,23 @@ impl ScriptCheck<'_> {
         }
     }
 
-    fn require_reachable_node(&mut self, plan: &WorkloadPlan, at: ByteSpan) {
-        let never = |status: &KnownStatus| *status == KnownStatus::NeverStarted;
+    fn require_reachable_node(&mut self, plan: &WorkloadPlan, span: ByteSpan) {
         let name = &plan.settings.name;
         if self.roster.members().next().is_none() {
             let message = format!("workload `{name}` has no cluster to write to");
             let label = "all nodes are standalone servers";
-            self.errors.push(Diagnostic::new(message, at, label));
-        } else if self.status.iter().all(never) {
+            self.errors.push(Diagnostic::new(message, span, label));
+        } else if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
             let message = format!("workload `{name}` cannot reach any node");
-            let error = Diagnostic::new(message, at, "no node has been started yet");
+            let error = Diagnostic::new(message, span, "no node has been started yet");
             self.errors.push(error.hint("start the nodes first, with `start all`"));
         } else if let Site::Beside(node) = plan.settings.site
-            && never(&self.status[node.index()])
+            && self.status[node.index()] == KnownStatus::NeverStarted
         {
             let message =
                 format!("workload `{name}` is placed beside a node that was never started");
             let node = self.roster.name(node);
-            let error = Diagnostic::new(message, at, format!("{node} is not running"));
+            let error = Diagnostic::new(message, span, format!("{node} is not running"));
             self.errors.push(error.hint(format!("start the node first, with `start {node}`")));
         }
     }
@@ -82,30 +84,30 @@ impl ScriptCheck<'_> {
     pub(super) fn start_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
         let here = step.span.clone();
-        if let WorkloadState::Since(since) = &self.workloads.runs[number] {
+        if let WorkloadState::Since(since) = &self.workloads.states[number] {
             let message = format!("workload `{name}` is already running");
             let error = Diagnostic::new(message, here.clone(), "started again here");
             self.errors.push(error.see(since.clone(), "first started here"));
         }
-        self.workloads.runs[number] = WorkloadState::Since(here.clone());
+        self.workloads.states[number] = WorkloadState::Since(here.clone());
         let plans = self.workloads.plans;
         self.require_reachable_node(&plans[number], here);
     }
 
     pub(super) fn stop_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        if !matches!(self.workloads.runs[number], WorkloadState::Since(_)) {
+        if !matches!(self.workloads.states[number], WorkloadState::Since(_)) {
             let message = format!("workload `{name}` is not running");
             let error = Diagnostic::new(message, step.span.clone(), "there is nothing to stop");
             self.errors.push(error.hint(format!("add `start workload {name}` before this step")));
         }
-        self.workloads.runs[number] = WorkloadState::Stopped;
+        self.workloads.states[number] = WorkloadState::Stopped;
     }
 
     /// Reports workloads that no step starts.
     pub(super) fn check_unused_workloads(&mut self) {
-        for (plan, runs) in self.workloads.plans.iter().zip(&self.workloads.runs) {
-            if *runs == WorkloadState::NotStarted {
+        for (plan, state) in self.workloads.plans.iter().zip(&self.workloads.states) {
+            if *state == WorkloadState::NotStarted {
                 let name = &plan.settings.name;
                 let message = format!("workload `{name}` is never started");
                 let error = Diagnostic::new(message, plan.span.clone(), "defined here");
@@ -121,7 +123,7 @@ impl ScriptCheck<'_> {
             let message = "this assertion checks nothing";
             self.errors.push(Diagnostic::new(message, step.span.clone(), why));
         }
-        if self.workloads.runs[number] == WorkloadState::NotStarted {
+        if self.workloads.states[number] == WorkloadState::NotStarted {
             let message = format!("workload `{name}` was never started");
             let error = Diagnostic::new(
                 message,
@@ -142,18 +144,22 @@ fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
     if check.comparison == Comparison::AtLeast && check.operand == Operand::Number(0) {
         return Some("a counter is always at least 0".to_owned());
     }
-    let is_counted = |figure| match figure {
-        Figure::Reads | Figure::StaleReads if settings.reads_per_mille == 0 && !settings.checks => {
-            Err("`reads`")
-        }
-        Figure::NoticedLost | Figure::NoticedApplied if !settings.checks => Err("`checks`"),
-        Figure::TooFewReplicas if settings.quorum.is_none() => Err("`wait`"),
-        _ => Ok(()),
+
+    let for_operand = match check.operand {
+        Operand::Figure(counter) => missing_key(settings, counter),
+        Operand::Number(_) => None,
     };
-    let other = match check.operand {
-        Operand::Figure(other) => is_counted(other),
-        Operand::Number(_) => Ok(()),
-    };
-    let key = is_counted(check.figure).and(other).err()?;
-    Some(format!("this counter is always 0 without {key} in `[[workload]]`"))
+    let key = missing_key(settings, check.figure).or(for_operand)?;
+    Some(format!("this counter is always 0 without `{key}` in `[[workload]]`"))
+}
+
+/// Returns the key that a workload would need for `counter` to count anything.
+fn missing_key(settings: &Settings, counter: Figure) -> Option<&'static str> {
+    let has_reads = settings.reads_per_mille != 0 || settings.checks;
+    match counter {
+        Figure::Reads | Figure::StaleReads if !has_reads => Some("reads"),
+        Figure::NoticedLost | Figure::NoticedApplied if !settings.checks => Some("checks"),
+        Figure::TooFewReplicas if settings.quorum.is_none() => Some("wait"),
+        _ => None,
+    }
 }
