@@ -28,25 +28,33 @@ fn text(bytes: Vec<u8>) -> String {
 
 /// Answers `SIM WHY`, or suggests questions if `query` is empty.
 pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
+    if query.is_empty() {
+        return suggest_questions(plan);
+    }
+
+    let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
+    let judged = matches!(question, Question::Broken(_));
+    let options = Options { without_logs: true, judged, ..Options::default() };
+    let story = audited_story(plan, &options, &question.recording_options(), true, &mut Silence);
+    let answer = why::answer(&story, &question, None)
+        .map_err(|error| format!("{}; {}", error.message, error.hint))?;
+
+    let report = WhyReport { question: query, answer: &answer };
     let mut out = Vec::new();
-    let written = if query.is_empty() {
-        let options = Options { without_logs: true, judged: true, ..Options::default() };
-        let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-        let story = audited_story(plan, &options, &attention, true, &mut Silence);
-        let prompts = why::prompts(&story);
-        let zero = why::zero(&story);
-        PromptsReport { scenario: "session.toml", zero, prompts: &prompts }.text(&mut out)
-    } else {
-        let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
-        let judged = matches!(question, Question::Broken(_));
-        let options = Options { without_logs: true, judged, ..Options::default() };
-        let story =
-            audited_story(plan, &options, &question.recording_options(), true, &mut Silence);
-        let answer = why::answer(&story, &question, None);
-        let answer = answer.map_err(|none| format!("{}; {}", none.message, none.hint))?;
-        WhyReport { question: query, answer: &answer }.text(&mut out)
-    };
-    written.map_err(|error| error.to_string())?;
+    report.text(&mut out).map_err(|error| error.to_string())?;
+    Ok(text(out))
+}
+
+fn suggest_questions(plan: &Plan) -> Result<String, String> {
+    let options = Options { without_logs: true, judged: true, ..Options::default() };
+    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+    let story = audited_story(plan, &options, &recording, true, &mut Silence);
+
+    let prompts = why::prompts(&story);
+    let report =
+        PromptsReport { scenario: "session.toml", zero: why::zero(&story), prompts: &prompts };
+    let mut out = Vec::new();
+    report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))
 }
 

@@ -71,7 +71,8 @@ impl RealConnection {
 
     /// Starts or stops dropping the client's segments, if the system supports that.
     pub(super) fn set_silent(&mut self, is_silent: bool) {
-        if std::mem::replace(&mut self.is_silent, is_silent) != is_silent {
+        if self.is_silent != is_silent {
+            self.is_silent = is_silent;
             let _ = silence::set(&self.stream.socket, is_silent);
         }
     }
@@ -90,41 +91,59 @@ impl RealConnection {
         buffer: &mut [u8],
         commands: &mut Vec<Args>,
     ) -> Option<ProtocolError> {
-        let mut taken = 0;
-        self.has_unread = true;
-        while !self.has_backlog && taken < INPUT_TURN && self.has_room() && !self.close_after_flush
-        {
-            match self.stream.read(buffer) {
-                Ok(0) => self.has_ended = true,
-                Ok(count) => {
-                    taken += count;
-                    self.requests.push(&buffer[..count]);
-                    // A short read means that the socket is drained. Only read again if the poller
-                    // reported a hang-up, in order to see the EOF.
-                    if count == buffer.len() || self.has_hung_up {
-                        continue;
-                    }
-                }
-                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(_) => (self.has_ended, self.close_after_flush) = (true, true),
-            }
-            self.has_unread = false;
-            break;
-        }
-        self.has_backlog = true;
+        let is_drained = self.receive(buffer);
+        self.has_unread = !is_drained;
+        self.has_backlog = false;
+
         while commands.len() < COMMANDS_TURN && self.has_room() {
             match self.requests.take() {
                 Ok(Some(command)) => commands.push(command),
-                other => {
-                    self.has_backlog = false;
-                    let is_endless = self.requests.buffered_bytes() > COMMAND_MAX;
-                    return other.err().or(is_endless.then_some(ProtocolError::Length));
+                Ok(None) if self.requests.buffered_bytes() > COMMAND_MAX => {
+                    return Some(ProtocolError::Length);
+                }
+                Ok(None) => return None,
+                Err(error) => return Some(error),
+            }
+        }
+
+        // A limit was reached, so the remaining input is parsed in a later turn.
+        self.has_backlog = true;
+        self.has_unread = true;
+        None
+    }
+
+    /// Moves bytes from the socket to the request buffer. Returns true if the socket is drained.
+    fn receive(&mut self, buffer: &mut [u8]) -> bool {
+        if self.has_backlog || self.close_after_flush || !self.has_room() {
+            return false;
+        }
+
+        let mut received = 0;
+        while received < INPUT_TURN {
+            match self.stream.read(buffer) {
+                Ok(0) => {
+                    self.has_ended = true;
+                    return true;
+                }
+                Ok(count) => {
+                    received += count;
+                    self.requests.push(&buffer[..count]);
+                    // A short read means that the socket is drained. Only read again if the poller
+                    // reported a hang-up, in order to see the EOF.
+                    if count < buffer.len() && !self.has_hung_up {
+                        return true;
+                    }
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return true,
+                Err(_) => {
+                    self.has_ended = true;
+                    self.close_after_flush = true;
+                    return true;
                 }
             }
         }
-        self.has_unread = true;
-        None
+        false
     }
 
     /// Queues a reply or an out-of-band message for the client.
@@ -150,6 +169,7 @@ impl RealConnection {
         if self.is_aborted {
             return false;
         }
+
         while self.written < self.out.len() {
             match self.stream.write(&self.out[self.written..]) {
                 Ok(0) => return false,
@@ -164,11 +184,13 @@ impl RealConnection {
         if let Err(error) = self.stream.flush() {
             return error.kind() == ErrorKind::WouldBlock;
         }
-        let is_done =
-            self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog;
-        if is_done {
+
+        // A client that has closed its side still gets the replies to its commands.
+        let has_all_replies = self.pending == 0 && !self.has_backlog;
+        if self.close_after_flush || (self.has_ended && has_all_replies) {
             self.stream.finish();
+            return false;
         }
-        !is_done
+        true
     }
 }

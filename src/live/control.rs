@@ -60,32 +60,34 @@ SIM SHUTDOWN                          stop the server";
 pub(super) fn parse(args: &Args) -> Result<ControlCommand, String> {
     let words: Vec<String> =
         args.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
-    let first = words[0].to_ascii_uppercase();
-    match first.as_str() {
-        "PING" => return Ok(ControlCommand::Ping),
-        "CLIENT" | "SELECT" => return Ok(ControlCommand::ConnectionSetup),
-        "HELLO" => {
-            let protocol = words.get(1).map_or("2", String::as_str);
-            return match protocol {
-                "2" => Ok(ControlCommand::Hello(2)),
-                "3" => Ok(ControlCommand::Hello(3)),
-                _ => Err("NOPROTO unsupported protocol version".to_owned()),
-            };
-        }
-        "SIM" => {}
+    match words[0].to_ascii_uppercase().as_str() {
+        "SIM" => Ok(parse_sim(&words[1..])),
+        "PING" => Ok(ControlCommand::Ping),
+        "CLIENT" | "SELECT" => Ok(ControlCommand::ConnectionSetup),
+        "HELLO" => match words.get(1).map(String::as_str) {
+            None | Some("2") => Ok(ControlCommand::Hello(2)),
+            Some("3") => Ok(ControlCommand::Hello(3)),
+            _ => Err("NOPROTO unsupported protocol version".to_owned()),
+        },
         _ => {
             let text =
                 "ERR this is the control port: send SIM followed by a scenario step, or SIM HELP";
-            return Err(text.to_owned());
+            Err(text.to_owned())
         }
     }
-    let line = match &words[1..] {
+}
+
+/// Parses the arguments of SIM. Anything but a built-in subcommand is a scenario step.
+fn parse_sim(arguments: &[String]) -> ControlCommand {
+    // A client may send the line as one argument, or word by word.
+    let line = match arguments {
         [line] => line.trim().to_owned(),
         words => words.iter().map(|word| quote_argument(word)).collect::<Vec<_>>().join(" "),
     };
-    let (word, rest) = line.split_once(' ').unwrap_or((&line, ""));
+    let (subcommand, rest) = line.split_once(' ').unwrap_or((&line, ""));
     let rest = rest.trim().to_owned();
-    Ok(match (word.to_ascii_uppercase().as_str(), rest.as_str()) {
+
+    match (subcommand.to_ascii_uppercase().as_str(), rest.as_str()) {
         ("" | "HELP", "") => ControlCommand::Help,
         ("RESET", "") => ControlCommand::Reset,
         ("SCENARIO", "") => ControlCommand::Scenario(true),
@@ -95,25 +97,25 @@ pub(super) fn parse(args: &Args) -> Result<ControlCommand, String> {
         ("TIME", "") => ControlCommand::Time,
         ("FINGERPRINT", "") => ControlCommand::Fingerprint,
         ("SHUTDOWN", "") => ControlCommand::Shutdown,
-        ("WHY", _) => ControlCommand::Why(match rest.is_empty() {
-            true => rest,
-            // Keep the leading "why" of a natural-language question.
-            false if rest.starts_with("did ") || rest.starts_with("was ") => line,
-            false => rest,
-        }),
+        // Keep the leading "why" of a natural-language question.
+        ("WHY", _) if rest.starts_with("did ") || rest.starts_with("was ") => {
+            ControlCommand::Why(line)
+        }
+        ("WHY", _) => ControlCommand::Why(rest),
         ("LOG", _) if !rest.is_empty() => ControlCommand::Log(rest),
         ("NODE", _) if !rest.is_empty() => ControlCommand::Node(rest),
         ("REALTIME", _) if !rest.is_empty() => ControlCommand::RealTime(rest),
         ("WATCH", _) if !rest.is_empty() => ControlCommand::Watch(rest),
         _ => ControlCommand::Step(line),
-    })
+    }
 }
 
 /// Quotes an argument if it is empty or contains whitespace.
 fn quote_argument(word: &str) -> String {
-    match word.contains(char::is_whitespace) || word.is_empty() {
-        true => format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"")),
-        false => word.to_owned(),
+    if word.is_empty() || word.contains(char::is_whitespace) {
+        format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
+    } else {
+        word.to_owned()
     }
 }
 

@@ -72,21 +72,27 @@ impl NodeListeners {
         node: NodeNo,
         to: SocketAddr,
     ) -> Result<(), String> {
-        let (from, listening) = (session.address(node), self.listening_address(to));
+        let from = session.address(node);
+        let listening = self.listening_address(to);
+
         if self.check_address(to).is_err() {
             return Err("use a loopback address, such as 127.0.0.9".to_owned());
         }
         if to.ip().is_loopback() && !from.ip().is_loopback() {
             return Err("clients on other machines cannot reach a loopback address".to_owned());
         }
-        if to.ip() != from.ip() && to.ip() != listening.ip() && !listening.ip().is_unspecified() {
+        let listens_on_new_ip = listening.ip() == to.ip() || listening.ip().is_unspecified();
+        if to.ip() != from.ip() && !listens_on_new_ip {
             return Err(format!("`--bind` limits the nodes to {}", listening.ip()));
         }
+
         let others = session.plan().roster.all().filter(|&other| other != node);
         let mut addresses = others.map(|other| session.address(other));
         if addresses.any(|other| other != to && self.listening_address(other) == listening) {
             return Err("with `--bind`, each node needs its own port".to_owned());
         }
+
+        // Unless the port is already ours, test that it can be bound.
         if self.ports.contains_key(&listening) {
             return Ok(());
         }
@@ -106,24 +112,36 @@ impl NodeListeners {
         }
         self.nodes = node_states(session).collect();
         self.used.extend(self.nodes.iter().map(|(address, _)| *address));
-        let vacated = self.used.iter().filter(|address| session.is_vacated(**address));
-        let mut states: Vec<NodeState> = vacated.map(|it| (*it, PortState::Silent)).collect();
-        // Later entries win. A stopped node may share its address with the node that took it over.
-        states.extend(self.nodes.iter().filter(|(_, state)| *state != PortState::Open));
-        states.extend(self.nodes.iter().filter(|(_, state)| *state == PortState::Open));
-        let wanted: BTreeMap<SocketAddr, NodeState> =
-            states.into_iter().map(|state| (self.listening_address(state.0), state)).collect();
+
+        let wanted = self.wanted_ports(session);
         self.ports.retain(|address, _| wanted.contains_key(address));
         for (address, (announced, state)) in wanted {
             self.check_address(announced)?;
-            let (node, port) = self.ports.entry(address).or_insert_with(|| {
+            let (node_address, port) = self.ports.entry(address).or_insert_with(|| {
+                let token = Token(*next_token);
                 *next_token += 1;
-                (announced, RealPort::closed(address, Token(*next_token - 1)))
+                (announced, RealPort::closed(address, token))
             });
-            *node = announced;
+            *node_address = announced;
             port.set(state, registry).map_err(|source| ServerError::Port { address, source })?;
         }
         Ok(true)
+    }
+
+    /// Returns the state that each listening address should have.
+    fn wanted_ports(&self, session: &LiveSession<'_>) -> BTreeMap<SocketAddr, NodeState> {
+        let mut wanted = BTreeMap::new();
+        for &address in self.used.iter().filter(|address| session.is_vacated(**address)) {
+            wanted.insert(self.listening_address(address), (address, PortState::Silent));
+        }
+
+        // Later entries win. A stopped node may share its address with the node that took it over.
+        let closed = self.nodes.iter().filter(|(_, state)| *state != PortState::Open);
+        let open = self.nodes.iter().filter(|(_, state)| *state == PortState::Open);
+        for &(address, state) in closed.chain(open) {
+            wanted.insert(self.listening_address(address), (address, state));
+        }
+        wanted
     }
 
     /// Forgets the past of the nodes when the session is reset.

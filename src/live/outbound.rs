@@ -28,8 +28,12 @@ impl OutboundCheck {
     }
 
     pub(super) fn packet(&self, packet: &[u8]) -> Result<(), NotAllowed> {
-        let is_new = |endpoint: &Endpoint| endpoint.port != 0 && !self.learned.contains(endpoint);
-        endpoints(packet).into_iter().filter(is_new).try_for_each(|it| self.allowlist.endpoint(it))
+        for endpoint in endpoints(packet) {
+            if endpoint.port != 0 && !self.learned.contains(&endpoint) {
+                self.allowlist.endpoint(endpoint)?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks an encoded message, which must consist of complete commands.

@@ -70,40 +70,51 @@ impl StreamIn {
         match self {
             StreamIn::Packets(buffer) => {
                 buffer.extend_from_slice(bytes);
-                let mut begin = 0;
-                loop {
-                    match bus::length(&buffer[begin..]) {
-                        Ok(Some(length)) if length <= buffer.len() - begin => {
-                            messages.push(buffer[begin..begin + length].to_vec());
-                            begin += length;
-                        }
-                        Ok(_) => break,
-                        Err(_) => return false,
-                    }
-                }
-                buffer.drain(..begin);
-                buffer.len() <= UNREAD_MAX
+                Self::take_packets(buffer, messages)
             }
             StreamIn::Replies(replies) => {
                 replies.push(bytes);
-                while let Ok(reply) = replies.take() {
-                    let Some(reply) = reply else { return true };
-                    let mut message = Vec::new();
-                    write_reply(&reply, &mut message);
-                    messages.push(message);
-                }
-                false
+                Self::take_replies(replies, messages)
             }
+        }
+    }
+
+    fn take_packets(buffer: &mut Vec<u8>, messages: &mut Vec<Vec<u8>>) -> bool {
+        let mut consumed = 0;
+        loop {
+            let rest = &buffer[consumed..];
+            match bus::length(rest) {
+                Ok(Some(length)) if length <= rest.len() => {
+                    messages.push(rest[..length].to_vec());
+                    consumed += length;
+                }
+                // The next packet is incomplete.
+                Ok(_) => break,
+                Err(_) => return false,
+            }
+        }
+        buffer.drain(..consumed);
+        buffer.len() <= UNREAD_MAX
+    }
+
+    fn take_replies(replies: &mut Replies, messages: &mut Vec<Vec<u8>>) -> bool {
+        loop {
+            let reply = match replies.take() {
+                Ok(Some(reply)) => reply,
+                Ok(None) => return true,
+                Err(_) => return false,
+            };
+            let mut message = Vec::new();
+            write_reply(&reply, &mut message);
+            messages.push(message);
         }
     }
 }
 
 impl PeerConnection {
     fn new(stream: TcpStream, state: PeerState, is_bus: bool) -> PeerConnection {
-        let stream_in = match is_bus {
-            true => StreamIn::Packets(Vec::new()),
-            false => StreamIn::Replies(Box::default()),
-        };
+        let stream_in =
+            if is_bus { StreamIn::Packets(Vec::new()) } else { StreamIn::Replies(Box::default()) };
         PeerConnection { stream, state, stream_in, out: Vec::new() }
     }
 
@@ -123,12 +134,18 @@ impl PeerConnection {
     /// # Errors
     /// Returns an error if the connection is closed or the stream is malformed.
     fn read(&mut self, messages: &mut Vec<Vec<u8>>) -> io::Result<bool> {
-        let (mut buffer, mut taken) = ([0; 16 << 10], 0);
+        let mut buffer = [0; 16 << 10];
+        let mut taken = 0;
         while taken < INPUT_TURN {
             match self.stream.read(&mut buffer) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(count) if self.stream_in.push(&buffer[..count], messages) => taken += count,
-                Ok(_) => return Err(ErrorKind::InvalidData.into()),
+                Ok(count) => {
+                    let is_valid = self.stream_in.push(&buffer[..count], messages);
+                    if !is_valid {
+                        return Err(ErrorKind::InvalidData.into());
+                    }
+                    taken += count;
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error),
@@ -157,22 +174,23 @@ impl RealPeers {
     /// Collects the real servers of a session. Bus ports are assigned poll tokens starting at
     /// `first`.
     pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
-        let nodes = || (0..).map(NodeNo).zip(&session.plan().nodes);
-        let servers: Vec<(NodeNo, SocketAddr)> = nodes()
-            .filter(|(_, planned)| planned.real)
-            .map(|(node, planned)| (node, planned.address))
-            .collect();
+        let nodes = &session.plan().nodes;
+        let needs_bus_ports = nodes.iter().any(|planned| planned.real);
+
+        let mut servers = Vec::new();
         let mut ports = BTreeMap::new();
-        if !servers.is_empty() {
-            for (token, (node, planned)) in (first..).map(Token).zip(nodes()) {
+        for (node, planned) in (0..).map(NodeNo).zip(nodes) {
+            if planned.real {
+                servers.push((node, planned.address));
+            } else if needs_bus_ports {
+                let token = Token(first + node.index());
                 let port = planned.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
                 let address = SocketAddr::new(planned.address.ip(), port);
-                if !planned.real {
-                    ports.insert(token, (node, RealPort::closed(address, token)));
-                }
+                ports.insert(token, (node, RealPort::closed(address, token)));
             }
         }
-        let outbound = OutboundCheck::new(nodes().map(|(_, node)| node.address));
+
+        let outbound = OutboundCheck::new(nodes.iter().map(|planned| planned.address));
         RealPeers { servers, ports, outbound, ..RealPeers::default() }
     }
 
@@ -227,38 +245,53 @@ impl RealPeers {
         registry: &Registry,
         next_token: &mut usize,
     ) -> io::Result<bool> {
+        if !self.ports.contains_key(&token) && !self.connections.contains_key(&token) {
+            return Ok(false);
+        }
+
         if session.is_in_step() {
             // Defer reads from real servers while a step is fast-forwarding virtual time.
-            let is_peer = self.ports.contains_key(&token) || self.connections.contains_key(&token);
-            self.unread.extend(is_peer.then_some(token));
-            return Ok(is_peer);
-        }
-        if let Some((node, port)) = self.ports.get(&token) {
+            self.unread.insert(token);
+        } else if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
                 let connection = PeerConnection::new(stream, PeerState::Unknown(*node), true);
                 register(connection, next_token, registry, &mut self.connections)?;
             }
-            return Ok(true);
+        } else {
+            self.serve_connection(token, session, registry);
         }
-        let Some(connection) = self.connections.get_mut(&token) else { return Ok(false) };
+        Ok(true)
+    }
+
+    /// Completes a pending connect, then flushes the output and passes the input to the session.
+    fn serve_connection(
+        &mut self,
+        token: Token,
+        session: &mut LiveSession<'_>,
+        registry: &Registry,
+    ) {
+        let Some(connection) = self.connections.get_mut(&token) else { return };
+
         if let PeerState::Dialling(link) = connection.state {
             let is_refused = !matches!(connection.stream.take_error(), Ok(None));
-            match connection.stream.peer_addr() {
-                _ if is_refused => {
-                    self.end(token, session, registry);
-                    return Ok(true);
-                }
-                Ok(_) => {
-                    connection.state = PeerState::Open(link);
-                    session.act_as_server(link, RemoteAction::Accept);
-                }
-                Err(_) => return Ok(true),
+            if is_refused {
+                self.end(token, session, registry);
+                return;
             }
+            // A socket has no peer address until it is connected.
+            if connection.stream.peer_addr().is_err() {
+                return;
+            }
+            connection.state = PeerState::Open(link);
+            session.act_as_server(link, RemoteAction::Accept);
         }
+
         let mut messages = Vec::new();
-        let has_more = connection.read(&mut messages);
+        let read_result = connection.read(&mut messages);
         let mut is_open = connection.write();
         let is_bus = connection.is_bus();
+
+        // Messages that arrived before an error are still delivered.
         for message in messages {
             if is_bus {
                 self.outbound.learn(&message);
@@ -268,15 +301,12 @@ impl RealPeers {
                 None => is_open = false,
             }
         }
-        match has_more {
-            Ok(has_more) if is_open => {
-                if has_more {
-                    self.unread.insert(token);
-                }
-            }
-            _ => self.end(token, session, registry),
+
+        if !is_open || read_result.is_err() {
+            self.end(token, session, registry);
+        } else if read_result.is_ok_and(|has_more| has_more) {
+            self.unread.insert(token);
         }
-        Ok(true)
     }
 
     /// Resumes reading from connections that reached their per-turn limit.
@@ -328,6 +358,7 @@ impl RealPeers {
             match event {
                 RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
+                        // `servers` holds the client ports, so any other port is a bus port.
                         let is_bus = !self.servers.iter().any(|(_, server)| *server == to);
                         let connection =
                             PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
@@ -340,12 +371,16 @@ impl RealPeers {
                 RemoteEvent::Said(bytes) => {
                     let Some(&token) = self.tokens.get(&link) else { continue };
                     let Some(connection) = self.connections.get_mut(&token) else { continue };
-                    match connection.is_bus() {
-                        true => self.outbound.packet(&bytes)?,
-                        false => self.outbound.command(&bytes)?,
+                    // Only messages on the allowlist may reach a real server.
+                    if connection.is_bus() {
+                        self.outbound.packet(&bytes)?;
+                    } else {
+                        self.outbound.command(&bytes)?;
                     }
+
                     connection.out.extend_from_slice(&bytes);
-                    if !connection.write() {
+                    let is_open = connection.write();
+                    if !is_open {
                         self.end(token, session, registry);
                     }
                 }

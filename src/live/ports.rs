@@ -60,7 +60,8 @@ impl RealPort {
         if is_unchanged {
             return Ok(());
         }
-        // Closing a listener also deregisters it.
+
+        // Reuse the listener where possible. Closing it also deregisters it.
         let listener = match std::mem::replace(&mut self.socket, PortSocket::Closed) {
             PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
             PortSocket::Closed | PortSocket::Full(_) => None,
@@ -72,12 +73,18 @@ impl RealPort {
                 PortSocket::Full(saturated_listener(self.address)?)
             }
             PortState::Silent => {
-                let listener = listener.map_or_else(|| self.listen(true, registry), Ok)?;
+                let listener = match listener {
+                    Some(listener) => listener,
+                    None => self.listen(true, registry)?,
+                };
                 silence::set(&listener, true)?;
                 PortSocket::Silenced(listener)
             }
             PortState::Open => PortSocket::Open(match listener {
-                Some(listener) => silence::set(&listener, false).map(|()| listener)?,
+                Some(listener) => {
+                    silence::set(&listener, false)?;
+                    listener
+                }
                 None => self.listen(false, registry)?,
             }),
         };

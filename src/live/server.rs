@@ -148,8 +148,12 @@ impl<'a> LiveCluster<'a> {
             .map_err(|source| ServerError::Port { address: control, source })?;
         poll.registry().register(&mut listener, CONTROL, Interest::READABLE)?;
         let listeners = NodeListeners::new(bind, &session)?;
-        let peers = RealPeers::of(&session, CONTROL.0 + 1);
-        let next_token = CONTROL.0 + 1 + session.plan().nodes.len();
+
+        // One token per node is reserved for its bus port.
+        let first_bus_token = CONTROL.0 + 1;
+        let peers = RealPeers::of(&session, first_bus_token);
+        let next_token = first_bus_token + session.plan().nodes.len();
+
         #[expect(clippy::disallowed_methods, reason = "real clients run on the wall clock")]
         let launched = Instant::now();
         let mut server = LiveCluster {
@@ -249,9 +253,11 @@ impl<'a> LiveCluster<'a> {
             if drive(&mut self.session).is_break() {
                 break;
             }
+            // `drive` may have started or stopped nodes.
             if self.session.fingerprint() != before {
                 self.set_ports()?;
             }
+
             self.turn(&mut events, self.poll_timeout())?;
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
@@ -266,8 +272,12 @@ impl<'a> LiveCluster<'a> {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
             outcome => outcome?,
         }
+
+        // Catch up with the clock, so that the input arrives at the current time.
         self.advance_time();
         self.deliver_client_events();
+
+        // Read the new input, and any that earlier turns have left over.
         for event in &*events {
             self.handle(event)?;
         }
@@ -275,6 +285,8 @@ impl<'a> LiveCluster<'a> {
             self.accept(token)?;
         }
         self.resume_reads();
+
+        // Produce the replies. Real servers are served both before and after time runs ahead.
         self.dispatch()?;
         self.exchange_with_peers()?;
         self.run_ahead_for_replies();
@@ -286,7 +298,8 @@ impl<'a> LiveCluster<'a> {
 
     fn exchange_with_peers(&mut self) -> Result<(), ServerError> {
         if !self.peers.is_empty() && !self.session.is_in_step() {
-            let (session, registry) = (&mut self.session, self.poll.registry());
+            let session = &mut self.session;
+            let registry = self.poll.registry();
             self.peers.resume_reads(session, registry, &mut self.next_token)?;
             self.peers.forward(session, registry, &mut self.next_token)?;
         }

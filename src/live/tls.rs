@@ -61,14 +61,18 @@ impl TlsAuthority {
         session: &LiveSession<'_>,
         dialled: Option<IpAddr>,
     ) -> io::Result<TlsSession> {
-        let (plan, known) = (session.plan(), self.names.len());
+        let plan = session.plan();
+        let names_before = self.names.len();
         let addresses = plan.roster.all().map(|node| session.address(node).ip()).chain(dialled);
         self.names.extend(addresses.map(|ip| ip.to_canonical().to_string()));
-        let announced = plan.nodes.iter().flat_map(|it| ANNOUNCED_NAMES.map(|x| it.config.get(x)));
-        self.names.extend(announced.flatten().filter(|name| !name.is_empty() && name.is_ascii()));
-        let config = match self.config.take().filter(|_| self.names.len() == known) {
-            Some(config) => config,
-            None => self.issue().map_err(io::Error::other)?,
+        for node in &plan.nodes {
+            let announced = ANNOUNCED_NAMES.into_iter().filter_map(|key| node.config.get(key));
+            self.names.extend(announced.filter(|name| !name.is_empty() && name.is_ascii()));
+        }
+
+        let config = match self.config.take() {
+            Some(config) if self.names.len() == names_before => config,
+            _ => self.issue().map_err(io::Error::other)?,
         };
         self.config = Some(Arc::clone(&config));
         ServerConnection::new(config).map(TlsSession).map_err(io::Error::other)
@@ -105,7 +109,8 @@ fn parameters(subject: &str, names: Vec<String>) -> Result<CertificateParams, rc
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, subject);
-    (params.not_before, params.not_after) = (in_days(-1), in_days(365));
+    params.not_before = in_days(-1);
+    params.not_after = in_days(365);
     Ok(params)
 }
 

@@ -53,7 +53,6 @@ impl LiveCluster<'_> {
 
     /// Returns the reply to a command, or `None` if it is sent later.
     fn answer(&mut self, token: Token, command: ControlCommand) -> Result<Option<Reply>, String> {
-        let text = |text: String| Reply::bulk(text);
         Ok(Some(match command {
             ControlCommand::Ping => Reply::Status("PONG".to_owned()),
             ControlCommand::ConnectionSetup => Reply::ok(),
@@ -61,7 +60,7 @@ impl LiveCluster<'_> {
                 self.reply(token, hello(protocol));
                 return Ok(None);
             }
-            ControlCommand::Help => text(control::HELP.to_owned()),
+            ControlCommand::Help => Reply::bulk(control::HELP),
             ControlCommand::Shutdown => {
                 self.is_over = true;
                 Reply::ok()
@@ -72,14 +71,16 @@ impl LiveCluster<'_> {
             }
             ControlCommand::Time => {
                 let passed = self.session.now().since(self.began).0;
-                text(format!("{}.{:06}s", passed / 1_000_000, passed % 1_000_000))
+                Reply::bulk(format!("{}.{:06}s", passed / 1_000_000, passed % 1_000_000))
             }
-            ControlCommand::Fingerprint => text(format!("{:016x}", self.session.fingerprint())),
-            ControlCommand::Nodes => text(self.nodes()),
+            ControlCommand::Fingerprint => {
+                Reply::bulk(format!("{:016x}", self.session.fingerprint()))
+            }
+            ControlCommand::Nodes => Reply::bulk(self.nodes()),
             ControlCommand::Scenario(with_clients) => {
                 let too_much =
                     "the clients sent too many commands to record; use SIM SCENARIO BARE";
-                text(self.session.scenario(with_clients).ok_or(too_much)?)
+                Reply::bulk(self.session.scenario(with_clients).ok_or(too_much)?)
             }
             ControlCommand::Why(question) => {
                 let why = move |plan: &Plan| analysis::why(plan, &question);
@@ -88,16 +89,11 @@ impl LiveCluster<'_> {
             ControlCommand::Timeline => {
                 return self.replay(token, self.replay_plan(None)?, analysis::timeline);
             }
-            ControlCommand::Node(node) => text(self.session.address(self.node(&node)?).to_string()),
-            ControlCommand::Log(node) => {
-                let node = self.node(&node)?;
-                if let Some(log) = self.session.log_file(node) {
-                    return Ok(Some(text(log)));
-                }
-                let node = self.session.plan().name(node);
-                let plan = self.replay_plan(Some(&format!("cat {node}/redis.log")))?;
-                return self.replay(token, plan, |plan| Ok(analysis::log(plan)));
+            ControlCommand::Node(node) => {
+                Reply::bulk(self.session.address(self.node(&node)?).to_string())
             }
+            ControlCommand::Log(node) => return self.answer_log(token, self.node(&node)?),
+            // Steps only get here in a cluster with real servers, where they cannot fast-forward.
             ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
                 let (condition, within) = parse_wait(&line)?;
                 return self.watch(token, condition, within).map(|()| None);
@@ -107,6 +103,16 @@ impl LiveCluster<'_> {
                 return self.watch(token, Some(condition), within).map(|()| None);
             }
         }))
+    }
+
+    /// Replies with a node's log file. Without one, replays the session to produce the log.
+    fn answer_log(&mut self, token: Token, node: NodeNo) -> Result<Option<Reply>, String> {
+        if let Some(log) = self.session.log_file(node) {
+            return Ok(Some(Reply::bulk(log)));
+        }
+        let name = self.session.plan().name(node);
+        let plan = self.replay_plan(Some(&format!("cat {name}/redis.log")))?;
+        self.replay(token, plan, |plan| Ok(analysis::log(plan)))
     }
 
     fn node(&self, text: &str) -> Result<NodeNo, String> {
@@ -129,14 +135,14 @@ impl LiveCluster<'_> {
         self.began = self.session.now();
         self.clock.set(self.session.now(), self.launched.elapsed());
         for token in std::mem::take(&mut self.clients).into_values() {
-            self.with(token, |connection| connection.pending = 0);
+            self.with_connection(token, |connection| connection.pending = 0);
             self.close_after_output(token);
         }
         Ok(())
     }
 
-    fn nodes(&self) -> String {
-        let state = |node: NodeNo| match self.session.status(node) {
+    fn describe_state(&self, node: NodeNo) -> &'static str {
+        match self.session.status(node) {
             _ if self.peers.has(node) => "a real server",
             _ if !self.session.has_power(node) => "without power",
             _ if !self.session.is_reachable(node) => "cut off from clients",
@@ -146,10 +152,13 @@ impl LiveCluster<'_> {
             ProcessStatus::Paused => "paused",
             ProcessStatus::Blocked => "busy",
             ProcessStatus::Crashing => "crashing",
-        };
+        }
+    }
+
+    fn nodes(&self) -> String {
         let lines = self.session.plan().roster.all().map(|node| {
             let address = self.listeners.listening_address(self.session.address(node));
-            format!("{} {address} {}", self.session.plan().name(node), state(node))
+            format!("{} {address} {}", self.session.plan().name(node), self.describe_state(node))
         });
         lines.collect::<Vec<_>>().join("\n")
     }

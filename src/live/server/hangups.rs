@@ -35,49 +35,72 @@ impl HungUpClients {
 }
 
 impl LiveCluster<'_> {
+    /// Closes the stalled connections whose client no longer holds its socket open.
     pub(super) fn close_hung_up_clients(&mut self) {
-        let mut stalled = Vec::new();
-        for (token, progress) in std::mem::take(&mut self.hung_up.progress) {
-            let Some((_, connection)) = self.connections.get(&token) else { continue };
-            let (pending, now) = (connection.pending, self.session.now());
-            let since = match progress {
-                Some((before, since)) if before == pending && !self.unread.contains(&token) => {
-                    since
-                }
-                _ => now,
-            };
-            self.hung_up.progress.insert(token, Some((pending, since)));
-            if now.since(since) >= LINGER && self.launched.elapsed() >= self.hung_up.next_lookup {
-                let socket = &connection.stream.socket;
-                let addresses = socket.peer_addr().ok().zip(socket.local_addr().ok());
-                stalled.push((token, addresses.map(|(client, node)| (client.port(), node.port()))));
-            }
-        }
-        if stalled.is_empty() {
+        if self.hung_up.progress.is_empty() {
             return;
         }
+        let stalled = self.find_stalled_clients();
+        if stalled.is_empty() || self.launched.elapsed() < self.hung_up.next_lookup {
+            return;
+        }
+
         let open = open_sockets();
         self.hung_up.next_lookup = self.launched.elapsed() + LOOKUP_INTERVAL;
-        for (token, ports) in stalled {
-            if !ports.is_some_and(|ports| open.contains(&ports)) {
+        for token in stalled {
+            let is_open =
+                self.client_and_node_port(token).is_some_and(|ports| open.contains(&ports));
+            if !is_open {
                 self.close_after_output(token);
             }
         }
+    }
+
+    /// Records the progress of the hung-up clients, and returns those without any for [`LINGER`].
+    fn find_stalled_clients(&mut self) -> Vec<Token> {
+        let now = self.session.now();
+        let mut stalled = Vec::new();
+        for (token, previous) in std::mem::take(&mut self.hung_up.progress) {
+            let Some((_, connection)) = self.connections.get(&token) else { continue };
+            let has_input = self.unread.contains(&token);
+            let last_change = match previous {
+                Some((pending, since)) if pending == connection.pending && !has_input => since,
+                _ => now,
+            };
+
+            self.hung_up.progress.insert(token, Some((connection.pending, last_change)));
+            if now.since(last_change) >= LINGER {
+                stalled.push(token);
+            }
+        }
+        stalled
+    }
+
+    fn client_and_node_port(&self, token: Token) -> Option<(u16, u16)> {
+        let (_, connection) = self.connections.get(&token)?;
+        let socket = &connection.stream.socket;
+        Some((socket.peer_addr().ok()?.port(), socket.local_addr().ok()?.port()))
     }
 }
 
 /// Returns the local and remote port of each TCP socket that a process holds open. The set is empty
 /// if Linux's `/proc` is not available.
 fn open_sockets() -> BTreeSet<(u16, u16)> {
-    let port = |address: &str| u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok();
-    let ports = |row: &str| match row.split_whitespace().collect::<Vec<_>>()[..] {
-        // A socket that has been closed has no inode.
-        [_, local, remote, _, _, _, _, _, _, inode, ..] if inode != "0" => {
-            port(local).zip(port(remote))
+    let mut sockets = BTreeSet::new();
+    for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
+        for row in fs::read_to_string(path).unwrap_or_default().lines() {
+            let cells: Vec<&str> = row.split_whitespace().collect();
+            let [_, local, remote, _, _, _, _, _, _, inode, ..] = cells[..] else { continue };
+            // A socket that has been closed has no inode.
+            if inode != "0" {
+                sockets.extend(hex_port(local).zip(hex_port(remote)));
+            }
         }
-        _ => None,
-    };
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
-        .map(|path| fs::read_to_string(path).unwrap_or_default());
-    tables.iter().flat_map(|table| table.lines()).filter_map(ports).collect()
+    }
+    sockets
+}
+
+fn hex_port(address: &str) -> Option<u16> {
+    let (_, port) = address.rsplit_once(':')?;
+    u16::from_str_radix(port, 16).ok()
 }

@@ -17,7 +17,8 @@ const STILL_ACKNOWLEDGES: &str = "on this system, open connections to an unreach
 impl LiveCluster<'_> {
     /// Updates the real ports and connections to match the virtual nodes.
     pub(super) fn set_ports(&mut self) -> Result<(), ServerError> {
-        let (session, registry) = (&self.session, self.poll.registry());
+        let session = &self.session;
+        let registry = self.poll.registry();
         self.peers.set_ports(session, registry)?;
         let has_changed = self.listeners.update(session, registry, &mut self.next_token)?;
         let now = self.launched.elapsed();
@@ -46,7 +47,7 @@ impl LiveCluster<'_> {
             }
         }
         for token in forgotten {
-            self.with(token, |connection| connection.abort());
+            self.with_connection(token, |connection| connection.abort());
         }
     }
 
@@ -62,24 +63,32 @@ impl LiveCluster<'_> {
 
     /// Checks that every address that a step would give to a node can be served.
     pub(super) fn check_addresses(&self, step: &Step) -> Result<(), String> {
-        let check = |node: NodeNo, to: SocketAddr| match self.peers.is_empty() {
-            true => self.listeners.check_move(&self.session, node, to),
-            false => Err("nodes cannot move in a cluster with real servers".to_owned()),
-        };
         let plan = self.session.plan();
         for (node, to) in step.moves() {
-            check(node, to)
+            self.check_move(node, to)
                 .map_err(|why| format!("cannot serve node {} at {to}: {why}", plan.name(node)))?;
         }
+
         let Step::Pods(pods) = step else { return Ok(()) };
+        if pods.options.keeps_address {
+            return Ok(());
+        }
+
         // The exact address is chosen when the pod starts, so try the first one in the range.
         let ip = std::net::Ipv4Addr::from_bits(plan.header.pod_network.to_bits().wrapping_add(1));
-        for &node in pods.nodes.iter().filter(|_| !pods.options.keeps_address) {
+        for &node in &pods.nodes {
             let to = SocketAddr::from((ip, self.session.address(node).port()));
-            check(node, to).map_err(|why| {
+            self.check_move(node, to).map_err(|why| {
                 format!("cannot serve a new pod at {to}: {why} (add `same address` to the step)")
             })?;
         }
         Ok(())
+    }
+
+    fn check_move(&self, node: NodeNo, to: SocketAddr) -> Result<(), String> {
+        if !self.peers.is_empty() {
+            return Err("nodes cannot move in a cluster with real servers".to_owned());
+        }
+        self.listeners.check_move(&self.session, node, to)
     }
 }

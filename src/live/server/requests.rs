@@ -65,10 +65,12 @@ impl ControlQueue {
 impl LiveCluster<'_> {
     /// Replies to every request that is not blocked, and picks the next step to run.
     pub(super) fn dispatch(&mut self) -> Result<(), ServerError> {
-        let replays = self.queue.replays.extract_if(.., |(_, thread)| thread.is_finished());
-        for (token, thread) in replays.collect::<Vec<_>>() {
+        let finished = self.queue.replays.extract_if(.., |(_, thread)| thread.is_finished());
+        for (token, thread) in finished.collect::<Vec<_>>() {
             self.reply(token, thread.join().unwrap_or_else(|_| Reply::err("the replay failed")));
         }
+
+        // A waiting request blocks the later ones of its connection, to keep replies in order.
         let mut blocked = BTreeSet::new();
         for (token, since, request) in std::mem::take(&mut self.queue.waiting) {
             let now = self.launched.elapsed();
@@ -76,40 +78,47 @@ impl LiveCluster<'_> {
                 self.queue.push(token, now, request);
                 continue;
             }
+
+            let is_step_running = self.queue.running.is_some();
             match request {
                 ControlRequest::Invalid(reply) => self.reply(token, reply),
                 ControlRequest::Malformed(reply) => {
                     self.reply(token, reply);
                     self.close_after_output(token);
                 }
+                // RESET interrupts the step, and is executed once that has ended.
                 ControlRequest::Command(ControlCommand::Reset)
-                    if self.queue.running.is_some() && self.queue.resetting.is_none() =>
+                    if is_step_running && self.queue.resetting.is_none() =>
                 {
                     self.queue.resetting = Some(token);
                 }
                 ControlRequest::Command(command) if self.must_wait(&command) => {
-                    if self.queue.running.is_some() && now.saturating_sub(since) >= BUSY_AFTER {
+                    if is_step_running && now.saturating_sub(since) >= BUSY_AFTER {
                         self.reply(token, Reply::Error(BUSY.to_owned()));
                     } else {
                         blocked.insert(token);
                         self.queue.push(token, since, ControlRequest::Command(command));
                     }
                 }
-                ControlRequest::Command(ControlCommand::Step(line))
-                    if self.peers.is_empty() || !fast_forwards(&line) =>
-                {
-                    let step = RequestedStep { connection: token, line, is_real_time: false };
-                    self.queue.next_step = Some(step);
-                }
-                ControlRequest::Command(ControlCommand::RealTime(line))
-                    if self.peers.is_empty() =>
-                {
-                    let step = RequestedStep { connection: token, line, is_real_time: true };
-                    self.queue.next_step = Some(step);
-                }
-                ControlRequest::Command(command) => self.execute(token, command)?,
+                ControlRequest::Command(command) => self.start_command(token, command)?,
             }
         }
+        Ok(())
+    }
+
+    /// Schedules a step, or executes any other command at once.
+    fn start_command(&mut self, token: Token, command: ControlCommand) -> Result<(), ServerError> {
+        let is_all_virtual = self.peers.is_empty();
+        let step = match command {
+            ControlCommand::Step(line) if is_all_virtual || !fast_forwards(&line) => {
+                RequestedStep { connection: token, line, is_real_time: false }
+            }
+            ControlCommand::RealTime(line) if is_all_virtual => {
+                RequestedStep { connection: token, line, is_real_time: true }
+            }
+            command => return self.execute(token, command),
+        };
+        self.queue.next_step = Some(step);
         Ok(())
     }
 

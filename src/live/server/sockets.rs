@@ -1,10 +1,11 @@
 //! Accepts connections, reads their commands and writes their replies.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use mio::event::Event;
-use mio::net::{TcpListener, TcpStream};
+use mio::net::TcpStream;
 use mio::{Interest, Token};
 
 use crate::live::connection::RealConnection;
@@ -31,14 +32,15 @@ impl LiveCluster<'_> {
 
     /// Runs `act` on a connection, updates the count of pending replies and queues the connection
     /// for flushing.
-    pub(super) fn with(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
+    pub(super) fn with_connection(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
         if let Some((end, connection)) = self.connections.get_mut(&token) {
             let before = connection.pending;
             act(connection);
             if *end != ConnectionKind::Control {
                 self.awaited = self.awaited + connection.pending - before;
             }
-            if !std::mem::replace(&mut connection.is_touched, true) {
+            if !connection.is_touched {
+                connection.is_touched = true;
                 self.touched.push(token);
             }
         }
@@ -46,70 +48,90 @@ impl LiveCluster<'_> {
 
     pub(super) fn handle(&mut self, event: &Event) -> Result<(), ServerError> {
         let token = event.token();
-        let is_listener = || token == CONTROL || self.listeners.get(token).is_some();
-        if !self.connections.contains_key(&token) && is_listener() {
+        let is_listener = !self.connections.contains_key(&token)
+            && (token == CONTROL || self.listeners.get(token).is_some());
+        if is_listener {
             return self.accept(token);
         }
-        let (session, registry) = (&mut self.session, self.poll.registry());
-        if self.peers.handle(token, session, registry, &mut self.next_token)? {
+
+        let registry = self.poll.registry();
+        let is_real_server =
+            self.peers.handle(token, &mut self.session, registry, &mut self.next_token)?;
+        if is_real_server {
             return Ok(());
         }
         if event.is_read_closed() || event.is_error() {
-            self.with(token, |connection| connection.has_hung_up = true);
+            self.with_connection(token, |connection| connection.has_hung_up = true);
         }
         self.read(token);
         Ok(())
     }
 
+    /// Accepts all pending connections on the control port or on a node's port.
     pub(super) fn accept(&mut self, token: Token) -> Result<(), ServerError> {
         loop {
-            let (listener, node) = match token {
-                CONTROL => (Some(&self.control), None),
-                _ => self.listeners.get(token).unzip(),
+            let (listener, node) = if token == CONTROL {
+                (&self.control, None)
+            } else if let Some((listener, node)) = self.listeners.get(token) {
+                (listener, Some(node))
+            } else {
+                return Ok(());
             };
-            let (mut stream, from) = match listener.map(TcpListener::accept) {
-                Some(Ok((stream, from))) => (stream, from.port()),
-                Some(Err(error)) if error.kind() != ErrorKind::WouldBlock => {
+
+            match listener.accept() {
+                Ok((socket, client)) => self.add_connection(socket, client.port(), node)?,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(_) => {
                     // Retry on the next event loop iteration. The usual cause is running out of
                     // file descriptors.
                     self.unaccepted.insert(token);
                     return Ok(());
                 }
-                _ => return Ok(()),
-            };
-            // Ignore errors. Without TCP_NODELAY, replies are slower but still correct.
-            let _ = stream.set_nodelay(true);
-            let stream_token = Token(self.next_token);
-            self.next_token += 1;
-            let interest = Interest::READABLE | Interest::WRITABLE;
-            self.poll.registry().register(&mut stream, stream_token, interest)?;
-            // A listener on the wildcard address also gets the connections to addresses that its
-            // node has left.
-            let dialled = stream.local_addr().ok().filter(|it| self.listeners.was_used(*it));
-            let node = node.map(|node| dialled.unwrap_or(node));
-            let stream = match node {
-                Some(_) => self.node_stream(stream)?,
-                None => ClientStream::plain(stream),
-            };
-            let peer = match node {
-                None => ConnectionKind::Control,
-                Some(node) => {
-                    let client = self.session.new_client();
-                    self.clients.insert(client, stream_token);
-                    self.session.act(client, ClientAction::Connect(node, Some(from)));
-                    ConnectionKind::Client(client)
-                }
-            };
-            self.connections.insert(stream_token, (peer, RealConnection::new(stream, node)));
+            }
         }
+    }
+
+    /// Registers a new connection to `node`, or to the control port if `node` is `None`.
+    fn add_connection(
+        &mut self,
+        mut socket: TcpStream,
+        client_port: u16,
+        node: Option<SocketAddr>,
+    ) -> io::Result<()> {
+        // Ignore errors. Without TCP_NODELAY, replies are slower but still correct.
+        let _ = socket.set_nodelay(true);
+        let token = Token(self.next_token);
+        self.next_token += 1;
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        self.poll.registry().register(&mut socket, token, interest)?;
+
+        let Some(node) = node else {
+            let connection = RealConnection::new(ClientStream::plain(socket), None);
+            self.connections.insert(token, (ConnectionKind::Control, connection));
+            return Ok(());
+        };
+
+        // A listener on the wildcard address also gets the connections to addresses that its node
+        // has left.
+        let address = match socket.local_addr() {
+            Ok(dialled) if self.listeners.was_used(dialled) => dialled,
+            _ => node,
+        };
+        let connection = RealConnection::new(self.node_stream(socket)?, Some(address));
+
+        let client = self.session.new_client();
+        self.clients.insert(client, token);
+        self.session.act(client, ClientAction::Connect(address, Some(client_port)));
+        self.connections.insert(token, (ConnectionKind::Client(client), connection));
+        Ok(())
     }
 
     /// Wraps a connection to a node in TLS, if that is enabled.
     fn node_stream(&mut self, socket: TcpStream) -> io::Result<ClientStream> {
         #[cfg(feature = "tls")]
         if let Some(authority) = &mut self.tls {
-            let tls =
-                authority.accept(&self.session, socket.local_addr().ok().map(|it| it.ip()))?;
+            let tls = authority
+                .accept(&self.session, socket.local_addr().ok().map(|local| local.ip()))?;
             return Ok(ClientStream { socket, tls: Some(Box::new(tls)) });
         }
         Ok(ClientStream::plain(socket))
@@ -126,37 +148,52 @@ impl LiveCluster<'_> {
             })
     }
 
+    /// Reads the available commands from a connection, and submits them.
     fn read(&mut self, token: Token) {
-        let Some((peer, _)) = self.connections.get(&token) else { return };
+        let Some(&(kind, _)) = self.connections.get(&token) else { return };
         if !self.can_be_read(token) {
             self.unread.insert(token);
             // Still flush, since the socket may have become writable.
-            return self.with(token, |_| {});
+            self.with_connection(token, |_| {});
+            return;
         }
-        let peer = *peer;
-        let (mut commands, mut buffer) =
-            (std::mem::take(&mut self.commands), std::mem::take(&mut self.buffer));
-        let (mut error, mut is_unread, mut has_ended) = (None, false, false);
-        self.with(token, |connection| {
-            error = connection.read(&mut buffer, &mut commands);
-            (is_unread, has_ended) = (connection.has_unread, connection.has_ended);
+
+        // The reusable buffers are moved out of `self` while it is borrowed.
+        let mut commands = std::mem::take(&mut self.commands);
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let mut protocol_error = None;
+        let mut has_unread = false;
+        let mut has_ended = false;
+        self.with_connection(token, |connection| {
+            protocol_error = connection.read(&mut buffer, &mut commands);
+            has_unread = connection.has_unread;
+            has_ended = connection.has_ended;
         });
-        if has_ended && peer != ConnectionKind::Control {
+        self.buffer = buffer;
+
+        if has_ended && kind != ConnectionKind::Control {
             self.hung_up.insert(token);
         }
-        if is_unread {
+        if has_unread {
             self.unread.insert(token);
         } else {
             self.unread.remove(&token);
         }
-        if let ConnectionKind::Client(client) = peer {
+
+        if let ConnectionKind::Client(client) = kind {
             self.session.prefetch(client, &commands);
         }
-        self.take_commands(token, peer, commands.drain(..));
-        (self.commands, self.buffer) = (commands, buffer);
-        let Some(reply) = error.map(|error| Reply::err(error.to_string())) else { return };
+        self.submit_commands(token, kind, commands.drain(..));
+        self.commands = commands;
+
+        if let Some(error) = protocol_error {
+            self.close_with_error(token, kind, Reply::err(error.to_string()));
+        }
+    }
+
+    fn close_with_error(&mut self, token: Token, kind: ConnectionKind, reply: Reply) {
         // Replies to earlier commands must be written first.
-        if peer == ConnectionKind::Control {
+        if kind == ConnectionKind::Control {
             self.queue.push(token, self.launched.elapsed(), ControlRequest::Malformed(reply));
         } else {
             self.run_ahead_for_replies();
@@ -165,7 +202,8 @@ impl LiveCluster<'_> {
         }
     }
 
-    fn take_commands(
+    /// Sends a client's commands to its node, or queues those of a control connection.
+    fn submit_commands(
         &mut self,
         token: Token,
         peer: ConnectionKind,
@@ -175,7 +213,8 @@ impl LiveCluster<'_> {
             if is_http_request(&command) {
                 return self.close_after_output(token);
             }
-            self.with(token, |connection| connection.pending += 1);
+            self.with_connection(token, |connection| connection.pending += 1);
+
             let ConnectionKind::Client(client) = peer else {
                 let request = match control::parse(&command) {
                     Ok(command) => ControlRequest::Command(command),
@@ -184,6 +223,7 @@ impl LiveCluster<'_> {
                 self.queue.push(token, self.launched.elapsed(), request);
                 continue;
             };
+
             match self.peers.refusal(&self.session, &command) {
                 Some(why) => {
                     // Replies to earlier commands must be written first.
@@ -207,11 +247,11 @@ impl LiveCluster<'_> {
     }
 
     pub(super) fn close_after_output(&mut self, token: Token) {
-        self.with(token, |connection| connection.close_after_flush = true);
+        self.with_connection(token, |connection| connection.close_after_flush = true);
     }
 
     pub(super) fn reply(&mut self, token: Token, reply: impl Into<Frame>) {
-        self.with(token, |connection| connection.take_reply(reply.into()));
+        self.with_connection(token, |connection| connection.take_reply(reply.into()));
     }
 
     /// Forwards replies and disconnections from the session to the real clients.
@@ -221,35 +261,44 @@ impl LiveCluster<'_> {
             match event {
                 ClientEvent::Connected => {}
                 ClientEvent::Reply(reply) => {
-                    self.with(token, |connection| connection.take_resp2_reply(&reply));
+                    self.with_connection(token, |connection| connection.take_resp2_reply(&reply));
                 }
                 ClientEvent::Frame(frame) => self.reply(token, *frame),
                 ClientEvent::Refused | ClientEvent::Closed => {
                     self.clients.remove(&client);
-                    self.with(token, |connection| connection.pending = 0);
+                    self.with_connection(token, |connection| connection.pending = 0);
                     self.close_after_output(token);
                 }
             }
         }
     }
 
+    /// Flushes the connections that have changed, and closes those that have ended.
     pub(super) fn write_all(&mut self) -> Result<(), ServerError> {
         for token in std::mem::take(&mut self.touched) {
             let Some((_, connection)) = self.connections.get_mut(&token) else { continue };
             connection.is_touched = false;
-            if connection.write() {
-                continue;
+            let is_open = connection.write();
+            if !is_open {
+                self.remove_connection(token)?;
             }
-            self.with(token, |connection| connection.pending = 0);
-            self.unread.remove(&token);
-            let Some((peer, mut connection)) = self.connections.remove(&token) else { continue };
-            // The kernel must see the client's segments to complete the close.
-            connection.set_silent(false);
-            self.poll.registry().deregister(&mut connection.stream.socket)?;
-            self.watches.retain(|watch| watch.connection != token);
-            if let ConnectionKind::Client(client) = peer
-                && self.clients.remove(&client).is_some()
-            {
+        }
+        Ok(())
+    }
+
+    fn remove_connection(&mut self, token: Token) -> io::Result<()> {
+        self.with_connection(token, |connection| connection.pending = 0);
+        self.unread.remove(&token);
+        let Some((kind, mut connection)) = self.connections.remove(&token) else { return Ok(()) };
+
+        // The kernel must see the client's segments to complete the close.
+        connection.set_silent(false);
+        self.poll.registry().deregister(&mut connection.stream.socket)?;
+        self.watches.retain(|watch| watch.connection != token);
+
+        if let ConnectionKind::Client(client) = kind {
+            let was_connected = self.clients.remove(&client).is_some();
+            if was_connected {
                 self.session.act(client, ClientAction::Close);
             }
         }

@@ -52,10 +52,13 @@ impl LiveCluster<'_> {
             let token = step.connection;
             let reply = self.run_sequence(&step, events, control)?;
             self.deliver_client_events();
+
             // The sockets must reflect the step by the time the reply arrives.
             self.next_sweep = Duration::ZERO;
             self.set_ports()?;
             self.reply(token, reply);
+
+            // Execute a RESET that interrupted the step, and pick the next step.
             if let Some(token) = self.queue.resetting.take() {
                 self.execute(token, ControlCommand::Reset)?;
             }
@@ -103,6 +106,7 @@ impl LiveCluster<'_> {
         Ok(step_reply(Ok(total)))
     }
 
+    /// Runs one step, and serves the sockets at intervals. The inner result is the step's own.
     fn run_step(
         &mut self,
         step: ParsedStep,
@@ -110,41 +114,61 @@ impl LiveCluster<'_> {
         events: &mut Events,
         control: &mut dyn FnMut() -> ServeControl,
     ) -> Result<Result<StepResult, StepError>, ServerError> {
-        let has_observers =
-            self.clock.speed == Speed::Real && self.peers.is_empty() && !self.clients.is_empty();
-        let is_real_time = request.is_real_time || has_observers && may_move_slots(step.step());
-        let (begin, started) = (self.session.now(), self.launched.elapsed());
+        let wants_real_time = request.is_real_time || self.must_be_observable(step.step());
+        let virtual_start = self.session.now();
+        let wall_start = self.launched.elapsed();
         let mut step = self.session.start_parsed(step);
-        let wall = (is_real_time && step.set_pace(PACE))
-            .then(|| VirtualClock::new(Speed::Real, begin, started));
-        let (token, is_cancellable) = (request.connection, step.is_cancellable());
-        let (mut next_turn, mut last_turn, mut turn) = (started + FIRST_SLICE, begin, Ok(()));
-        self.queue.running = Some(token);
+        let is_cancellable = step.is_cancellable();
+
+        let is_paced = if wants_real_time { step.set_pace(PACE) } else { false };
+        let wall_clock =
+            is_paced.then(|| VirtualClock::new(Speed::Real, virtual_start, wall_start));
+
+        let mut next_poll = wall_start + FIRST_SLICE;
+        let mut last_poll = virtual_start;
+        let mut poll_result = Ok(());
+        self.queue.running = Some(request.connection);
         let finished = step.run(&mut |stage| {
-            let is_due = wall.is_some()
-                && (stage.now() >= last_turn + REAL_TIME_SLICE || stage.external.has_events());
-            if !is_due && self.launched.elapsed() < next_turn {
+            // A paced step also polls as virtual time passes, and whenever a reply is ready.
+            let polls_early = is_paced
+                && (stage.now() >= last_poll + REAL_TIME_SLICE || stage.external.has_events());
+            if !polls_early && self.launched.elapsed() < next_poll {
                 return ControlFlow::Continue(());
             }
-            last_turn = stage.now();
+
+            // The running step holds the simulation, so lend it to the session for the poll.
+            last_poll = stage.now();
             self.session.swap_stage(stage);
-            turn = self.serve_during_step(events, wall.as_ref());
+            poll_result = self.serve_during_step(events, wall_clock.as_ref());
             self.session.swap_stage(stage);
-            next_turn = self.launched.elapsed() + SLICE;
+            next_poll = self.launched.elapsed() + SLICE;
+
             let instruction = control();
             self.is_over |= instruction == ServeControl::Stop;
-            let is_abandoned = next_turn >= started + ABANDONED_AFTER && self.has_left(token);
-            let is_cancelled =
-                is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait);
-            match turn.is_err() || self.is_over || self.queue.resetting.is_some() || is_cancelled {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
+            if poll_result.is_err() || self.is_over || self.queue.resetting.is_some() {
+                return ControlFlow::Break(());
             }
+
+            let is_abandoned =
+                next_poll >= wall_start + ABANDONED_AFTER && self.has_left(request.connection);
+            if is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait) {
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
         });
         self.queue.running = None;
+
         let outcome = self.session.finish_step(finished);
         self.clock.set(self.session.now(), self.launched.elapsed());
-        turn.map(|()| outcome)
+        poll_result?;
+        Ok(outcome)
+    }
+
+    /// Returns true if fast-forwarding a step would hide a slot migration from connected clients.
+    fn must_be_observable(&self, step: &Step) -> bool {
+        let has_observers =
+            self.clock.speed == Speed::Real && self.peers.is_empty() && !self.clients.is_empty();
+        has_observers && may_move_slots(step)
     }
 
     /// Polls the sockets once, or until the `wall` clock has caught up with virtual time.

@@ -39,16 +39,19 @@ impl LiveCluster<'_> {
         if has_input || self.peers.has_unread() || self.queue.has_step() {
             return Duration::ZERO;
         }
+
         let is_idle = self.watches.is_empty() && self.queue.replays.is_empty();
-        let idle = if is_idle { IDLE } else { WATCHES };
-        let next = self.session.next_event().unwrap_or(Time(u64::MAX));
-        match self.awaited > 0 || self.clock.speed == Speed::Max || !self.peers.is_empty() {
-            true => match self.clock.until(next, self.launched.elapsed()) {
-                wait if wait < SPIN && self.awaited > 0 => Duration::ZERO,
-                wait => wait.min(idle),
-            },
-            false => idle,
+        let max_sleep = if is_idle { IDLE } else { WATCHES };
+        let has_waiting_client = self.awaited > 0;
+        let wakes_for_events =
+            has_waiting_client || self.clock.speed == Speed::Max || !self.peers.is_empty();
+        if !wakes_for_events {
+            return max_sleep;
         }
+
+        let next_event = self.session.next_event().unwrap_or(Time(u64::MAX));
+        let sleep = self.clock.until(next_event, self.launched.elapsed());
+        if has_waiting_client && sleep < SPIN { Duration::ZERO } else { sleep.min(max_sleep) }
     }
 
     /// Returns how far virtual time may currently run ahead of the wall clock. A lead would shorten

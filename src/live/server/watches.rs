@@ -55,17 +55,23 @@ impl LiveCluster<'_> {
     ) -> Result<(), String> {
         self.note_closed_watchers();
         let requested = self.launched.elapsed();
-        let is_retried = |watch: &&mut PendingWatch| {
+
+        let retried = self.watches.iter_mut().find(|watch| {
             watch.abandoned().is_some() && watch.text() == text.as_ref() && watch.within == within
-        };
-        if let Some(watch) = self.watches.iter_mut().find(is_retried) {
+        });
+        if let Some(watch) = retried {
             let previous = std::mem::replace(&mut watch.connection, connection);
-            (watch.requested, watch.closed) = (requested, None);
+            watch.requested = requested;
+            watch.closed = None;
             self.close_after_output(previous);
             return Ok(());
         }
-        let parse = |text: String| self.session.condition(&text).map(|parsed| (parsed, text));
-        let condition = text.map(parse).transpose().map_err(|error| error.to_string())?;
+
+        let mut condition = None;
+        if let Some(text) = text {
+            let parsed = self.session.condition(&text).map_err(|error| error.to_string())?;
+            condition = Some((parsed, text));
+        }
         let since = self.session.now();
         let watch = PendingWatch { connection, condition, since, within, requested, closed: None };
         self.watches.push(watch);
@@ -80,30 +86,32 @@ impl LiveCluster<'_> {
         }
     }
 
+    /// Answers the watches that have ended, and drops the abandoned ones that were not retried.
     pub(super) fn poll_watches(&mut self) {
         self.note_closed_watchers();
         for watch in std::mem::take(&mut self.watches) {
-            if watch.abandoned().is_some_and(|at| self.launched.elapsed() >= at + RETRY_WITHIN) {
+            if watch.abandoned().is_some_and(|time| self.launched.elapsed() >= time + RETRY_WITHIN)
+            {
                 self.close_after_output(watch.connection);
                 continue;
             }
+
             let waited = self.session.now().since(watch.since);
-            let is_over = watch.within.is_some_and(|within| waited >= within);
-            let holds = match &watch.condition {
+            let has_expired = watch.within.is_some_and(|within| waited >= within);
+            let is_satisfied = match &watch.condition {
                 Some((condition, _)) => self.session.evaluate(condition),
-                None => is_over,
+                // This is a plain delay.
+                None => has_expired,
             };
-            let reply = match watch.text() {
-                _ if holds => took(waited),
-                Some(text) if is_over => {
-                    Reply::Error(format!("TIMEOUT timed out waiting for {text}"))
-                }
-                _ => {
-                    self.watches.push(watch);
-                    continue;
-                }
-            };
-            self.reply(watch.connection, reply);
+
+            if is_satisfied {
+                self.reply(watch.connection, took(waited));
+            } else if has_expired && let Some(text) = watch.text() {
+                let error = format!("TIMEOUT timed out waiting for {text}");
+                self.reply(watch.connection, Reply::Error(error));
+            } else {
+                self.watches.push(watch);
+            }
         }
     }
 
