@@ -111,39 +111,51 @@ fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
     if cli.is_cluster_manager() || !cli.filters.is_empty() {
         return None;
     }
-    let beside = match cli.manner {
-        CliRunMode::Beside(node) => Some(node.0),
-        _ => None,
-    };
-    let request = |at: u64, node: NodeNo, words: &[String]| PageRequest {
-        at,
-        node: node.0,
-        beside,
-        follows: options(&cli).iter().any(|option| option == "-c"),
-        command: truncated(&words.join(" ")),
-        reply: None,
-        write: write_of(words),
-    };
 
     let mut requests = Vec::new();
     if !cli.is_session() {
-        requests.push(request(run.at, addressed_node(plan, &cli)?, cli.command()));
+        requests.push(PageRequest::new(&cli, run.at, addressed_node(plan, &cli)?, cli.command()));
     }
-    for (line, &at) in run.printed.lines().zip(&run.line_times) {
+
+    // In a session, each prompt starts a request. Other lines are part of the latest reply.
+    for (line, &time) in run.printed.lines().zip(&run.line_times) {
+        let is_cli_message = line.starts_with("-> Redirected") || line.starts_with("Warning: ");
         if cli.is_session()
             && let Some((node, words)) = parse_prompt(plan, line)
         {
-            requests.push(request(at, node, &words));
-        } else if !line.starts_with("-> Redirected")
-            && !line.starts_with("Warning: ")
-            && let Some(last) = requests.last_mut()
-        {
-            let new = || PageReply { at, first_line: truncated(line), lines: 0 };
-            last.reply.get_or_insert_with(new).lines += 1;
+            requests.push(PageRequest::new(&cli, time, node, &words));
+        } else if !is_cli_message && let Some(request) = requests.last_mut() {
+            request.add_reply_line(time, line);
         }
     }
+
     requests.retain(|request| !["", "quit", "exit"].contains(&request.command.as_str()));
     Some(requests)
+}
+
+impl PageRequest {
+    fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageRequest {
+        let beside = match cli.manner {
+            CliRunMode::Beside(node) => Some(node.0),
+            _ => None,
+        };
+        PageRequest {
+            at,
+            node: node.0,
+            beside,
+            follows: options(cli).iter().any(|option| option == "-c"),
+            command: truncated(&words.join(" ")),
+            reply: None,
+            write: write_of(words),
+        }
+    }
+
+    fn add_reply_line(&mut self, at: u64, line: &str) {
+        match &mut self.reply {
+            Some(reply) => reply.lines += 1,
+            None => self.reply = Some(PageReply { at, first_line: truncated(line), lines: 1 }),
+        }
+    }
 }
 
 fn parse_cli(plan: &Plan, shown: &str) -> Option<RedisCli> {

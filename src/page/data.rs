@@ -10,7 +10,7 @@ use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
 use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{self, Outage};
+use sim_engine::workload;
 use sim_runner::report::json::clock;
 use sim_runner::report::stats::fingerprint;
 use sim_scenario::roster::GroupKind;
@@ -64,6 +64,22 @@ struct PageNode<'a> {
     left_out: bool,
 }
 
+impl<'a> PageNode<'a> {
+    fn new(run: &PageRun<'a>, node: NodeNo, selected: &ShownNodes) -> PageNode<'a> {
+        let roster = &run.story.plan.roster;
+        let mut zones = roster.group_names(GroupKind::Zone);
+        PageNode {
+            name: run.timeline.names.of_node(node),
+            address: roster.address(node).to_string(),
+            id: run.story.id(node).map(|id| id.to_string()).unwrap_or_default(),
+            zone: zones.find(|zone| roster.group(GroupKind::Zone, zone).contains(&node)),
+            timeout: run.story.plan.nodes[node.index()].config.node_timeout.0,
+            plain: !roster.is_member(node),
+            left_out: roster.is_member(node) && !selected.has(node),
+        }
+    }
+}
+
 /// The outages and lost writes observed by one workload.
 #[derive(Serialize)]
 struct PageWorkload<'a> {
@@ -76,16 +92,26 @@ struct PageWorkload<'a> {
 
 impl<'a> PageWorkload<'a> {
     fn of(summary: &'a workload::Summary) -> PageWorkload<'a> {
-        let span = |outage: &Outage| (outage.from.0, outage.to.0, outage.recovered);
-        let mut outages: Vec<(u64, u64, bool)> = summary.outages.iter().map(span).collect();
-        outages.sort_unstable();
-        outages.dedup_by(|next, last| {
-            let overlaps = next.0 <= last.1;
-            if overlaps && next.1 >= last.1 {
-                (last.1, last.2) = (next.1, next.2);
+        let mut periods: Vec<_> = summary
+            .outages
+            .iter()
+            .map(|outage| (outage.from.0, outage.to.0, outage.recovered))
+            .collect();
+        periods.sort_unstable();
+
+        // Merge overlapping periods. The one that ends last determines whether writes recovered.
+        let mut outages: Vec<(u64, u64, bool)> = Vec::new();
+        for (start, end, recovered) in periods {
+            match outages.last_mut() {
+                Some((_, merged_end, merged_recovered)) if start <= *merged_end => {
+                    if end >= *merged_end {
+                        *merged_end = end;
+                        *merged_recovered = recovered;
+                    }
+                }
+                _ => outages.push((start, end, recovered)),
             }
-            overlaps
-        });
+        }
         PageWorkload { name: &summary.name, outages, lost: lost(summary) }
     }
 }
@@ -106,24 +132,16 @@ impl<'a> Data<'a> {
         let PageRun { name, story, timeline, logs, only } = *run;
         let plan = story.plan;
         let selected = ShownNodes::of(story, timeline, only);
-        let node = |node: NodeNo| PageNode {
-            name: timeline.names.of_node(node),
-            address: plan.roster.address(node).to_string(),
-            id: story.id(node).map(|id| id.to_string()).unwrap_or_default(),
-            zone: plan
-                .roster
-                .group_names(GroupKind::Zone)
-                .find(|zone| plan.roster.group(GroupKind::Zone, zone).contains(&node)),
-            timeout: plan.nodes[node.index()].config.node_timeout.0,
-            plain: !plan.roster.is_member(node),
-            left_out: plan.roster.is_member(node) && !selected.has(node),
-        };
-        let is_shown =
-            |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
 
         let opening = opening(story, timeline.zero, &selected);
         let mut events = events(story, timeline, &selected);
         let service = service::add(story, timeline, &opening.columns(&selected), &mut events);
+        let log = logs
+            .iter()
+            .filter(|logged| logged.at >= timeline.zero && selected.has(logged.line.node))
+            .map(|Logged { at, line }| (at.0, line.node.0, line.level.mark(), line.text.as_str()))
+            .collect();
+
         Data {
             title: &plan.header.title,
             scenario: name,
@@ -134,7 +152,7 @@ impl<'a> Data<'a> {
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,
             ended: story.ended.0,
-            nodes: plan.roster.all().map(node).collect(),
+            nodes: plan.roster.all().map(|node| PageNode::new(run, node, &selected)).collect(),
             outcome: PageOutcome::of(story, &timeline.names),
             opening,
             service,
@@ -142,13 +160,7 @@ impl<'a> Data<'a> {
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),
             requests: clients.requests(plan),
-            log: logs
-                .iter()
-                .filter(is_shown)
-                .map(|Logged { at, line }| {
-                    (at.0, line.node.0, line.level.mark(), line.text.as_str())
-                })
-                .collect(),
+            log,
         }
     }
 }

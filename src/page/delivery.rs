@@ -78,13 +78,20 @@ impl<'a> DeliveryTracker<'a> {
             return Vec::new();
         };
         let sender = self.view.node(node);
-        let misses = |other: NodeNo, name: NodeIx| {
+
+        let mut missed = Vec::new();
+        for (peer, peer_view) in self.view.nodes() {
+            let Some(name) = peer_view.name() else { continue };
+            if peer == node || !peer_view.is_responsive() || !sender.knows(name) {
+                continue;
+            }
+            // A vote request only matters to the masters that can vote.
             let is_recipient = kind != MessageType::AuthRequest || sender.owns_slots(name);
-            other != node && sender.knows(name) && is_recipient && !reached.contains(&other)
-        };
-        let others = self.view.nodes().filter(|(_, other)| other.is_responsive());
-        let missed = others.filter(|(no, other)| other.name().is_some_and(|it| misses(*no, it)));
-        missed.map(|(no, _)| no.0).collect()
+            if is_recipient && !reached.contains(&peer) {
+                missed.push(peer.0);
+            }
+        }
+        missed
     }
 
     /// Returns whether the ping or the pong was blocked, or `None` if the suspected node really is
@@ -94,13 +101,14 @@ impl<'a> DeliveryTracker<'a> {
         turn: &StoryEvent,
         about: NodeIx,
     ) -> Option<&'static str> {
-        let answers =
-            self.story.node(about).is_some_and(|about| self.view.node(about).is_responsive());
-        let half = self.story.deliveries.lost_half(turn.event, turn.act.node()?, about);
-        half.filter(|_| answers).map(|half| match half {
-            Half::Ping => "ping",
-            Half::Pong => "pong",
-        })
+        let suspect = self.story.node(about)?;
+        if !self.view.node(suspect).is_responsive() {
+            return None;
+        }
+        match self.story.deliveries.lost_half(turn.event, turn.act.node()?, about)? {
+            Half::Ping => Some("ping"),
+            Half::Pong => Some("pong"),
+        }
     }
 
     /// If the event was caused by a delayed message, returns the time that the message was sent.
@@ -112,7 +120,9 @@ impl<'a> DeliveryTracker<'a> {
             PageEventKind::Fail { by, .. } => by.is_some(),
             _ => false,
         };
-        let sent = self.story.deliveries.late(turn.event).filter(|_| is_message);
-        sent.map(|sent| sent.0)
+        if !is_message {
+            return None;
+        }
+        self.story.deliveries.late(turn.event).map(|sent| sent.0)
     }
 }

@@ -24,6 +24,17 @@ pub(super) struct PageEvent {
     pub(super) what: PageEventKind,
 }
 
+impl PageEvent {
+    /// Creates an event that has a caption, and that no delayed message caused.
+    pub(super) fn new(at: u64, what: PageEventKind) -> PageEvent {
+        PageEvent { at, found: false, sent: None, what }
+    }
+
+    pub(super) fn without_caption(at: u64, what: PageEventKind) -> PageEvent {
+        PageEvent { at, found: true, sent: None, what }
+    }
+}
+
 /// The recorded reason for a FAIL flag.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]

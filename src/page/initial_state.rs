@@ -59,20 +59,26 @@ pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
 /// Returns the state of the cluster at time `zero`.
 pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
     let mut view = story.initial_view().clone();
-    story.turns[..begin(story, zero)].iter().for_each(|turn| turn.act.apply_to(&mut view));
+    for event in &story.turns[..begin(story, zero)] {
+        event.act.apply_to(&mut view);
+    }
     let nodes: Vec<NodeNo> = story.plan.roster.all().collect();
-    let agreed = agreed(&view, &nodes);
-    let mut otherwise = Vec::new();
+    let claimed_slots = agreed(&view, &nodes);
+
+    // Record where a node's view differs from its peers' views of themselves.
+    let mut differences = Vec::new();
     let shown = nodes.iter().copied().filter(|&node| selected.has(node));
     for node in shown.clone().filter(|&node| view.node(node).is_running()) {
-        let others = shown.clone().filter(|&of| of != node);
-        otherwise.extend(others.flat_map(|of| view_differences(story, &view, node, of)));
-        otherwise.extend(other_owners(story, &agreed, &view, node));
+        for peer in shown.clone().filter(|&peer| peer != node) {
+            differences.extend(view_differences(story, &view, node, peer));
+        }
+        differences.extend(other_owners(story, &claimed_slots, &view, node));
     }
-    otherwise.extend(keys::opening(story, zero, selected));
+    differences.extend(keys::opening(story, zero, selected));
+
     InitialPageState {
-        nodes: nodes.iter().map(|&node| own(story, &view, node)).collect(),
-        otherwise,
+        nodes: nodes.iter().map(|&node| node_state(story, &view, node)).collect(),
+        otherwise: differences,
     }
 }
 
@@ -89,7 +95,7 @@ fn own_slots(view: &NodeView) -> impl Iterator<Item = &OwnedRun<NodeIx>> {
     view.slots().runs().iter().filter(|run| Some(run.owner) == view.name())
 }
 
-fn own(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
+fn node_state(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
     let node_view = view.node(node);
     InitialNodeState {
         up: node_view.is_responsive(),
@@ -109,53 +115,50 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
     }
 }
 
-/// Returns events that describe how `node` sees the peer `of`: its failure flags, its failure
-/// reports, and anything that differs from the peer's own view.
+/// Returns events that describe how `observer` sees `peer`: its failure flags, its failure reports,
+/// and anything that differs from the peer's own view.
 fn view_differences(
     story: &Story<'_>,
     view: &View,
-    node: NodeNo,
-    of: NodeNo,
+    observer: NodeNo,
+    peer: NodeNo,
 ) -> Vec<PageEventKind> {
-    let (observer, other) = (view.node(node), view.node(of));
-    let (node, about) = (node.0, of.0);
-    let Some(name) = other.name().filter(|&name| observer.knows(name)) else {
+    let node = observer.0;
+    let about = peer.0;
+    let observer_view = view.node(observer);
+    let peer_view = view.node(peer);
+    let Some(peer_id) = peer_view.name().filter(|&id| observer_view.knows(id)) else {
         return vec![PageEventKind::Forgotten { node, about }];
     };
-    let mut differences = Vec::new();
-    if observer.role_of(name) != other.role() {
-        differences.push(PageEventKind::Role {
-            node,
-            about,
-            master: master(story, observer.role_of(name)),
-            cause: None,
-        });
+
+    let mut events = Vec::new();
+    let role = observer_view.role_of(peer_id);
+    if role != peer_view.role() {
+        events.push(PageEventKind::Role { node, about, master: master(story, role), cause: None });
     }
-    if observer.config_epoch_of(name) != other.config_epoch() {
-        differences.push(PageEventKind::Epoch {
-            node,
-            about,
-            epoch: observer.config_epoch_of(name).0,
-        });
+    let epoch = observer_view.config_epoch_of(peer_id);
+    if epoch != peer_view.config_epoch() {
+        events.push(PageEventKind::Epoch { node, about, epoch: epoch.0 });
     }
-    if observer.suspects(name) {
-        differences.push(PageEventKind::Suspect { node, about, silent: None, broken: None });
+
+    if observer_view.suspects(peer_id) {
+        events.push(PageEventKind::Suspect { node, about, silent: None, broken: None });
     }
-    if observer.marks_failed(name) {
-        let (reporters, missed) = (Vec::new(), Vec::new());
-        differences.push(PageEventKind::Fail {
+    if observer_view.marks_failed(peer_id) {
+        events.push(PageEventKind::Fail {
             node,
             about,
             basis: FailBasis::Unknown,
             by: None,
-            reporters,
+            reporters: Vec::new(),
             needed: 0,
-            missed,
+            missed: Vec::new(),
         });
     }
-    let reporters = observer.reporters(name).filter_map(|by| story.node(by));
-    differences.extend(reporters.map(|by| PageEventKind::Reported { node, about, by: by.0 }));
-    differences
+    for reporter in observer_view.reporters(peer_id).filter_map(|id| story.node(id)) {
+        events.push(PageEventKind::Reported { node, about, by: reporter.0 });
+    }
+    events
 }
 
 /// Returns the slots for which this node disagrees with `agreed` about the owner.

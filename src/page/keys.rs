@@ -32,12 +32,6 @@ pub(super) fn add(
     events: &mut Vec<PageEvent>,
 ) {
     let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
-    let event = |entry: &KeySample| PageEvent {
-        at: entry.at.0,
-        found: false,
-        sent: None,
-        what: kind(entry),
-    };
-    events.extend(later.map(event));
+    events.extend(later.map(|entry| PageEvent::new(entry.at.0, kind(entry))));
     events.sort_by_key(|event| event.at);
 }

@@ -18,33 +18,47 @@ const SETTLED: u64 = 50_000;
 /// The audit dates a loss from the failover. A replaced master that keeps running can still have
 /// the writes, so the page reports them as missing until that master drops its data.
 pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
-    let mut found: Vec<(Time, Cause, BTreeMap<String, u64>)> = Vec::new();
-    for workload in &story.workloads {
-        for event in workload.events.iter().filter(|event| event.lost > 0) {
-            let name = workload.name.clone();
-            match found.iter_mut().find(|(at, cause, _)| (*at, *cause) == (event.at, event.cause)) {
-                Some((_, _, writes)) => *writes.entry(name).or_default() += event.lost,
-                None => found.push((event.at, event.cause, BTreeMap::from([(name, event.lost)]))),
-            }
-        }
-    }
-
-    for (at, cause, workloads) in found {
-        let loss = page_loss(cause, workloads);
+    for LossGroup { at, cause, writes } in group_losses(story) {
+        let loss = page_loss(cause, writes);
         let shown_at = settled(events, at.max(zero).0, loss.node);
-        let mut push = |at, what| events.push(PageEvent { at, found: false, sent: None, what });
         let Some(master) = replaced_master(cause).filter(|&node| is_alive(story, node, at)) else {
-            push(shown_at, PageEventKind::Lost { loss, dropped_by: None });
+            events.push(PageEvent::new(shown_at, PageEventKind::Lost { loss, dropped_by: None }));
             continue;
         };
 
-        push(shown_at, PageEventKind::Missing(loss.clone()));
+        events.push(PageEvent::new(shown_at, PageEventKind::Missing(loss.clone())));
         if let Some(dropped_at) = next_data_drop(story, master, at) {
-            let what = PageEventKind::Lost { loss, dropped_by: Some(master.0) };
-            push(dropped_at.0.max(shown_at), what);
+            let lost = PageEventKind::Lost { loss, dropped_by: Some(master.0) };
+            events.push(PageEvent::new(dropped_at.0.max(shown_at), lost));
         }
     }
     events.sort_by_key(|event| event.at);
+}
+
+/// The writes that were lost at the same time and for the same reason.
+struct LossGroup {
+    at: Time,
+    cause: Cause,
+    /// The number of writes, by workload name.
+    writes: BTreeMap<String, u64>,
+}
+
+fn group_losses(story: &Story<'_>) -> Vec<LossGroup> {
+    let mut groups: Vec<LossGroup> = Vec::new();
+    for workload in &story.workloads {
+        for event in workload.events.iter().filter(|event| event.lost > 0) {
+            let name = workload.name.clone();
+            match groups.iter_mut().find(|group| group.at == event.at && group.cause == event.cause)
+            {
+                Some(group) => *group.writes.entry(name).or_default() += event.lost,
+                None => {
+                    let writes = BTreeMap::from([(name, event.lost)]);
+                    groups.push(LossGroup { at: event.at, cause: event.cause, writes });
+                }
+            }
+        }
+    }
+    groups
 }
 
 /// Returns the replaced master, unless the cause is that it has discarded the writes.

@@ -26,40 +26,13 @@ pub(super) fn events(
     timeline: &Timeline,
     selected: &ShownNodes,
 ) -> Vec<PageEvent> {
-    let mut reader = StoryReader {
+    let reader = StoryReader {
         story,
         timeline,
         deliveries: DeliveryTracker::of(story),
         decisions: Decisions::default(),
     };
-    let (mut surplus, mut moves) = (RedundantReports::default(), PageEvents::default());
-    let begin = begin(story, timeline.zero);
-    for (number, turn) in story.turns.iter().enumerate() {
-        let mut events = reader.deliveries.undelivered_reports(turn.at);
-        if number >= begin {
-            events.extend(reader.event(number, turn));
-        } else {
-            events.clear();
-        }
-        reader.deliveries.apply(turn);
-        reader.decisions.apply(story, turn);
-        for event in events.into_iter().filter(|event| event.what.is_visible(selected)) {
-            if let (Some(node), false) =
-                (turn.act.node(), matches!(event.what, PageEventKind::Slots { .. }))
-            {
-                moves.flush_node(node);
-            }
-            surplus.filter(event).into_iter().for_each(|event| moves.add(event));
-        }
-
-        // A view may be inconsistent between the notices of one instant.
-        if number >= begin && story.turns.get(number + 1).is_none_or(|next| next.at > turn.at) {
-            for what in reader.decisions.quorum_changes(story, reader.deliveries.view()) {
-                moves.add(PageEvent { at: turn.at.0, found: true, sent: None, what });
-            }
-        }
-    }
-    let mut events = moves.events();
+    let mut events = reader.convert_all(selected);
     losses::add(story, timeline.zero, &mut events);
     unanswered_pings::add(story, timeline.zero, selected, &mut events);
     keys::add(story, timeline.zero, selected, &mut events);
@@ -74,17 +47,65 @@ struct StoryReader<'a> {
 }
 
 impl StoryReader<'_> {
+    /// Replays the run, and converts the events from time zero onwards that concern `selected`.
+    fn convert_all(mut self, selected: &ShownNodes) -> Vec<PageEvent> {
+        let story = self.story;
+
+        // Earlier events only update the tracked state.
+        let first_shown = begin(story, self.timeline.zero);
+        for event in &story.turns[..first_shown] {
+            self.deliveries.undelivered_reports(event.at);
+            self.apply(event);
+        }
+
+        let mut redundant_reports = RedundantReports::default();
+        let mut output = PageEvents::default();
+        for (index, event) in story.turns.iter().enumerate().skip(first_shown) {
+            let mut converted = self.deliveries.undelivered_reports(event.at);
+            converted.extend(self.event(index, event));
+            converted.retain(|page_event| page_event.what.is_visible(selected));
+            self.apply(event);
+
+            for page_event in converted {
+                // A node's slot changes are not merged across its other events.
+                let is_slot_change = matches!(page_event.what, PageEventKind::Slots { .. });
+                if !is_slot_change && let Some(node) = event.act.node() {
+                    output.flush_node(node);
+                }
+                for kept in redundant_reports.filter(page_event) {
+                    output.add(kept);
+                }
+            }
+
+            // A view may be inconsistent between the notices of one instant.
+            let ends_instant = story.turns.get(index + 1).is_none_or(|next| next.at > event.at);
+            if ends_instant {
+                for change in self.decisions.quorum_changes(story, self.deliveries.view()) {
+                    output.add(PageEvent::without_caption(event.at.0, change));
+                }
+            }
+        }
+        output.events()
+    }
+
+    fn apply(&mut self, event: &StoryEvent) {
+        self.deliveries.apply(event);
+        self.decisions.apply(self.story, event);
+    }
+
     fn event(&self, number: usize, turn: &StoryEvent) -> Option<PageEvent> {
         let what = self.read(number, turn)?;
         let sent = self.deliveries.sent_late(turn, &what);
         Some(PageEvent { at: turn.at.0, found: turn.is_found, sent, what })
     }
 
+    /// Converts the event with this index in the run. Returns `None` if the page does not show it.
     fn read(&self, number: usize, turn: &StoryEvent) -> Option<PageEventKind> {
         match turn.act {
             Act::Typed(ref text) => {
-                let changes = |plot: &RowContent| matches!(plot, RowContent::Typed(_));
-                self.line(number, changes).map(|_| PageEventKind::Typed { text: text.clone() })
+                // Only the commands that have a row in the timeline are shown.
+                self.line(number, |row| matches!(row, RowContent::Typed(_)))?;
+                Some(PageEventKind::Typed { text: text.clone() })
             }
             Act::Fault(ref fault) => self.fault(number, fault),
             Act::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
@@ -150,10 +171,26 @@ impl StoryReader<'_> {
     }
 
     fn notice(&self, turn: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
-        let index_of = |name: NodeIx| self.story.node(name).map(|node| node.0);
-        let all =
-            |group: GroupIx| self.story.named(group).iter().copied().filter_map(index_of).collect();
-        let is_real = self.story.is_real();
+        self.detection_notice(turn, node, notice)
+            .or_else(|| self.election_notice(turn, node, notice))
+            .or_else(|| self.topology_notice(node, notice))
+    }
+
+    fn index_of(&self, id: NodeIx) -> Option<u32> {
+        self.story.node(id).map(|node| node.0)
+    }
+
+    fn indices_of(&self, group: GroupIx) -> Vec<u32> {
+        self.story.named(group).iter().filter_map(|&id| self.index_of(id)).collect()
+    }
+
+    /// Converts a notice about failure detection or the cluster state.
+    fn detection_notice(
+        &self,
+        turn: &StoryEvent,
+        node: u32,
+        notice: Notice,
+    ) -> Option<PageEventKind> {
         Some(match notice {
             Notice::Pfail { about, why } => {
                 let silent = match why {
@@ -164,25 +201,28 @@ impl StoryReader<'_> {
                     Suspicion::Inherited => None,
                 };
                 let broken = self.deliveries.blocked_direction(turn, about);
-                PageEventKind::Suspect { node, about: index_of(about)?, silent, broken }
+                PageEventKind::Suspect { node, about: self.index_of(about)?, silent, broken }
             }
             Notice::PfailCleared(about) => {
-                PageEventKind::Relieved { node, about: index_of(about)? }
+                PageEventKind::Relieved { node, about: self.index_of(about)? }
             }
             Notice::Fail { about, by } => {
                 let basis = self.fail_basis(turn, about, by);
                 let (by, reporters, needed) = match by {
-                    FailEvidence::Majority { reporters, needed } => (None, all(reporters), needed),
-                    FailEvidence::Message(by) => (index_of(by), Vec::new(), 0),
+                    FailEvidence::Majority { reporters, needed } => {
+                        (None, self.indices_of(reporters), needed)
+                    }
+                    FailEvidence::Message(by) => (self.index_of(by), Vec::new(), 0),
                     FailEvidence::Inherited => (None, Vec::new(), 0),
                 };
+                // A node that reached the quorum itself broadcasts FAIL, which some peers may miss.
                 let missed = match by {
                     None if needed > 0 => self.deliveries.missed(turn, MessageType::Fail),
                     _ => Vec::new(),
                 };
                 PageEventKind::Fail {
                     node,
-                    about: index_of(about)?,
+                    about: self.index_of(about)?,
                     basis,
                     by,
                     reporters,
@@ -190,13 +230,19 @@ impl StoryReader<'_> {
                     missed,
                 }
             }
-            Notice::FailCleared(about) => PageEventKind::Cleared { node, about: index_of(about)? },
-            Notice::Reported { about, by } => {
-                PageEventKind::Reported { node, about: index_of(about)?, by: index_of(by)? }
+            Notice::FailCleared(about) => {
+                PageEventKind::Cleared { node, about: self.index_of(about)? }
             }
-            Notice::ReportOver { about, by } => {
-                PageEventKind::ReportOver { node, about: index_of(about)?, by: index_of(by)? }
-            }
+            Notice::Reported { about, by } => PageEventKind::Reported {
+                node,
+                about: self.index_of(about)?,
+                by: self.index_of(by)?,
+            },
+            Notice::ReportOver { about, by } => PageEventKind::ReportOver {
+                node,
+                about: self.index_of(about)?,
+                by: self.index_of(by)?,
+            },
             Notice::State { ok, why } => {
                 let reaches = match why {
                     Coverage::Minority { reachable, masters } => Some((reachable, masters)),
@@ -210,6 +256,18 @@ impl StoryReader<'_> {
                 };
                 PageEventKind::State { node, ok, reaches, cause }
             }
+            _ => return None,
+        })
+    }
+
+    /// Converts a notice from a candidate or a voter.
+    fn election_notice(
+        &self,
+        turn: &StoryEvent,
+        node: u32,
+        notice: Notice,
+    ) -> Option<PageEventKind> {
+        Some(match notice {
             Notice::Candidate { delay, rank, .. } => {
                 let manual = self.decisions.is_manual(self.story, NodeNo(node));
                 PageEventKind::Candidate { node, delay: delay.0, rank, manual }
@@ -224,7 +282,7 @@ impl StoryReader<'_> {
             Notice::Election { epoch, .. } => {
                 let missed = self.deliveries.missed(turn, MessageType::AuthRequest);
                 let view = self.deliveries.view().node(NodeNo(node));
-                let voters = view.voters().into_iter().filter_map(index_of).collect();
+                let voters = view.voters().into_iter().filter_map(|id| self.index_of(id)).collect();
                 let timeout = view.timing().election_timeout().0;
                 PageEventKind::Election { node, epoch: epoch.0, voters, timeout, missed }
             }
@@ -232,50 +290,64 @@ impl StoryReader<'_> {
                 PageEventKind::Expired { node, votes, needed }
             }
             Notice::Vote { to, epoch } => {
-                let to = index_of(to)?;
+                let to = self.index_of(to)?;
                 let mut missed = self.deliveries.missed(turn, MessageType::AuthAck);
                 missed.retain(|&node| node == to);
                 PageEventKind::Vote { node, to, epoch: epoch.0, missed }
             }
-            Notice::VoteRefused { to, epoch, why } => {
-                PageEventKind::Denied { node, to: index_of(to)?, epoch: epoch.0, why: denial(why) }
-            }
+            Notice::VoteRefused { to, epoch, why } => PageEventKind::Denied {
+                node,
+                to: self.index_of(to)?,
+                epoch: epoch.0,
+                why: denial(why),
+            },
             Notice::VoteReceived { from, votes, needed, .. } => {
-                PageEventKind::Voted { node, by: index_of(from)?, votes, needed }
+                PageEventKind::Voted { node, by: self.index_of(from)?, votes, needed }
             }
             Notice::Promoted { over, epoch, by } => {
                 let voters: Vec<u32> = match by {
-                    PromotionBasis::Votes { from, .. } => all(from),
+                    PromotionBasis::Votes { from, .. } => self.indices_of(from),
                     PromotionBasis::Nobody => Vec::new(),
                 };
-                let unexplained = is_real && voters.is_empty() && by != PromotionBasis::Nobody;
-                let (over, epoch) = (index_of(over)?, epoch.0);
-                PageEventKind::Promoted { node, over, epoch, voters, unexplained }
+                let unexplained =
+                    self.story.is_real() && voters.is_empty() && by != PromotionBasis::Nobody;
+                let over = self.index_of(over)?;
+                PageEventKind::Promoted { node, over, epoch: epoch.0, voters, unexplained }
             }
-            Notice::Yields(to) => PageEventKind::Yields { node, to: index_of(to)? },
+            _ => return None,
+        })
+    }
+
+    /// Converts a notice about membership, roles, config epochs or slots.
+    fn topology_notice(&self, node: u32, notice: Notice) -> Option<PageEventKind> {
+        Some(match notice {
+            Notice::Yields(to) => PageEventKind::Yields { node, to: self.index_of(to)? },
             Notice::Migrated { from, to } => {
-                PageEventKind::Migrated { node, from: index_of(from)?, to: index_of(to)? }
+                PageEventKind::Migrated { node, from: self.index_of(from)?, to: self.index_of(to)? }
             }
             Notice::SlotMigration { from, to, slots, begins } => PageEventKind::MovesAtOnce {
                 node,
-                from: index_of(from)?,
-                to: index_of(to)?,
+                from: self.index_of(from)?,
+                to: self.index_of(to)?,
                 slots,
                 begins,
             },
-            Notice::Known(about) => PageEventKind::Known { node, about: index_of(about)? },
-            Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: index_of(about)? },
+            Notice::Known(about) => PageEventKind::Known { node, about: self.index_of(about)? },
+            Notice::Forgotten(about) => {
+                PageEventKind::Forgotten { node, about: self.index_of(about)? }
+            }
             Notice::Role { of, role } => {
-                let about = index_of(of)?;
+                let about = self.index_of(of)?;
                 let cause =
                     if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
                 PageEventKind::Role { node, about, master: master(self.story, role), cause }
             }
             Notice::ConfigEpoch { of, epoch } => {
-                PageEventKind::Epoch { node, about: index_of(of)?, epoch: epoch.0 }
+                PageEventKind::Epoch { node, about: self.index_of(of)?, epoch: epoch.0 }
             }
             Notice::Slots { first, last, from, to } => {
-                let (from, to) = (from.and_then(index_of), to.and_then(index_of));
+                let from = from.and_then(|id| self.index_of(id));
+                let to = to.and_then(|id| self.index_of(id));
                 PageEventKind::Slots { node, runs: vec![(first.number(), last.number())], from, to }
             }
             _ => return None,

@@ -8,45 +8,51 @@ use crate::page::event::{PageEvent, PageEventKind};
 /// The senders of suppressed failure reports, keyed by (observer, failed node). If the FAIL flag is
 /// cleared, the reports count again and are emitted.
 #[derive(Debug, Default)]
-pub(super) struct RedundantReports(BTreeMap<(u32, u32), BTreeSet<u32>>);
+pub(super) struct RedundantReports {
+    suppressed: BTreeMap<(u32, u32), BTreeSet<u32>>,
+}
 
 impl RedundantReports {
     /// Processes the next event and returns the events to emit in its place.
     pub(super) fn filter(&mut self, event: PageEvent) -> Vec<PageEvent> {
-        let mut emitted = Vec::new();
         match event.what {
+            // From now on, the node's failure reports about this peer are suppressed.
             PageEventKind::Fail { node, about, .. } => {
-                self.0.entry((node, about)).or_default();
+                self.suppressed.entry((node, about)).or_default();
             }
             PageEventKind::Reported { node, about, by } => {
-                if let Some(reporters) = self.0.get_mut(&(node, about)) {
+                if let Some(reporters) = self.suppressed.get_mut(&(node, about)) {
                     reporters.insert(by);
                     return Vec::new();
                 }
             }
             PageEventKind::ReportOver { node, about, by } => {
-                let reporters = self.0.get_mut(&(node, about));
-                if reporters.is_some_and(|reporters| reporters.remove(&by)) {
-                    return Vec::new();
+                if let Some(reporters) = self.suppressed.get_mut(&(node, about)) {
+                    let was_suppressed = reporters.remove(&by);
+                    if was_suppressed {
+                        return Vec::new();
+                    }
                 }
             }
+            // Without the FAIL flag, the suppressed reports count again.
             PageEventKind::Cleared { node, about } => {
-                let reporters = self.0.remove(&(node, about)).unwrap_or_default();
-                emitted.extend(reporters.into_iter().map(|by| PageEvent {
-                    at: event.at,
-                    found: true,
-                    sent: None,
-                    what: PageEventKind::Reported { node, about, by },
-                }));
+                let time = event.at;
+                let mut events = vec![event];
+                for by in self.suppressed.remove(&(node, about)).unwrap_or_default() {
+                    let report = PageEventKind::Reported { node, about, by };
+                    events.push(PageEvent::without_caption(time, report));
+                }
+                return events;
             }
             PageEventKind::Forgotten { node, about } => {
-                self.0.remove(&(node, about));
+                self.suppressed.remove(&(node, about));
             }
-            PageEventKind::Up { node, how: "started" } => self.0.retain(|&(who, _), _| who != node),
+            PageEventKind::Up { node, how: "started" } => {
+                self.suppressed.retain(|&(observer, _), _| observer != node);
+            }
             _ => {}
         }
-        emitted.insert(0, event);
-        emitted
+        vec![event]
     }
 }
 

@@ -21,17 +21,29 @@ impl ShownNodes {
         if chosen.is_empty() && roster.members().count() <= NODES_MAX {
             return ShownNodes(roster.members().collect());
         }
-        let wanted =
+
+        let mut wanted =
             if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
-        let mut selected = ShownNodes::default();
         let mut seen = BTreeSet::new();
-        for node in wanted.into_iter().filter(|&node| seen.insert(node)) {
+        wanted.retain(|&node| seen.insert(node));
+
+        let mut selected = ShownNodes::default();
+        for node in wanted {
             // A standalone server does not belong to any shard.
-            let has_it = |shard: &&Shard| shard.master == node || shard.replicas.contains(&node);
-            timeline.shards.iter().find(has_it).into_iter().for_each(|shard| selected.add(shard));
+            let shard = timeline
+                .shards
+                .iter()
+                .find(|shard| shard.master == node || shard.replicas.contains(&node));
+            if let Some(shard) = shard {
+                selected.add(shard);
+            }
         }
+
+        // Fall back to as many shards as fit.
         if selected.0.is_empty() {
-            timeline.shards.iter().for_each(|shard| selected.add(shard));
+            for shard in &timeline.shards {
+                selected.add(shard);
+            }
         }
         selected
     }
@@ -51,20 +63,21 @@ impl ShownNodes {
 /// Returns the nodes involved in the run, most relevant first. Nodes that fail, start or take over
 /// come before those that only detect a failure.
 fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
-    let (mut first, mut then) = (Vec::new(), Vec::new());
+    let mut affected = Vec::new();
+    let mut detectors = Vec::new();
     for turn in story.turns.iter().filter(|turn| turn.at >= timeline.zero && !turn.is_found) {
-        first.extend(acting_node(story, turn));
+        affected.extend(acting_node(story, turn));
         match &turn.act {
-            Act::Fault(Fault::Partition(groups)) => first.extend(interleave(groups)),
-            Act::Fault(fault) => first.extend(fault.nodes()),
+            Act::Fault(Fault::Partition(groups)) => affected.extend(interleave(groups)),
+            Act::Fault(fault) => affected.extend(fault.nodes()),
             Act::Notice(node, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
-                first.extend(story.node(*about));
-                then.push(*node);
+                affected.extend(story.node(*about));
+                detectors.push(*node);
             }
             _ => {}
         }
     }
-    first.into_iter().chain(then).collect()
+    affected.into_iter().chain(detectors).collect()
 }
 
 /// Returns the node that starts, stops, changes role or gains slots in this event.

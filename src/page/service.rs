@@ -118,7 +118,8 @@ pub(super) fn add(
     let mut shown = opening.clone();
     for &at in times.range(zero..) {
         let service = service_at(at);
-        if service == shown || service.is_alike(&shown) && !moves.contains(&at) {
+        let is_within_merged_move = service.is_alike(&shown) && !moves.contains(&at);
+        if service == shown || is_within_merged_move {
             continue;
         }
 
@@ -133,6 +134,7 @@ pub(super) fn add(
     opening
 }
 
+/// Describes the service at one moment. `columns` maps each node to the shard that it is drawn in.
 fn describe(
     moment: &ServiceMoment<'_>,
     names: &Names,
@@ -142,7 +144,7 @@ fn describe(
     for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
         let owner = state.service.asked_by.or(state.service.node);
         let shard = PageShard {
-            node: owner.filter(|_| !state.service.is_served()).map(|node| node.0),
+            node: if state.service.is_served() { None } else { owner.map(|node| node.0) },
             is: if state.is_doomed { "doomed" } else { state.service.access.name() },
             label: state.label(names),
             runs: state.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),

@@ -30,14 +30,16 @@ impl PageEvents {
     /// Appends an event, or merges it into an earlier slot change.
     pub(super) fn add(&mut self, mut event: PageEvent) {
         if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
-            if let Some(earlier) = self.earlier(node, event.at, (from, to)) {
+            if let Some(earlier) = self.merge_target(node, event.at, (from, to)) {
                 return extend(earlier, event.at, runs);
             }
-            let (at, place) = (event.at, self.events.len());
+
+            let at = event.at;
+            let index = self.events.len();
             match self.open.get_mut(&node) {
-                Some(open) if open.until == at => open.events.push(place),
+                Some(open) if open.until == at => open.events.push(index),
                 _ => {
-                    self.open.insert(node, OpenEvent { since: at, until: at, events: vec![place] });
+                    self.open.insert(node, OpenEvent { since: at, until: at, events: vec![index] });
                 }
             }
         }
@@ -51,25 +53,27 @@ impl PageEvents {
     }
 
     /// Returns the earlier event that this slot change can be merged into, if any.
-    fn earlier(
+    fn merge_target(
         &mut self,
         node: u32,
-        at: u64,
-        way: (Option<u32>, Option<u32>),
+        now: u64,
+        owners: (Option<u32>, Option<u32>),
     ) -> Option<&mut PageEvent> {
         let open = self.open.get_mut(&node)?;
-        let is_same = |place: &&usize| match self.events[**place].what {
-            PageEventKind::Slots { from, to, .. } => (from, to) == way,
+        let index = open.events.iter().copied().find(|&index| match self.events[index].what {
+            PageEventKind::Slots { from, to, .. } => (from, to) == owners,
             _ => false,
-        };
-        let place = *open.events.iter().find(is_same)?;
-        let is_now = open.until == at;
-        let is_soon = open.events.len() == 1 && at - open.since <= MERGE_WINDOW;
-        if !is_now && !is_soon {
+        })?;
+
+        // Merging advances the event's time, which must not separate it from simultaneous changes.
+        let is_simultaneous = open.until == now;
+        let can_advance = open.events.len() == 1 && now - open.since <= MERGE_WINDOW;
+        if !is_simultaneous && !can_advance {
             return None;
         }
-        open.until = at;
-        Some(&mut self.events[place])
+
+        open.until = now;
+        Some(&mut self.events[index])
     }
 
     /// Returns all events, sorted by time.

@@ -34,18 +34,18 @@ impl Terminals {
         self.commands.len() - 1
     }
 
-    fn of(&mut self, job: Job) -> Option<&mut ToolRun> {
-        let place = match job {
+    fn command_of(&mut self, job: Job) -> Option<&mut ToolRun> {
+        let index = match job {
             Job::Foreground => self.foreground,
             Job::Background => self.background,
             Job::Beside(number) => self.beside.get(number as usize).copied(),
         };
-        self.commands.get_mut(place?)
+        self.commands.get_mut(index?)
     }
 
     fn print(&mut self, at: u64, job: Job, text: &str) {
         self.last = Some(job);
-        let Some(command) = self.of(job) else { return };
+        let Some(command) = self.command_of(job) else { return };
         command.printed.push_str(text);
         command.line_times.extend(text.matches('\n').map(|_| at));
     }
@@ -54,24 +54,27 @@ impl Terminals {
         let at = record.at.0;
         match &record.what {
             RecordEvent::Command(line) => {
-                let place = self.begin(at, line);
+                let index = self.begin(at, line);
                 if line.ends_with(" &") {
-                    self.background = Some(place);
+                    self.background = Some(index);
                 }
-                self.foreground = Some(place);
+                self.foreground = Some(index);
             }
+            // A delayed command is recorded as a step, and runs beside the script.
             RecordEvent::Step(line, _)
                 if ["redis-cli", "abort", "beside"].iter().any(|verb| line.starts_with(verb)) =>
             {
-                let place = self.begin(at, line);
-                self.beside.push(place);
+                let index = self.begin(at, line);
+                self.beside.push(index);
             }
             RecordEvent::Typed(line) => {
                 self.print(at, self.last.unwrap_or(Job::Foreground), &format!("{line}\n"));
             }
             RecordEvent::Output(job, _, text) => self.print(at, *job, text),
             RecordEvent::Exited(job, _) => {
-                self.of(*job).into_iter().for_each(|command| command.until = Some(at));
+                if let Some(command) = self.command_of(*job) {
+                    command.until = Some(at);
+                }
             }
             _ => {}
         }

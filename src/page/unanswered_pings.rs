@@ -12,13 +12,18 @@ pub(super) fn add(
     selected: &ShownNodes,
     events: &mut Vec<PageEvent>,
 ) {
-    let silences = story.deliveries.silences().iter();
-    for silence in silences.filter(|silence| silence.to.is_none_or(|to| to > zero)) {
-        let (node, about) = (silence.node.0, silence.about.0);
-        let event = |at: Time, what| PageEvent { at: at.0, found: false, sent: None, what };
-        let from = event(silence.from.max(zero), PageEventKind::Silent { node, about });
-        let to = silence.to.map(|to| event(to, PageEventKind::Answered { node, about }));
-        events.extend([from].into_iter().chain(to).filter(|event| event.what.is_visible(selected)));
+    for silence in story.deliveries.silences() {
+        let node = silence.node.0;
+        let about = silence.about.0;
+        let start = PageEventKind::Silent { node, about };
+        if silence.to.is_some_and(|end| end <= zero) || !start.is_visible(selected) {
+            continue;
+        }
+
+        events.push(PageEvent::new(silence.from.max(zero).0, start));
+        if let Some(end) = silence.to {
+            events.push(PageEvent::new(end.0, PageEventKind::Answered { node, about }));
+        }
     }
     events.sort_by_key(|event| event.at);
 }
