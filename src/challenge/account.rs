@@ -25,12 +25,17 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
     let lines = &timeline.lines[timeline.lines.partition_point(|line| line.until < since)..];
     let mut playback = Playback::of(story);
     let mut events = describe_detection(story, &timeline.names, since);
-    for (at, line) in lines.iter().enumerate() {
-        playback.go_to(Time(line.at.0.saturating_sub(1)));
-        let sentence = describe_row(story, &timeline.names, &playback, lines, at);
-        events.extend(sentence.map(|sentence| (line.at, sentence)));
+    for (index, line) in lines.iter().enumerate() {
+        let just_before = Time(line.at.0.saturating_sub(1));
+        playback.go_to(just_before);
+        if let Some(sentence) =
+            describe_row(story, &timeline.names, &playback, line, &lines[..index])
+        {
+            events.push((line.at, sentence));
+        }
     }
-    events.sort_by_key(|(at, _)| *at);
+    events.sort_by_key(|(time, _)| *time);
+
     let mut sentences: Vec<String> = Vec::new();
     for (_, sentence) in events {
         if !sentences.contains(&sentence) {
@@ -41,6 +46,7 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
         sentences.push("No node was flagged as failing, and no failover took place".to_owned());
     }
     if sentences.len() > EVENTS_MAX {
+        // Keep the first event and the last few.
         let omitted = sentences.len() - (EVENTS_MAX - 1);
         sentences.splice(1..=omitted, [format!("{omitted} more events followed")]);
     }
@@ -54,7 +60,9 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
 /// Describes the nodes that were marked as FAIL, and those that were only flagged as PFAIL. This
 /// reads the notices, because the timeline omits failures that have no effect on clients.
 fn describe_detection(story: &Story<'_>, names: &Names, since: Time) -> Vec<(Time, String)> {
-    let (mut suspected, mut failed) = (BTreeMap::new(), BTreeMap::new());
+    // Find the time at which each node first got each flag.
+    let mut suspected = BTreeMap::new();
+    let mut failed = BTreeMap::new();
     for event in story.turns.iter().filter(|event| !event.is_found && event.at >= since) {
         let (first_times, about) = match event.act {
             Act::Notice(_, Notice::Pfail { about, .. }) => (&mut suspected, about),
@@ -66,35 +74,41 @@ fn describe_detection(story: &Story<'_>, names: &Names, since: Time) -> Vec<(Tim
         }
     }
     suspected.retain(|node, _| !failed.contains_key(node));
-    let sentence = |first_times: &BTreeMap<NodeNo, Time>, what: &str| {
-        let nodes: Vec<NodeNo> = first_times.keys().copied().collect();
-        let was = if nodes.len() == 1 { "was" } else { "were" };
-        Some((*first_times.values().min()?, format!("{} {was} {what}", names.list(&nodes))))
-    };
-    let unconfirmed = sentence(&suspected, "flagged as PFAIL, but no quorum confirmed it");
-    sentence(&failed, "marked as FAIL").into_iter().chain(unconfirmed).collect()
+
+    let mut sentences = Vec::new();
+    for (first_times, outcome) in
+        [(failed, "marked as FAIL"), (suspected, "flagged as PFAIL, but no quorum confirmed it")]
+    {
+        let Some(&earliest) = first_times.values().min() else { continue };
+        let nodes: Vec<NodeNo> = first_times.into_keys().collect();
+        let verb = if nodes.len() == 1 { "was" } else { "were" };
+        sentences.push((earliest, format!("{} {verb} {outcome}", names.list(&nodes))));
+    }
+    sentences
 }
 
-/// Describes `lines[at]` if it is significant. `before` is the state just before that row.
+/// Describes a row of the timeline if it is significant. `before` is the state just before it.
 fn describe_row(
     story: &Story<'_>,
     names: &Names,
     before: &Playback<'_>,
-    lines: &[Line],
-    at: usize,
+    row: &Line,
+    earlier_rows: &[Line],
 ) -> Option<String> {
     let name = |node: &NodeNo| names.of_node(*node);
-    Some(match &lines[at].plot {
+    Some(match &row.plot {
         RowContent::Wins { node, epoch, elected, .. } => {
-            let how = if *elected { "was elected" } else { "took over" };
-            let replaced = master_of(story, before, *node).map_or(String::new(), |master| {
-                let gone = lines[..at].iter().rfind(|line| stops(line, master));
-                let gone = gone.filter(|_| before.down_reason(master).is_some());
-                let time =
-                    gone.map(|gone| format!(" after {}", duration(lines[at].at.since(gone.at))));
-                format!(" and replaced {}{}", name(&master), time.unwrap_or_default())
-            });
-            format!("{} {how} in epoch {epoch}{replaced}", name(node))
+            let verb = if *elected { "was elected" } else { "took over" };
+            let mut sentence = format!("{} {verb} in epoch {epoch}", name(node));
+            if let Some(master) = master_of(story, before, *node) {
+                sentence += &format!(" and replaced {}", name(&master));
+                if before.down_reason(master).is_some()
+                    && let Some(stop) = earlier_rows.iter().rfind(|row| stops(row, master))
+                {
+                    sentence += &format!(" after {}", duration(row.at.since(stop.at)));
+                }
+            }
+            sentence
         }
         RowContent::TooOld { node, .. } => {
             format!("{} could not start an election because its data was too old", name(node))
@@ -115,7 +129,8 @@ fn describe_row(
 }
 
 fn stops(line: &Line, node: NodeNo) -> bool {
-    matches!(&line.plot, RowContent::Gone(_, nodes) if nodes.iter().any(|(it, _)| *it == node))
+    let RowContent::Gone(_, nodes) = &line.plot else { return false };
+    nodes.iter().any(|(stopped, _)| *stopped == node)
 }
 
 fn master_of(story: &Story<'_>, state: &Playback<'_>, node: NodeNo) -> Option<NodeNo> {
@@ -146,34 +161,47 @@ pub(super) fn describe_node(
 pub(super) fn describe_failure(story: &Story<'_>, names: &Names, failure: &Diagnostic) -> String {
     let mut end = Playback::of(story);
     end.go_to(story.ended);
+
     let step = story.plan.steps.iter().find(|step| step.span.contains(&failure.span.start));
     let sentence = match step.map(|step| &step.step) {
         Some(Step::ExpectWorkload(name, goal)) => describe_workload(story, name, goal),
         Some(Step::ExpectReply(query)) => wanted_role(query).map(|(node, role)| {
-            let (name, is) = (names.of_node(node), describe_node(story, names, &end, node));
-            format!("At the end, {name} is {is}; the goal is that it runs as a {role}")
+            let name = names.of_node(node);
+            let actual = describe_node(story, names, &end, node);
+            format!("At the end, {name} is {actual}; the goal is that it runs as a {role}")
         }),
-        Some(Step::Expect(Condition::Cluster(wanted))) => {
-            let (wrong, right) = match wanted {
-                State::Fail => ("ok", "rejects"),
-                State::Ok => ("down", "accepts"),
-            };
-            let is_wrong = |node: &NodeNo| {
-                let view = end.node(*node);
-                view.is_responsive() && view.state_ok() != (*wanted == State::Ok)
-            };
-            let nodes: Vec<NodeNo> = story.plan.roster.members().filter(is_wrong).collect();
-            (!nodes.is_empty()).then(|| {
-                let nodes = names.all(&nodes, "and");
-                format!(
-                    "At the end, the cluster is {wrong} according to {nodes}; the goal is that \
-                     every node {right} requests"
-                )
-            })
+        Some(Step::Expect(Condition::Cluster(goal))) => {
+            describe_cluster_state(story, names, &end, *goal)
         }
         _ => None,
     };
     sentence.unwrap_or_else(|| format!("The goal is not met at the end: {}", failure.finding()))
+}
+
+/// Names the responsive nodes whose cluster state differs from `goal`, if there are any.
+fn describe_cluster_state(
+    story: &Story<'_>,
+    names: &Names,
+    end: &Playback<'_>,
+    goal: State,
+) -> Option<String> {
+    let wants_ok = goal == State::Ok;
+    let differing: Vec<NodeNo> = story
+        .plan
+        .roster
+        .members()
+        .filter(|&node| end.node(node).is_responsive() && end.node(node).state_ok() != wants_ok)
+        .collect();
+    if differing.is_empty() {
+        return None;
+    }
+
+    let nodes = names.all(&differing, "and");
+    let (actual, verb) = if wants_ok { ("down", "accepts") } else { ("ok", "rejects") };
+    Some(format!(
+        "At the end, the cluster is {actual} according to {nodes}; the goal is that \
+         every node {verb} requests"
+    ))
 }
 
 /// Returns the node and the role that a step such as `expect 7000 info role = master` requires.
@@ -187,6 +215,7 @@ fn wanted_role(query: &ClientQuery) -> Option<(NodeNo, &'static str)> {
     (query.field.as_deref() == Some("role")).then_some((node, role))
 }
 
+/// Contrasts a workload's counter with the value that the goal requires.
 fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<String> {
     let workload = story.workloads.iter().rfind(|workload| workload.name == name)?;
     let wanted = match goal.operand {
@@ -200,6 +229,7 @@ fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) ->
         Comparison::More => ("at least", wanted.saturating_add(1)),
         Comparison::AtLeast => ("at least", wanted),
     };
+
     let found = match (goal.figure, workload.figure(goal.figure)) {
         (Figure::Lost, 0) => "No acknowledged write was lost".to_owned(),
         (Figure::Lost, 1) => "One acknowledged write was lost".to_owned(),

@@ -57,86 +57,138 @@ pub(crate) struct AttemptReview {
     pub(crate) scenario: String,
 }
 
-type Classified = (PlayerStep, PlayerStepKind);
+/// The player's steps, sorted by what happens to them.
+struct Attempt<'a> {
+    challenge: &'a Challenge,
+    node_names: Vec<String>,
+    /// The steps to run, in chronological order.
+    kept: Vec<(PlayerStep, PlayerStepKind)>,
+    /// The steps that were left out, each with the reason.
+    ignored: Vec<(String, String)>,
+    first_invalid: Option<String>,
+    errors: Vec<Diagnostic>,
+}
+
+impl<'a> Attempt<'a> {
+    /// Sets aside the steps that are invalid or forbidden, without running any of them.
+    fn new(challenge: &'a Challenge, steps: Vec<PlayerStep>) -> Result<Self, Box<Rejected>> {
+        let node_names = load(&challenge.name, challenge.ground.as_bytes(), &[])?.roster.names();
+
+        let mut kept = Vec::new();
+        let mut ignored = Vec::new();
+        let mut errors = Vec::new();
+        for step in steps {
+            match classify(challenge, &step.text, &node_names) {
+                PlayerStepKind::Invalid(problem) => ignored.push((step.text, problem)),
+                PlayerStepKind::Forbidden => errors.push(forbidden(challenge, &step, &node_names)),
+                kind => kept.push((step, kind)),
+            }
+        }
+        kept.sort_by_key(|(step, _)| step.at);
+
+        let first_invalid = ignored.first().map(|(step, _)| step.clone());
+        Ok(Attempt { challenge, node_names, kept, ignored, first_invalid, errors })
+    }
+
+    /// Returns the steps with their final times, and the delay that was added. If the first move
+    /// precedes the end of the setup, all steps are delayed equally, to preserve their intervals.
+    fn schedule(&self) -> (Vec<PlayerStep>, Span) {
+        let begins = self.challenge.begins;
+        let first_move = self.kept.iter().find(|(_, kind)| *kind == PlayerStepKind::Move);
+        let delay = first_move.map_or(0, |(step, _)| begins.0.saturating_sub(step.at.0));
+
+        let earliest = begins.max(Span::millis(1));
+        let steps = self.kept.iter().map(|(step, _)| PlayerStep {
+            at: Span(step.at.0.saturating_add(delay)).max(earliest),
+            ..step.clone()
+        });
+        (steps.collect(), Span(delay))
+    }
+
+    /// Leaves out the steps with these indices, which must be in ascending order.
+    fn ignore(&mut self, failures: Vec<(usize, String)>) {
+        for (removed, (index, reason)) in failures.into_iter().enumerate() {
+            let (step, _) = self.kept.remove(index - removed);
+            self.ignored.push((step.text, reason));
+        }
+    }
+
+    /// Judges the run of the `scheduled` steps, none of which has failed.
+    fn conclude(
+        mut self,
+        story: &Story<'_>,
+        scheduled: &[PlayerStep],
+        delay: Span,
+        source: Source,
+    ) -> Result<AttemptReview, Box<Rejected>> {
+        let challenge = self.challenge;
+        let mut moves = Vec::new();
+        for (step, (_, kind)) in scheduled.iter().zip(&self.kept) {
+            match kind {
+                PlayerStepKind::Move => moves.push((story.began + step.at, step.text.clone())),
+                // The node accepted this unlisted command, so it was not a typo.
+                PlayerStepKind::Doubtful => {
+                    self.errors.push(forbidden(challenge, step, &self.node_names))
+                }
+                _ => {}
+            }
+        }
+        if !self.errors.is_empty() {
+            return reject(source, self.errors);
+        }
+
+        let (result, decided, settled) = outcome::verdict(challenge, story, &moves);
+        Ok(AttemptReview {
+            result,
+            decided,
+            settled,
+            moves,
+            ignored: self.ignored,
+            first_invalid: self.first_invalid,
+            delay,
+            scenario: scenario_with(challenge, scheduled, &[])?,
+        })
+    }
+}
 
 /// Runs the challenge with the player's steps and checks whether the goal was reached.
 pub(super) fn review(
     challenge: &Challenge,
-    given: Vec<PlayerStep>,
+    steps: Vec<PlayerStep>,
     source: Source,
 ) -> Result<AttemptReview, Box<Rejected>> {
-    if let Some(step) = given.get(ATTEMPT_STEPS_MAX) {
+    if let Some(step) = steps.get(ATTEMPT_STEPS_MAX) {
         let label = format!("the limit is {ATTEMPT_STEPS_MAX}");
         return reject(source, vec![Diagnostic::new("too many steps", step.span.clone(), label)]);
     }
-    let nodes = load(&challenge.name, challenge.ground.as_bytes(), &[])?.roster.names();
-    let (mut kept, mut ignored, mut errors) = (Vec::new(), Vec::new(), Vec::new());
-    for step in given {
-        match classify(challenge, &step.text, &nodes) {
-            PlayerStepKind::Invalid(problem) => ignored.push((step.text, problem)),
-            PlayerStepKind::Forbidden => errors.push(forbidden(challenge, &step, &nodes)),
-            kind => kept.push((step, kind)),
-        }
-    }
-    let first_invalid = ignored.first().map(|(step, _)| step.clone());
-    kept.sort_by_key(|(step, _)| step.at);
+
+    let mut attempt = Attempt::new(challenge, steps)?;
     let options = Options {
         without_logs: true,
         judged: challenge.target_invariant.is_some(),
         ..Options::default()
     };
+
+    // A step that fails counts as a typo, so repeat the run without it until no step fails.
     loop {
-        let (timed, delay) = schedule(challenge, &kept);
-        errors.extend(timed.iter().filter_map(|step| too_late(challenge, step)));
-        if !errors.is_empty() {
-            errors.sort_by_key(|error| error.span.start);
-            return reject(source, errors);
+        let (scheduled, delay) = attempt.schedule();
+        attempt.errors.extend(scheduled.iter().filter_map(|step| too_late(challenge, step)));
+        if !attempt.errors.is_empty() {
+            attempt.errors.sort_by_key(|error| error.span.start);
+            return reject(source, attempt.errors);
         }
-        let timed: Vec<&PlayerStep> = timed.iter().collect();
-        let text = scenario_with(challenge, &timed, &challenge.steps)?;
+
+        let text = scenario_with(challenge, &scheduled, &challenge.steps)?;
         let plan = load(&challenge.name, text.as_bytes(), &[])?;
         let mut replies = DelayedOutput::default();
         let story = Story::of(&plan, &options, &mut replies);
-        let failures = failed_steps(challenge, &story, &replies);
-        if !failures.is_empty() {
-            let removed = failures.into_iter().rev().map(|(at, why)| (kept.remove(at).0.text, why));
-            let removed: Vec<_> = removed.collect();
-            ignored.extend(removed.into_iter().rev());
-            continue;
-        }
-        let accepted = kept.iter().filter(|(_, kind)| *kind == PlayerStepKind::Doubtful);
-        errors.extend(accepted.map(|(step, _)| forbidden(challenge, step, &nodes)));
-        if !errors.is_empty() {
-            return reject(source, errors);
-        }
-        let moves = timed.iter().zip(&kept).filter(|(_, (_, kind))| *kind == PlayerStepKind::Move);
-        let moves: Vec<_> = moves.map(|(it, _)| (story.began + it.at, it.text.clone())).collect();
-        let (result, decided, settled) = outcome::verdict(challenge, &story, &moves);
-        let scenario = scenario_with(challenge, &timed, &[])?;
-        return Ok(AttemptReview {
-            result,
-            decided,
-            settled,
-            moves,
-            ignored,
-            first_invalid,
-            delay,
-            scenario,
-        });
-    }
-}
 
-/// Returns the steps with their final times, and the delay that was added. If the first move
-/// precedes the end of the setup, all steps are delayed equally, which preserves their intervals.
-fn schedule(challenge: &Challenge, steps: &[Classified]) -> (Vec<PlayerStep>, Span) {
-    let first = steps.iter().find(|(_, kind)| *kind == PlayerStepKind::Move);
-    let delay = first.map_or(0, |(step, _)| challenge.begins.0.saturating_sub(step.at.0));
-    let earliest = challenge.begins.max(Span::millis(1));
-    let timed = |(step, _): &Classified| PlayerStep {
-        at: Span(step.at.0.saturating_add(delay)).max(earliest),
-        ..step.clone()
-    };
-    (steps.iter().map(timed).collect(), Span(delay))
+        let failures = failed_steps(challenge, &story, &replies);
+        if failures.is_empty() {
+            return attempt.conclude(&story, &scheduled, delay, source);
+        }
+        attempt.ignore(failures);
+    }
 }
 
 fn forbidden(challenge: &Challenge, step: &PlayerStep, nodes: &[String]) -> Diagnostic {
@@ -148,9 +200,11 @@ fn forbidden(challenge: &Challenge, step: &PlayerStep, nodes: &[String]) -> Diag
 
 fn too_late(challenge: &Challenge, step: &PlayerStep) -> Option<Diagnostic> {
     let end = challenge.lasts;
+    if step.at < end {
+        return None;
+    }
     let message = format!("this step is too late: the challenge ends after {}", human(end));
-    (step.at >= end)
-        .then(|| Diagnostic::new(message, step.span.clone(), "expected an earlier time"))
+    Some(Diagnostic::new(message, step.span.clone(), "expected an earlier time"))
 }
 
 /// Returns the index of each of the player's steps that failed, with the reason, in order.
@@ -160,25 +214,40 @@ fn failed_steps(
     replies: &DelayedOutput,
 ) -> Vec<(usize, String)> {
     // The setup's own delayed steps all precede `begins`.
-    let planned = story.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins));
-    let planned = planned.enumerate();
-    let commands = planned.clone().filter(|(_, step)| matches!(step.step, Step::Command(_)));
-    let sent = replies.jobs.iter().filter(|(at, _)| *at >= story.began + challenge.begins);
-    let rejected = commands.zip(sent).filter_map(|((at, _), (_, printed))| {
-        let last = printed.lines().last()?;
-        let unreachable = last.starts_with("Could not connect");
-        let reply = last.strip_prefix("(error) ").map(|error| error.trim_end_matches([' ', ',']));
-        let reply = reply.map(|error| format!("the node replied \"{error}\""));
-        Some((at, reply.or_else(|| unreachable.then(|| "the node is down".to_owned()))?))
-    });
-    let rejected: Vec<_> = rejected.collect();
-    match &story.summary.failure {
-        Some(failure) if rejected.is_empty() => planned
-            .filter(|(_, step)| step.span.contains(&failure.span.start))
-            .map(|(at, _)| (at, failure.label.clone()))
-            .collect(),
-        _ => rejected,
+    let player_steps =
+        story.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins)).enumerate();
+    let outputs = replies.jobs.iter().filter(|(time, _)| *time >= story.began + challenge.begins);
+
+    // An error reply does not end the run, so look at the output of each command.
+    let mut failures = Vec::new();
+    let commands = player_steps.clone().filter(|(_, step)| matches!(step.step, Step::Command(_)));
+    for ((index, _), (_, output)) in commands.zip(outputs) {
+        if let Some(reason) = command_error(output) {
+            failures.push((index, reason));
+        }
     }
+
+    // Otherwise, look for a step that ended the run.
+    if failures.is_empty()
+        && let Some(failure) = &story.summary.failure
+    {
+        for (index, step) in player_steps {
+            if step.span.contains(&failure.span.start) {
+                failures.push((index, failure.label.clone()));
+            }
+        }
+    }
+    failures
+}
+
+/// Describes the error in the last line of redis-cli's output, if there is one.
+fn command_error(output: &str) -> Option<String> {
+    let last_line = output.lines().last()?;
+    if last_line.starts_with("Could not connect") {
+        return Some("the node is down".to_owned());
+    }
+    let error = last_line.strip_prefix("(error) ")?.trim_end_matches([' ', ',']);
+    Some(format!("the node replied \"{error}\""))
 }
 
 /// A sink that collects the start time and the output of every delayed redis-cli command.

@@ -5,7 +5,6 @@ use sim_node::clients::command::is_query;
 use sim_runner::lesson::{line, to_toml};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::ScriptStep;
-use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::step::{Command, RedisCli, Step};
@@ -44,14 +43,17 @@ pub(super) fn added_steps(
     plan: &Plan,
 ) -> Result<Vec<PlayerStep>, Box<Rejected>> {
     let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
-    let mut given: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
+    let mut setup: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
+
     let mut clock = Span::ZERO;
     let mut found = Vec::new();
     for step in &plan.steps {
-        if let Some(at) = given.iter().position(|lines| *lines == step.lines()) {
-            given.remove(at);
+        // Each step of the setup accounts for one identical step in the plan.
+        if let Some(index) = setup.iter().position(|lines| *lines == step.lines()) {
+            setup.remove(index);
             continue;
         }
+
         // Input lines of an interactive redis-cli session are part of the same step.
         let typed = step.lines().into_iter().skip(1);
         let text = std::iter::once(step.text.clone()).chain(typed).collect::<Vec<_>>().join("\n");
@@ -75,41 +77,43 @@ pub(super) fn parse_steps(
     name: &str,
     lines: &str,
 ) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
+    let source = Source::new(name, lines);
+    let mut steps = Vec::new();
     let mut clock = Span::ZERO;
-    let mut found = Vec::new();
-    let mut begin = 0;
+    let mut offset = 0;
     for line in lines.split_inclusive('\n') {
         let text = line.trim();
-        let start = begin + line.len() - line.trim_start().len();
+        let start = offset + line.len() - line.trim_start().len();
         let span = start..start + text.len();
-        begin += line.len();
+        offset += line.len();
+
         if text.is_empty() || text.starts_with('#') {
             continue;
         }
+        // A `wait` only delays the steps that follow it.
         if let Some(pause) = wait_duration(text) {
             clock = clock + pause;
             continue;
         }
-        let (after, text) = match text.strip_prefix("after ") {
-            Some(rest) => {
-                let (time, step) = rest.trim_start().split_once(' ').unwrap_or((rest, ""));
-                match units::positive(time) {
-                    Ok(after) => (after, step.trim()),
-                    Err(error) => {
-                        let diagnostic =
-                            Diagnostic::new(error.problem, span, "expected `after 5s STEP`");
-                        return reject(
-                            Source::new(name, lines),
-                            vec![diagnostic.maybe_hint(error.hint)],
-                        );
-                    }
-                }
+
+        match split_delay(text) {
+            Ok((delay, step)) => {
+                steps.push(PlayerStep { at: clock + delay, text: step.to_owned(), span })
             }
-            None => (Span::ZERO, text),
-        };
-        found.push(PlayerStep { at: clock + after, text: text.to_owned(), span });
+            Err(error) => {
+                let diagnostic = Diagnostic::new(error.problem, span, "expected `after 5s STEP`");
+                return reject(source, vec![diagnostic.maybe_hint(error.hint)]);
+            }
+        }
     }
-    Ok((found, Source::new(name, lines)))
+    Ok((steps, source))
+}
+
+/// Splits `after 5s STEP` into the delay and the step. Any other step has no delay.
+fn split_delay(text: &str) -> Result<(Span, &str), units::InvalidValue> {
+    let Some(rest) = text.strip_prefix("after ") else { return Ok((Span::ZERO, text)) };
+    let (delay, step) = rest.trim_start().split_once(' ').unwrap_or((rest, ""));
+    Ok((units::positive(delay)?, step.trim()))
 }
 
 /// Classifies a step. `nodes` lists the valid node names.
@@ -118,33 +122,33 @@ pub(super) fn classify(challenge: &Challenge, text: &str, nodes: &[String]) -> P
     if text.contains('\n') {
         return PlayerStepKind::Forbidden;
     }
-    let planned = |line: String| {
-        let scenario = scenario_with(challenge, &[], &[line])?;
-        load(&challenge.name, scenario.as_bytes(), &[])
-    };
-    let plan = match planned(format!("after 1ms {text}")) {
+
+    let plan = match load_with_step(challenge, format!("after 1ms {text}")) {
         Ok(plan) => plan,
         // Some valid steps, such as `expect`, cannot be delayed.
-        Err(rejected) => {
-            return match planned(text.to_owned()) {
-                Ok(_) => PlayerStepKind::Forbidden,
-                Err(_) => PlayerStepKind::Invalid(first_problem(&rejected)),
-            };
+        Err(_) if load_with_step(challenge, text.to_owned()).is_ok() => {
+            return PlayerStepKind::Forbidden;
         }
+        Err(rejected) => return PlayerStepKind::Invalid(first_problem(&rejected)),
     };
     if challenge.tools.iter().any(|tool| tool.matches(text, nodes)) {
         return PlayerStepKind::Move;
     }
-    let mut added = plan.steps.iter().skip(challenge.script_length);
-    match (added.next().map(|planned| &planned.step), added.next()) {
-        (Some(Step::Command(Command::RedisCli(cli))), None) if is_plain(cli) => {
-            match is_query(&args(cli.command())) {
-                true => PlayerStepKind::Query,
-                false => PlayerStepKind::Doubtful,
-            }
-        }
-        _ => PlayerStepKind::Forbidden,
+
+    // Besides the challenge's tools, only a single plain redis-cli command may be acceptable.
+    if let Some([added]) = plan.steps.get(challenge.script_length..)
+        && let Step::Command(Command::RedisCli(cli)) = &added.step
+        && is_plain(cli)
+    {
+        let is_read_only = is_query(&args(cli.command()));
+        return if is_read_only { PlayerStepKind::Query } else { PlayerStepKind::Doubtful };
     }
+    PlayerStepKind::Forbidden
+}
+
+fn load_with_step(challenge: &Challenge, step: String) -> Result<Plan, Box<Rejected>> {
+    let scenario = scenario_with(challenge, &[], &[step])?;
+    load(&challenge.name, scenario.as_bytes(), &[])
 }
 
 /// Returns true if redis-cli sends one command, and its options only select the node.
@@ -157,19 +161,19 @@ fn is_plain(cli: &RedisCli) -> bool {
 }
 
 fn first_problem(rejected: &Rejected) -> String {
-    let problem = |error: &Diagnostic| match &error.hint {
+    let Some(error) = rejected.diagnostics.first() else { return String::new() };
+    match &error.hint {
         // Other hints suggest edits to the scenario, which a player cannot make.
         Some(hint) if hint.starts_with("did you mean") => format!("{}; {hint}", error.message),
         _ => error.message.clone(),
-    };
-    rejected.diagnostics.first().map(problem).unwrap_or_default()
+    }
 }
 
 /// Returns the challenge's scenario with the player's steps inserted and the `closing` lines
 /// appended. The steps must be sorted by time.
 pub(super) fn scenario_with(
     challenge: &Challenge,
-    steps: &[&PlayerStep],
+    steps: &[PlayerStep],
     closing: &[String],
 ) -> Result<String, Box<Rejected>> {
     let mut file = parse(&challenge.name, challenge.ground.as_bytes(), &[])?;
@@ -177,10 +181,11 @@ pub(super) fn scenario_with(
     for step in steps {
         // Insert each step where the playground would, so that this run is identical to the one the
         // player watched.
-        let is_later =
-            |other: &Located<ScriptStep>| due(&other.value).is_none_or(|due| due > step.at);
-        let place = script.iter().position(is_later).unwrap_or(script.len());
-        script.insert(place, line(&format!("after {} {}", human(step.at), step.text)));
+        let index = script
+            .iter()
+            .take_while(|other| due(&other.value).is_some_and(|due| due <= step.at))
+            .count();
+        script.insert(index, line(&format!("after {} {}", human(step.at), step.text)));
     }
     script.extend(closing.iter().map(|step| line(step)));
     to_toml(&file)

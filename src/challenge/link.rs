@@ -55,26 +55,22 @@ impl FromStr for ChallengeLink {
     type Err = BadLink;
 
     fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
-        let mut parts = text.split('.');
-        let version: u32 =
-            parts.next().and_then(|version| version.parse().ok()).ok_or(BadLink::Damaged)?;
-        if version > LINK_VERSION {
-            return Err(BadLink::Later);
+        let (version, rest) = text.split_once('.').unwrap_or((text, ""));
+        match version.parse() {
+            Ok(LINK_VERSION) => {}
+            Ok(version) if version > LINK_VERSION => return Err(BadLink::Later),
+            _ => return Err(BadLink::Damaged),
         }
-        let name = parts.next().filter(|name| version == LINK_VERSION && !name.is_empty());
-        let name = name.ok_or(BadLink::Damaged)?;
-        let steps = match parts.next() {
-            None => None,
-            Some(steps) => {
-                let steps = steps.parse().ok().filter(|steps| (1..=STEPS_MAX).contains(steps));
-                Some(steps.ok_or(BadLink::Damaged)?)
-            }
+
+        let (name, steps) = match rest.split_once('.') {
+            Some((name, steps)) => (name, Some(steps.parse().map_err(|_| BadLink::Damaged)?)),
+            None => (rest, None),
         };
-        if parts.next().is_some() {
+        if name.is_empty() || steps.is_some_and(|steps| !(1..=STEPS_MAX).contains(&steps)) {
             return Err(BadLink::Damaged);
         }
-        let challenge = Challenge::named(name)?.name;
-        Ok(ChallengeLink { challenge, steps })
+
+        Ok(ChallengeLink { challenge: Challenge::named(name)?.name, steps })
     }
 }
 

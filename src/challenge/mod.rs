@@ -129,9 +129,9 @@ impl Challenge {
     /// # Errors
     /// Returns an error if the challenge does not exist or its file is invalid.
     pub fn named(query: &str) -> Result<Challenge, ChallengeError> {
-        let is_match =
-            |(number, name): &(usize, &str)| *name == query || number.to_string() == query;
-        let found = (1..).zip(names()).find(is_match);
+        let found = (1_usize..)
+            .zip(names())
+            .find(|(number, name)| *name == query || number.to_string() == query);
         let (number, name) = found.ok_or_else(|| ChallengeError::Unknown(query.to_owned()))?;
         let mut files = CHALLENGES.files();
         let file =
@@ -141,32 +141,34 @@ impl Challenge {
             .map_err(|problem| ChallengeError::Damaged(name.to_owned(), problem))
     }
 
+    /// Parses a challenge file, which is a scenario with an extra `[challenge]` table.
     fn read(number: usize, name: &str, text: &str) -> Result<Challenge, String> {
-        let mut base: DocumentMut =
-            text.parse().map_err(|error: toml_edit::TomlError| error.to_string())?;
-        base.remove("challenge");
-        let base = base.to_string();
-        let all: toml::Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
-        let title = all.get("title").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
-        let table = all.get("challenge").cloned().ok_or("missing `[challenge]` table")?;
-        let table: ChallengeTable =
-            table.try_into().map_err(|error: toml::de::Error| error.to_string())?;
-        let breaks = match &table.breaks {
+        // The player sees the scenario, so keep its comments and formatting.
+        let mut document = text.parse::<DocumentMut>().map_err(|error| error.to_string())?;
+        document.remove("challenge");
+        let scenario = document.to_string();
+
+        let file = text.parse::<toml::Table>().map_err(|error| error.to_string())?;
+        let title = file.get("title").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
+        let table = file.get("challenge").cloned().ok_or("missing `[challenge]` table")?;
+        let table = table.try_into::<ChallengeTable>().map_err(|error| error.to_string())?;
+        let target_invariant = match &table.breaks {
             Some(name) => {
                 Some(Invariant::named(name).ok_or_else(|| format!("unknown invariant `{name}`"))?)
             }
             None => None,
         };
-        let script = load(name, base.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
-        let (lasts, last_setup_step) = durations(&script);
+
+        let plan = load(name, scenario.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
+        let (lasts, setup_end) = durations(&plan);
         let begins = match &table.begins {
             Some(time) => units::positive(time).map_err(|error| error.problem)?,
-            None => last_setup_step.map_or(Span::ZERO, |last| last + Span::secs(1)),
+            None => setup_end.map_or(Span::ZERO, |end| end + Span::secs(1)),
         };
-        if Some(begins) <= last_setup_step || begins >= lasts {
+        if setup_end.is_some_and(|end| begins <= end) || begins >= lasts {
             return Err("`begins` must be after the setup and before the time limit".to_owned());
         }
-        let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+
         Ok(Challenge {
             number,
             name: name.to_owned(),
@@ -177,10 +179,10 @@ impl Challenge {
             solution: table.solution,
             lasts,
             begins,
-            script_length: script.steps.len(),
-            ground: base,
+            script_length: plan.steps.len(),
+            ground: scenario,
             steps: table.steps,
-            target_invariant: breaks,
+            target_invariant,
         })
     }
 
@@ -231,9 +233,14 @@ impl Challenge {
     }
 }
 
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Returns the total duration of a script's `wait` steps, and the time of its last other step.
 fn durations(plan: &Plan) -> (Span, Option<Span>) {
-    let (mut clock, mut last) = (Span::ZERO, None);
+    let mut clock = Span::ZERO;
+    let mut last = None;
     for step in &plan.steps {
         match input::wait_duration(&step.text) {
             Some(pause) => clock = clock + pause,

@@ -8,7 +8,7 @@ use sim_node::effect::Notice;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::{Act, Story, Timeline, moments};
 use sim_scenario::condition::{Comparison, Condition};
-use sim_scenario::step::{Step, WorkloadOperand};
+use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::time::{Span, Time};
 
 /// The maximum number of timeline events in the summary of a solution.
@@ -27,41 +27,68 @@ pub(super) fn verdict(
 ) -> (AttemptResult, Time, Time) {
     let timeline = Timeline::of(story);
     let begins = story.began + challenge.begins;
-    let last_move = moves.last().map_or(begins, |(at, _)| *at);
+    let first_move = moves.first().map_or(begins, |(time, _)| *time);
+    let last_move = moves.last().map_or(begins, |(time, _)| *time);
     let settled = last_change(story, &timeline).max(last_move);
-    let violation = challenge.target_invariant.map(|invariant| {
-        let violations = story.breaches.iter().filter(|breach| breach.violates(invariant));
-        violations.min_by_key(|breach| breach.at).ok_or(invariant)
-    });
-    let shortfall = match (&story.summary.failure, violation.transpose()) {
-        (Some(failure), _) => describe_failure(story, &timeline.names, failure),
-        _ if story.summary.ending != Ending::Done => "The run ended early".to_owned(),
-        (None, Err(invariant)) => {
-            format!("The goal is to break a guarantee that held: {}", invariant.description())
-        }
-        (None, Ok(violation)) => {
-            let goal = story.plan.steps.iter().rev().take(challenge.steps.len());
-            let times = goal.map(|step| met_since(story, &step.step, settled));
-            let reached = times.chain(violation.map(|it| it.at)).fold(last_move, Time::max);
-            let decided = (reached + NOTICE_DELAY).min(story.ended);
-            let first = moves.first().map_or(begins, |(at, _)| *at);
-            let moments = summary(story, &timeline, violation, first, decided);
-            let solution = ChallengeSolution { steps: moves.len(), moments };
-            return (AttemptResult::Done(solution), decided, settled.min(decided));
+
+    let violation = match check_goal(challenge, story, &timeline) {
+        Ok(violation) => violation,
+        Err(shortfall) => {
+            let mut sentences = if moves.is_empty() {
+                vec!["You made no move".to_owned()]
+            } else {
+                describe_run(story, &timeline, first_move)
+            };
+            sentences.push(shortfall);
+            return (AttemptResult::NotYet(sentences.join(". ")), story.ended, settled);
         }
     };
-    let mut sentences = match moves {
-        [] => vec!["You made no move".to_owned()],
-        [(first, _), ..] => describe_run(story, &timeline, *first),
-    };
-    sentences.push(shortfall);
-    (AttemptResult::NotYet(sentences.join(". ")), story.ended, settled)
+
+    // The goal is reached once all of its parts hold. Its steps are the last ones in the plan.
+    let mut reached = last_move;
+    for goal in story.plan.steps.iter().rev().take(challenge.steps.len()) {
+        reached = reached.max(met_since(story, &goal.step, settled));
+    }
+    if let Some(violation) = violation {
+        reached = reached.max(violation.at);
+    }
+
+    let decided = (reached + NOTICE_DELAY).min(story.ended);
+    let moments = summary(story, &timeline, violation, first_move, decided);
+    let solution = ChallengeSolution { steps: moves.len(), moments };
+    (AttemptResult::Done(solution), decided, settled.min(decided))
+}
+
+/// Returns the first violation of the target invariant, if the challenge has one. If the run missed
+/// the goal, fails with a sentence for the player.
+fn check_goal<'s>(
+    challenge: &Challenge,
+    story: &'s Story<'_>,
+    timeline: &Timeline,
+) -> Result<Option<&'s Violation>, String> {
+    if let Some(failure) = &story.summary.failure {
+        return Err(describe_failure(story, &timeline.names, failure));
+    }
+    if story.summary.ending != Ending::Done {
+        return Err("The run ended early".to_owned());
+    }
+
+    let Some(invariant) = challenge.target_invariant else { return Ok(None) };
+    let violations = story.breaches.iter().filter(|violation| violation.violates(invariant));
+    match violations.min_by_key(|violation| violation.at) {
+        Some(first) => Ok(Some(first)),
+        None => {
+            Err(format!("The goal is to break a guarantee that held: {}", invariant.description()))
+        }
+    }
 }
 
 /// Returns the time of the last timeline event, or of the last change of a node's cluster state.
 fn last_change(story: &Story<'_>, timeline: &Timeline) -> Time {
-    let states =
-        story.turns.iter().filter(|it| matches!(it.act, Act::Notice(_, Notice::State { .. })));
+    let states = story
+        .turns
+        .iter()
+        .filter(|event| matches!(event.act, Act::Notice(_, Notice::State { .. })));
     let rows = timeline.lines.iter().map(|line| line.until);
     rows.chain(states.map(|event| event.at)).fold(story.began, Time::max)
 }
@@ -73,49 +100,66 @@ fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
         Step::StopWorkload(_) => story.began,
         Step::Expect(Condition::Cluster(_) | Condition::State(..)) => settled,
         Step::ExpectReply(query) if query.field.as_deref() == Some("role") => settled,
-        Step::ExpectWorkload(name, goal) if goal.figure == Figure::Lost => {
-            let is_minimum = matches!(goal.comparison, Comparison::More | Comparison::AtLeast);
-            let (WorkloadOperand::Number(wanted), true) = (goal.operand, is_minimum) else {
-                return story.ended;
-            };
-            let workloads = story.workloads.iter().filter(|workload| workload.name == *name);
-            let mut losses: Vec<_> = workloads.flat_map(|workload| &workload.events).collect();
-            losses.sort_by_key(|event| event.at);
-            let mut lost = 0;
-            let enough = losses.into_iter().find(|event| {
-                lost += event.lost;
-                goal.comparison.holds(lost, wanted)
-            });
-            enough.map_or(story.ended, |event| event.at)
+        Step::ExpectWorkload(name, goal) => {
+            enough_lost_at(story, name, goal).unwrap_or(story.ended)
         }
         _ => story.ended,
     }
 }
 
+/// Returns the time at which a workload met a goal such as `lost >= 10`, or `None` for other goals.
+fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
+    let WorkloadOperand::Number(wanted) = goal.operand else { return None };
+    let is_minimum = matches!(goal.comparison, Comparison::More | Comparison::AtLeast);
+    if goal.figure != Figure::Lost || !is_minimum {
+        return None;
+    }
+
+    let workloads = story.workloads.iter().filter(|workload| workload.name == name);
+    let mut losses: Vec<_> = workloads.flat_map(|workload| &workload.events).collect();
+    losses.sort_by_key(|event| event.at);
+
+    let mut lost = 0;
+    for event in losses {
+        lost += event.lost;
+        if goal.comparison.holds(lost, wanted) {
+            return Some(event.at);
+        }
+    }
+    None
+}
+
 /// Lists the key events from `first` to `last`, and the violation of the target invariant.
 fn summary(
     story: &Story<'_>,
-    Timeline { names, zero, .. }: &Timeline,
+    timeline: &Timeline,
     violation: Option<&Violation>,
     first: Time,
     last: Time,
 ) -> Vec<(Span, String)> {
-    let all = moments(story);
-    let named = all.iter().filter(|moment| moment.name.is_some() && moment.at >= first);
-    let mut events: Vec<(Span, String)> = named
-        .filter_map(|it| Some((it.at.min(last).since(*zero), it.text_by(last)?.to_owned())))
-        .collect();
+    let mut events = Vec::new();
+    for moment in moments(story) {
+        if moment.name.is_some()
+            && moment.at >= first
+            && let Some(text) = moment.text_by(last)
+        {
+            events.push((moment.at.min(last).since(timeline.zero), text.to_owned()));
+        }
+    }
+
     // If there are too many events, keep the first and last few.
     if let Some(surplus) = events.len().checked_sub(MOMENTS_MAX) {
         events.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
     }
-    if let Some(breach) = violation {
-        let nodes = match breach.nodes.as_slice() {
-            [] => String::new(),
-            nodes => format!(" ({})", names.list(nodes)),
+
+    if let Some(violation) = violation {
+        let text = match violation.nodes.as_slice() {
+            [] => violation.way.to_string(),
+            nodes => format!("{} ({})", violation.way, timeline.names.list(nodes)),
         };
-        let place = events.partition_point(|(at, _)| *at <= breach.at.since(*zero));
-        events.insert(place, (breach.at.since(*zero), format!("{}{nodes}", breach.way)));
+        let time = violation.at.since(timeline.zero);
+        let index = events.partition_point(|(event_time, _)| *event_time <= time);
+        events.insert(index, (time, text));
     }
     events
 }

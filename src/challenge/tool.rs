@@ -22,23 +22,13 @@ impl PlayerTool {
     pub fn matches(&self, step: &str, nodes: &[String]) -> bool {
         // Ignore `-c`, which only makes redis-cli follow redirections.
         let mut words = step.split_whitespace().filter(|&word| word != "-c");
-        let is_node = |word: &str| nodes.iter().any(|node| node == word);
-        let fits = |pattern: &str, word: &str| match pattern {
-            "NODE" => is_node(word),
-            "{NODE.id}" => {
-                let name = word.strip_prefix('{').and_then(|word| word.strip_suffix(".id}"));
-                name.map_or_else(|| is_id(word), is_node)
+        for pattern in self.0.split(' ') {
+            let Some(word) = words.next() else { return false };
+            if !word_matches(pattern, word, nodes) {
+                return false;
             }
-            "TIME" => units::positive(word).is_ok(),
-            "SLOT" => word.parse::<u16>().is_ok(),
-            // Reject characters that are special to the shell, to templates or to redis-cli's
-            // option parser.
-            "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
-            _ => pattern.eq_ignore_ascii_case(word),
-        };
-        let all_match =
-            self.0.split(' ').all(|pattern| words.next().is_some_and(|word| fits(pattern, word)));
-        all_match && words.next().is_none()
+        }
+        words.next().is_none()
     }
 
     /// Returns each word of the pattern with the values to offer for it. A literal has no values.
@@ -58,19 +48,39 @@ impl PlayerTool {
     /// Returns a step that matches this pattern, with a different value for each placeholder.
     #[cfg(feature = "terminal")]
     pub(crate) fn example(&self, start: &ChallengeStart) -> String {
-        let mut used = 0;
-        let fill = |(word, values): (&str, Vec<String>)| {
-            let Some(value) = values.iter().cycle().nth(used) else { return word.to_owned() };
-            used += 1;
-            value.clone()
-        };
-        self.words(start).into_iter().map(fill).collect::<Vec<_>>().join(" ")
+        let mut words = Vec::new();
+        let mut placeholders = 0;
+        for (word, values) in self.words(start) {
+            if values.is_empty() {
+                words.push(word.to_owned());
+            } else {
+                words.push(values[placeholders % values.len()].clone());
+                placeholders += 1;
+            }
+        }
+        words.join(" ")
     }
 }
 
 impl fmt::Display for PlayerTool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+fn word_matches(pattern: &str, word: &str, nodes: &[String]) -> bool {
+    match pattern {
+        "NODE" => nodes.iter().any(|node| node == word),
+        "{NODE.id}" => match word.strip_prefix('{').and_then(|word| word.strip_suffix(".id}")) {
+            Some(name) => nodes.iter().any(|node| node == name),
+            None => is_id(word),
+        },
+        "TIME" => units::positive(word).is_ok(),
+        "SLOT" => word.parse::<u16>().is_ok(),
+        // Reject characters that are special to the shell, to templates or to redis-cli's option
+        // parser.
+        "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
+        _ => pattern.eq_ignore_ascii_case(word),
     }
 }
 
