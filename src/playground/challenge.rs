@@ -18,16 +18,17 @@ impl From<ChallengeError> for PageError {
 /// Lists all challenges, each with a one-line description.
 pub(super) fn list() -> Result<Value, PageErrors> {
     let all = Challenge::all().map_err(|error| vec![error.into()])?;
-    let entry = |it: &Challenge| json!({ "name": it.name, "title": it.title, "line": it.line() });
-    Ok(json!({ "challenges": all.iter().map(entry).collect::<Vec<_>>() }))
+    let entries = all
+        .iter()
+        .map(|entry| json!({ "name": entry.name, "title": entry.title, "line": entry.line() }));
+    Ok(json!({ "challenges": entries.collect::<Vec<_>>() }))
 }
 
 /// Returns the challenge for a link such as `1.lost-write.3`.
 pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
-    let bad = |error: crate::challenge::BadLink| {
-        vec![PageError::plain(error.to_string()).hint(error.hint())]
-    };
-    let link: ChallengeLink = link.parse().map_err(bad)?;
+    let link = link
+        .parse::<ChallengeLink>()
+        .map_err(|error| vec![PageError::plain(error.to_string()).hint(error.hint())])?;
     let challenge = Challenge::named(&link.challenge).map_err(|error| vec![error.into()])?;
     let tools: Vec<String> = challenge.tools.iter().map(ToString::to_string).collect();
     let start = ChallengeStart::of(&challenge).map_err(|rejected| error::of(&rejected))?;
@@ -61,17 +62,21 @@ pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
         AttemptResult::Done(solution) => {
             let link =
                 ChallengeLink { challenge: challenge.name.clone(), steps: Some(solution.steps) };
-            let moment =
-                |(at, text): &(sim_store::time::Span, String)| json!([at.as_micros(), text]);
+            let moments: Vec<_> = solution
+                .moments
+                .iter()
+                .map(|(time, text)| json!([time.as_micros(), text]))
+                .collect();
             json!({
                 "done": true,
                 "result": solution.sentence(challenge.best()),
-                "moments": solution.moments.iter().map(moment).collect::<Vec<_>>(),
+                "moments": moments,
                 "why": challenge.why,
                 "link": link.to_string(),
             })
         }
     };
+
     reply["decided"] = json!(review.decided.0);
     reply["settled"] = json!(review.settled.0);
     reply["moves"] = review.moves.iter().map(|(at, step)| json!([at.0, step])).collect();

@@ -14,33 +14,47 @@ const AFTERMATH: Span = Span::secs(60);
 
 /// Inserts a step `at` microseconds into the script, extending the script if necessary. If `step`
 /// has several lines, the extra lines are passed to redis-cli as input.
-pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, PageErrors> {
+pub(super) fn act(
+    text: &str,
+    at: u64,
+    step: &str,
+    script_micros: u64,
+) -> Result<String, PageErrors> {
     let mut document = read(text)?;
+    let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
+
     // Round up to whole milliseconds so that the step runs after everything the user has already
     // seen.
-    let at = Span::millis(at.div_ceil(1_000).max(1));
-    let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
-    let is_typed = |entry: &Value| entry.as_str().is_some_and(|line| line.starts_with('>'));
-    let is_before = |entry: &Value| is_typed(entry) || due(entry).is_some_and(|due| due <= at);
-    let place = steps.iter().position(|entry| !is_before(entry)).unwrap_or(steps.len());
+    let delay = Span::millis(at.div_ceil(1_000).max(1));
+    let mut index = steps.iter().take_while(|entry| stays_before(entry, delay)).count();
     let mut lines = step.lines();
-    let first = lines.next().unwrap_or_default();
-    insert(steps, place, &format!("after {} {first}", human(at)));
-    lines.zip(place + 1..).for_each(|(typed, place)| insert(steps, place, typed));
-    let (needed, lasts) = (at + AFTERMATH, Span(lasts));
-    if needed > lasts {
+    let command = lines.next().unwrap_or_default();
+    insert(steps, index, &format!("after {} {command}", human(delay)));
+    for input in lines {
+        index += 1;
+        insert(steps, index, input);
+    }
+
+    let missing_micros = (delay + AFTERMATH).as_micros().saturating_sub(script_micros);
+    if missing_micros > 0 {
         // Round up to whole seconds for readability.
-        let more = Span::secs((needed.0 - lasts.0).div_ceil(1_000_000));
-        wait_longer(steps, more);
+        wait_longer(steps, Span::secs(missing_micros.div_ceil(1_000_000)));
     }
-    let changed = document.to_string();
+
     // Reject the edit if it would make a valid scenario invalid.
-    match load("scenario", changed.as_bytes(), &[]) {
-        Err(rejected) if load("scenario", text.as_bytes(), &[]).is_ok() => {
-            Err(error::without_locations(&rejected))
-        }
-        _ => Ok(changed),
+    let changed = document.to_string();
+    if let Err(rejected) = load("scenario", changed.as_bytes(), &[])
+        && load("scenario", text.as_bytes(), &[]).is_ok()
+    {
+        return Err(error::without_locations(&rejected));
     }
+    Ok(changed)
+}
+
+/// Returns true for an `after` step that is due by `time`, and for an input line.
+fn stays_before(entry: &Value, time: Span) -> bool {
+    let is_input = entry.as_str().is_some_and(|line| line.starts_with('>'));
+    is_input || due(entry).is_some_and(|due| due <= time)
 }
 
 /// Extends the script by one minute.
@@ -95,12 +109,13 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErro
     let mut document = read(text)?;
     let value: Value = value.parse().unwrap_or_else(|_| Value::from(value));
     let (table, key) = key.rsplit_once('.').unwrap_or(("", key));
+
     if !table.is_empty() && document.get(table).is_none() {
-        let at = Document::parse(text).ok().and_then(|document| document.get("script")?.span());
-        let at = at.map_or(text.len(), |span| span.start);
-        let new = format!("[{table}]\n{key} = {value}\n\n");
-        return Ok([&text[..at], &new, &text[at..]].concat());
+        let script = Document::parse(text).ok().and_then(|document| document.get("script")?.span());
+        let (before, after) = text.split_at(script.map_or(text.len(), |span| span.start));
+        return Ok(format!("{before}[{table}]\n{key} = {value}\n\n{after}"));
     }
+
     let parent: &mut Item =
         if table.is_empty() { document.as_item_mut() } else { &mut document[table] };
     if !parent.is_table_like() {
@@ -108,6 +123,7 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErro
     }
     match parent.get_mut(key).and_then(Item::as_value_mut) {
         Some(old) => {
+            // Keep the whitespace and the comment around the value.
             let decor = old.decor().clone();
             *old = decorated(value, decor);
         }

@@ -69,7 +69,9 @@ impl Observer for HeartbeatRecorder {
         let is_beat = |kind| matches!(kind, MessageType::Ping | MessageType::Pong);
         match record.what {
             RecordPayload::Sent { link, from, to, packet } if is_beat(packet.kind) => {
-                let to = to.and_then(Site::node).filter(|_| packet.kind == MessageType::Ping);
+                // The receiver is only needed to draw an undelivered ping.
+                let is_ping = packet.kind == MessageType::Ping;
+                let to = if is_ping { to.and_then(Site::node) } else { None };
                 self.in_flight.insert((link, record.event), Ping { sent: record.at, from, to });
             }
             RecordPayload::Delivered { link, from: Some(Site::Node(from)), to, packet }

@@ -197,11 +197,13 @@ fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
     Ok((text, lesson))
 }
 
+/// Returns the text of a built-in scenario, and for a lesson also its explanations and questions.
 fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
     let text = shipped(name)?.text();
     let Ok((_, lesson)) = lesson_named(name) else {
         return Ok(json!({ "text": String::from_utf8_lossy(text) }));
     };
+
     let initial = lesson::starting_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
     let shown = lesson::demonstration(name, text).map_err(|rejected| error::of(&rejected))?;
     let check = lesson.check.as_ref().map(|check| match check {
@@ -243,6 +245,7 @@ fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     })
 }
 
+/// Extends the `values` of a lesson's statistic by `runs` more seeds, and summarises them.
 fn figure(
     name: &str,
     number: u64,
@@ -259,6 +262,7 @@ fn figure(
         .ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
     let prepared = prepare_figure(figure, name, text)
         .map_err(|error| vec![PageError::plain(error.to_string())])?;
+
     let first = values.len() as u64;
     let seeds = Seeds::up_to(Seed(first + runs));
     let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };

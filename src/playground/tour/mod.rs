@@ -155,16 +155,21 @@ impl TourRecorder {
 
     fn state(&self, node: NodeNo) -> TourNodeState {
         let view = self.view.node(node);
-        let peers = (0..self.run.nodes.len() as u32).map(|no| self.view.node(NodeNo(no)).name());
-        let flag = |peer| match peer {
-            Some(peer) if view.marks_failed(peer) => "fail",
-            Some(peer) if view.suspects(peer) => "pfail",
-            _ => "ok",
-        };
         let quorum = Quorum::of(view, Defects::default());
-        let reporters = |peer: Option<NodeIx>| {
-            self.indices(peer.into_iter().flat_map(|peer| quorum.reporters(view, peer)))
-        };
+
+        let node_count = self.run.nodes.len();
+        let mut flags = vec!["ok"; node_count];
+        let mut reporters = vec![Vec::new(); node_count];
+        for index in 0..node_count {
+            let Some(peer) = self.view.node(NodeNo(index as u32)).name() else { continue };
+            if view.marks_failed(peer) {
+                flags[index] = "fail";
+            } else if view.suspects(peer) {
+                flags[index] = "pfail";
+            }
+            reporters[index] = self.indices(quorum.reporters(view, peer));
+        }
+
         let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.name());
 
         let mut migrating = Vec::new();
@@ -195,8 +200,8 @@ impl TourRecorder {
             masters: quorum.masters,
             quorum: quorum.needed,
             votes: self.indices(self.votes[node.index()].iter().copied()),
-            flags: peers.clone().map(flag).collect(),
-            reporters: peers.map(reporters).collect(),
+            flags,
+            reporters,
         }
     }
 
@@ -235,22 +240,27 @@ impl Observer for TourRecorder {
                     epoch: packet.config_epoch.0,
                     origin: (link, record.event),
                 };
-                return self.run.messages.push(message);
+                self.run.messages.push(message);
+                return;
             }
             RecordPayload::Delivered { link, .. } => {
                 let origin = (link.other(), record.cause);
-                let mut unread = self.run.messages.iter_mut().filter(|it| it.delivered.is_none());
+                let mut unread =
+                    self.run.messages.iter_mut().filter(|message| message.delivered.is_none());
                 if let Some(message) = unread.find(|message| message.origin == origin) {
                     message.delivered = Some(at);
                 }
                 return;
             }
             RecordPayload::Fault(Fault::Cut(paths)) => {
-                let cut = |&(from, to): &(Site, Site)| Some((at, from.node()?.0, to.node()?.0));
-                self.run.cuts.extend(paths.iter().filter_map(cut));
-
-                let from_clients = paths.iter().filter(|(from, _)| *from == Site::Clients);
-                self.run.unreachable.extend(from_clients.filter_map(|(_, to)| Some(to.node()?.0)));
+                for &(from, to) in paths {
+                    let Some(to) = to.node() else { continue };
+                    if let Some(from) = from.node() {
+                        self.run.cuts.push((at, from.0, to.0));
+                    } else if from == Site::Clients {
+                        self.run.unreachable.push(to.0);
+                    }
+                }
             }
             RecordPayload::Fault(Fault::Heal | Fault::Mend(_)) => self.run.healed = Some(at),
             RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
