@@ -39,8 +39,11 @@ impl Measurement {
         seeds: Seeds,
         outcomes: Vec<Outcome>,
     ) -> Measurement {
-        let (mut reproduced, mut not_reproduced, mut not_run) = (vec![], vec![], vec![]);
+        let mut reproduced = Vec::new();
+        let mut not_reproduced = Vec::new();
+        let mut not_run = Vec::new();
         let mut reason = None;
+
         for (seed, outcome) in (seeds.first().0..=seeds.last().0).zip(outcomes) {
             match outcome {
                 Outcome::Reproduced => reproduced.push(seed),
@@ -68,32 +71,48 @@ impl Measurement {
 
     /// Writes one measurement on each line.
     pub fn write_all(measurements: &[Measurement], out: &mut dyn io::Write) -> io::Result<()> {
-        measurements.iter().try_for_each(|it| writeln!(out, "{}", serde_json::to_string(it)?))
+        for measurement in measurements {
+            writeln!(out, "{}", serde_json::to_string(measurement)?)?;
+        }
+        Ok(())
     }
 
     /// Adds the measurement to a list. Of an earlier measurement for the same finding and server,
     /// only the other seeds are kept, and only if the probe is unchanged.
     pub fn merge_into(mut self, all: &mut Vec<Measurement>) {
-        let position = all.iter().position(|other| other.key() == self.key());
-        if let Some(earlier) = position.map(|at| all.remove(at)).filter(|it| it.probe == self.probe)
-        {
-            let seeds: BTreeSet<u64> = [&self.reproduced, &self.not_reproduced, &self.not_run]
-                .into_iter()
-                .flatten()
-                .copied()
-                .collect();
-            for (list, earlier) in [
-                (&mut self.reproduced, earlier.reproduced),
-                (&mut self.not_reproduced, earlier.not_reproduced),
-                (&mut self.not_run, earlier.not_run),
-            ] {
-                list.extend(earlier.into_iter().filter(|seed| !seeds.contains(seed)));
-                list.sort_unstable();
+        if let Some(index) = all.iter().position(|other| other.key() == self.key()) {
+            let earlier = all.remove(index);
+            if earlier.probe == self.probe {
+                self.add_other_seeds(earlier);
             }
-            self.reason = self.reason.or(earlier.reason).filter(|_| !self.not_run.is_empty());
         }
         all.push(self);
-        all.sort_by(|one, other| one.key().cmp(&other.key()));
+        all.sort_by(|a, b| a.key().cmp(&b.key()));
+    }
+
+    /// Copies the outcomes of the seeds that only `earlier` has measured.
+    fn add_other_seeds(&mut self, earlier: Measurement) {
+        let measured: BTreeSet<u64> = self
+            .reproduced
+            .iter()
+            .chain(&self.not_reproduced)
+            .chain(&self.not_run)
+            .copied()
+            .collect();
+        for (seeds, earlier_seeds) in [
+            (&mut self.reproduced, earlier.reproduced),
+            (&mut self.not_reproduced, earlier.not_reproduced),
+            (&mut self.not_run, earlier.not_run),
+        ] {
+            seeds.extend(earlier_seeds.into_iter().filter(|seed| !measured.contains(seed)));
+            seeds.sort_unstable();
+        }
+
+        if self.not_run.is_empty() {
+            self.reason = None;
+        } else if self.reason.is_none() {
+            self.reason = earlier.reason;
+        }
     }
 
     fn key(&self) -> (&str, &str) {

@@ -46,25 +46,16 @@ impl Probe {
         let version = version.or(own_version).unwrap_or("6.2.3").to_owned();
 
         let script = document["script"]["steps"].as_array().expect("a scenario has steps");
-        let steps = script.iter().map(|step| step.as_str().expect("findings have no loops"));
-        let mut trigger: Vec<Vec<&str>> =
-            steps.filter(|step| !is_expectation(step)).map(|step| vec![step]).collect();
-        let originals = trigger.concat();
-        let details = finding.details;
-        let on_redis = details.on_redis.iter().filter(|_| !version.starts_with("valkey"));
-        for (prefix, steps) in details.replace.iter().chain(on_redis) {
-            let mut matches = (0..originals.len()).filter(|&at| originals[at].starts_with(prefix));
-            let (Some(index), None) = (matches.next(), matches.next()) else {
-                panic!("`{prefix}` must match exactly one step of {}", finding.name);
-            };
-            trigger[index] = steps.iter().map(String::as_str).collect();
-        }
+        let mut steps = trigger_steps(finding, script, &version);
+        steps.extend(finding.details.symptom.iter().map(String::as_str));
 
-        let steps = trigger.into_iter().flatten().chain(details.symptom.iter().map(String::as_str));
-        let mut steps: Array = steps.map(|step| Value::from(step).decorated("\n  ", "")).collect();
-        steps.set_trailing_comma(true);
-        steps.set_trailing("\n");
-        document["script"]["steps"] = toml_edit::value(steps);
+        // Write one step per line.
+        let mut array: Array =
+            steps.into_iter().map(|step| Value::from(step).decorated("\n  ", "")).collect();
+        array.set_trailing_comma(true);
+        array.set_trailing("\n");
+
+        document["script"]["steps"] = toml_edit::value(array);
         document["cluster"]["version"] = toml_edit::value(&version);
         document.remove("test");
         Probe { name: finding.name.clone(), version, document }
@@ -109,25 +100,29 @@ impl Outcome {
     /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
     pub fn on_servers(plan: &Plan, servers: &Servers, seed: Seed) -> Result<Outcome, RunError> {
         let mut sink = UnknownCommands::default();
-        match real_runner::run_coarse(plan, servers, &options(seed), &mut sink) {
-            Ok(finished) => Ok(match &finished.summary.failure {
-                // A crash is either the symptom, or it invalidates whatever the run has shown.
-                Some(crash) if !finished.crashed.is_empty() => {
-                    let is_exit = |step: &PlannedStep| {
-                        is_expectation(&step.text) && step.text.ends_with(" stopped")
-                    };
-                    match finished.script_ending {
-                        Ending::Done if plan.steps.iter().any(is_exit) => Outcome::Reproduced,
-                        _ => Outcome::not_run(plan, crash),
-                    }
-                }
-                _ => Outcome::of(plan, &finished.summary, sink),
-            }),
+        let finished = match real_runner::run_coarse(plan, servers, &options(seed), &mut sink) {
+            Ok(finished) => finished,
             Err(RunError::Refused(refusals)) if !refusals.is_empty() => {
-                Ok(Outcome::not_run(plan, &refusals[0]))
+                return Ok(Outcome::not_run(plan, &refusals[0]));
             }
-            Err(error) => Err(error),
+            Err(error) => return Err(error),
+        };
+
+        // A crash is either the symptom, or it invalidates whatever the run has shown.
+        if !finished.crashed.is_empty()
+            && let Some(crash) = &finished.summary.failure
+        {
+            let expects_exit = plan
+                .steps
+                .iter()
+                .any(|step| is_expectation(&step.text) && step.text.ends_with(" stopped"));
+            if expects_exit && finished.script_ending == Ending::Done {
+                return Ok(Outcome::Reproduced);
+            }
+            return Ok(Outcome::not_run(plan, crash));
         }
+
+        Ok(Outcome::of(plan, &finished.summary, sink))
     }
 
     fn of(plan: &Plan, summary: &Summary, sink: UnknownCommands) -> Outcome {
@@ -149,6 +144,32 @@ impl Outcome {
             None => cause,
         })
     }
+}
+
+/// Returns the steps of `script` without its assertions, and with the finding's replacements.
+fn trigger_steps<'a>(finding: &Finding, script: &'a Array, version: &str) -> Vec<&'a str> {
+    let originals: Vec<&str> = script
+        .iter()
+        .map(|step| step.as_str().expect("findings have no loops"))
+        .filter(|step| !is_expectation(step))
+        .collect();
+
+    let mut replacements = Vec::from_iter(&finding.details.replace);
+    if !version.starts_with("valkey") {
+        replacements.extend(&finding.details.on_redis);
+    }
+
+    // A step can be replaced by any number of steps.
+    let mut trigger: Vec<Vec<&str>> = originals.iter().map(|&step| vec![step]).collect();
+    for (prefix, steps) in replacements {
+        let matching: Vec<usize> =
+            (0..originals.len()).filter(|&index| originals[index].starts_with(prefix)).collect();
+        let [index] = matching[..] else {
+            panic!("`{prefix}` must match exactly one step of {}", finding.name);
+        };
+        trigger[index] = steps.iter().map(String::as_str).collect();
+    }
+    trigger.concat()
 }
 
 fn options(seed: Seed) -> Options {
