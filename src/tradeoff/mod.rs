@@ -135,12 +135,15 @@ impl TradeoffCase {
         let measures: Result<Vec<Measure>, _> =
             names.iter().map(|name| Measure::parse(name, &plan)).collect();
         let measures = measures.map_err(|error| failed(error.message))?;
-        let result = Sweep { plan: &plan, measures: &measures, seeds: Seeds::up_to(seed) };
-        let result = result.run_one(seed);
+
+        let sweep = Sweep { plan: &plan, measures: &measures, seeds: Seeds::up_to(seed) };
+        let result = sweep.run_one(seed);
         match result.ending {
             // The crash run times out if the master is not replaced, which is a valid result.
             Ending::Done | Ending::InVain => Ok(result.values),
-            other => Err(failed(result.failure.map_or(other.word().to_owned(), |it| it.message))),
+            other => Err(failed(
+                result.failure.map_or(other.word().to_owned(), |failure| failure.message),
+            )),
         }
     }
 }

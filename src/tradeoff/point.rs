@@ -34,15 +34,20 @@ pub(crate) struct TradeoffPoint {
 impl TradeoffPoint {
     /// Summarises at least one sample.
     pub(crate) fn of(case: &TradeoffCase, samples: &[TradeoffSample]) -> TradeoffPoint {
+        // An undetected crash ranks above every detected one.
         const NEVER: u64 = u64::MAX;
         let times: Distribution =
             samples.iter().map(|sample| Span(sample.detection_us.unwrap_or(NEVER))).collect();
         let percentile =
             |rank| times.percentile(rank).map(Span::as_micros).filter(|&us| us != NEVER);
-        let counts: Vec<f64> = samples.iter().map(|it| f64::from(it.false_failovers)).collect();
+
+        // The rates of false failovers are rounded to one decimal.
+        let counts: Vec<f64> =
+            samples.iter().map(|sample| f64::from(sample.false_failovers)).collect();
         let hours = samples.len() as f64 * PAUSE_RUN.as_millis() as f64 / 3_600_000.0;
         let [per_hour_low, per_hour, per_hour_high] =
             total_with_interval(&counts).map(|count| (count / hours * 10.0).round() / 10.0);
+
         let examples = samples.iter().filter(|sample| sample.false_failovers > 0);
         let example = examples.min_by_key(|sample| sample.first_failover_us.unwrap_or(NEVER));
         TradeoffPoint {
@@ -53,7 +58,7 @@ impl TradeoffPoint {
             detection_p90_us: percentile(90),
             undetected: samples.iter().filter(|sample| sample.detection_us.is_none()).count(),
             unreplaced: samples.iter().filter(|sample| !sample.replaced).count(),
-            false_failovers: samples.iter().map(|it| u64::from(it.false_failovers)).sum(),
+            false_failovers: samples.iter().map(|sample| u64::from(sample.false_failovers)).sum(),
             per_hour,
             per_hour_low,
             per_hour_high,
@@ -65,7 +70,8 @@ impl TradeoffPoint {
 /// Returns `[low, total, high]`, using the score interval for a Poisson count. Jitter causes
 /// failovers in bursts, so the interval is widened if the counts are overdispersed.
 fn total_with_interval(counts: &[f64]) -> [f64; 3] {
-    let (runs, total) = (counts.len() as f64, counts.iter().sum::<f64>());
+    let runs = counts.len() as f64;
+    let total: f64 = counts.iter().sum();
     let mean = total / runs;
     let squares: f64 = counts.iter().map(|count| (count - mean) * (count - mean)).sum();
     let has_variance = total > 0.0 && counts.len() > 1;

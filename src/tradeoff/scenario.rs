@@ -40,14 +40,20 @@ impl TradeoffCase {
         }
         let mut random = seed.small_stream(Purpose::Plan, 0, 0);
         let interval = PAUSE_RUN.as_millis() / MASTERS.len() as u64;
-        let pause = |(port, turn): (u16, u64)| {
+
+        let mut pauses = Vec::new();
+        for (port, turn) in MASTERS.into_iter().zip(0_u64..) {
             let at = turn * interval + 2_000 + u64::from(random.below(1_000));
             // Squaring makes short pauses common and long ones rare, as on real machines.
             let share = 1 + u64::from(random.below(SCALE as u32));
             let length = (self.pause.as_millis() * share * share).div_ceil(SCALE * SCALE);
-            ScheduledPause { at: Span::millis(at), port, length: Span::millis(length) }
-        };
-        MASTERS.into_iter().zip(0..).map(pause).collect()
+            pauses.push(ScheduledPause {
+                at: Span::millis(at),
+                port,
+                length: Span::millis(length),
+            });
+        }
+        pauses
     }
 
     /// Returns the scenario file of a run.
@@ -89,10 +95,11 @@ impl TradeoffCase {
     }
 
     fn pause_steps(&self, seed: Seed) -> Vec<String> {
-        let step = |ScheduledPause { at, port, length }| {
-            format!("after {} pause {port} for {}", human(at), human(length))
-        };
-        let wait = format!("wait {}", human(PAUSE_RUN));
-        self.pauses(seed).into_iter().map(step).chain([wait]).collect()
+        let mut steps = Vec::new();
+        for ScheduledPause { at, port, length } in self.pauses(seed) {
+            steps.push(format!("after {} pause {port} for {}", human(at), human(length)));
+        }
+        steps.push(format!("wait {}", human(PAUSE_RUN)));
+        steps
     }
 }
