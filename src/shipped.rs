@@ -42,9 +42,8 @@ pub struct BuiltIn {
 impl BuiltIn {
     /// Returns all built-in scenarios: top-level ones first, then subdirectories, then lessons.
     pub fn all() -> impl Iterator<Item = BuiltIn> {
-        let of = |folder| move |file| BuiltIn { file, prefix: folder };
-        let scenarios = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files)).map(of(""));
-        scenarios.chain(BuiltIn::lessons())
+        let files = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files));
+        files.map(|file| BuiltIn { file, prefix: "" }).chain(BuiltIn::lessons())
     }
 
     /// Returns the lessons in order.

@@ -134,7 +134,8 @@ impl ClusterBuilder {
         self.overrides.iter().any(|given| given.key == key)
     }
 
-    fn plan(&self) -> Result<Plan, ClusterError> {
+    /// Loads the default scenario with the builder's workloads and options.
+    fn load_scenario(&self) -> Result<Plan, ClusterError> {
         // The loader rejects a workload that the script never starts, so all are declared as started.
         let mut text = format!("limit = '{TIME_LIMIT}'\n{DEFAULTS}\n");
         let mut overrides = Vec::new();
@@ -149,8 +150,13 @@ impl ClusterBuilder {
         overrides.extend_from_slice(&self.overrides);
 
         let pairs: Vec<String> = overrides.iter().map(BuilderOverride::pair).collect();
-        let mut plan = sim_scenario::load("the cluster", text.as_bytes(), &pairs)
-            .map_err(|rejected| invalid_setting(&rejected, &overrides))?;
+        sim_scenario::load("the cluster", text.as_bytes(), &pairs)
+            .map_err(|rejected| invalid_setting(&rejected, &overrides))
+    }
+
+    /// Loads the scenario, and applies the settings that bypass the loader.
+    fn plan(&self) -> Result<Plan, ClusterError> {
+        let mut plan = self.load_scenario()?;
 
         // TOML cannot represent every 64-bit seed.
         if !self.has_option("seed") {
@@ -164,6 +170,7 @@ impl ClusterBuilder {
         for (planned, workload) in plan.workloads.iter_mut().zip(&self.workloads) {
             planned.started = workload.is_started;
         }
+
         for node in &mut plan.nodes {
             for (directive, value) in &self.directives {
                 let value = value.replace("{port}", &node.config.port.to_string());

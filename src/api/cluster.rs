@@ -346,8 +346,9 @@ impl Cluster {
     /// Returns an error if `redis-cli` times out, prompts for input or needs a feature that is not
     /// simulated. Use [`steps`](Cluster::steps) to answer prompts.
     pub fn redis_cli(&mut self, arguments: &str) -> Result<String, ClusterError> {
-        let unbalanced = || ClusterError::Tool("unbalanced quotes in its arguments".to_owned());
-        let words = split_args(arguments.as_bytes()).ok_or_else(unbalanced)?;
+        let Some(words) = split_args(arguments.as_bytes()) else {
+            return Err(ClusterError::Tool("unbalanced quotes in its arguments".to_owned()));
+        };
         let words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
 
         let Stage { world, tools, .. } = self.stage();
@@ -356,6 +357,7 @@ impl Cluster {
         let outcome =
             self.run.advance_until(limit, &|stage| stage.tools.status(tool) != Status::Running);
 
+        // Collect the output and remove the process, even if the run was interrupted.
         let Stage { world, tools, .. } = self.stage();
         let status = tools.status(tool);
         let printed = tools.printed(tool, |printed| {

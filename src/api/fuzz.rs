@@ -159,6 +159,7 @@ fn profile_with(key: &str, value: toml::Value) -> Result<Profile> {
     Ok(Profile::read("profile", format!("{key} = {value}").as_bytes())?)
 }
 
+/// Parses and checks the scenario to fuzz, using the profile's version if it has one.
 fn base_scenario(text: &str, profile: &Profile) -> Result<BaseScenario> {
     let mut file = sim_scenario::parse("scenario", text.as_bytes(), &[])?;
     let mut overrides = Vec::new();
@@ -172,6 +173,7 @@ fn base_scenario(text: &str, profile: &Profile) -> Result<BaseScenario> {
     let base = match BaseScenario::of(file) {
         Ok(base) if !base.has_invalid_script(profile) => base,
         Ok(_) | Err(InvalidBaseScenario::Invalid) => {
+            // Prefer the loader's error, which points at the cause.
             loaded?;
             return Err(Error::new(ErrorKind::InvalidInput, InvalidBaseScenario::Invalid));
         }

@@ -66,6 +66,7 @@ fn tag(reply: &Reply) -> Option<&str> {
     first.strip_suffix('\n')
 }
 
+/// Restores a reply's RESP3 type. A tagged reply is an array whose first item is the type byte.
 fn untag(reply: &Reply) -> TypedReply {
     let items = match reply {
         Reply::Array(items) => items,
