@@ -61,43 +61,63 @@ impl Allowlist {
     /// address that is not part of the run.
     pub fn cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
         let line = CliLine::parse(arguments)?;
+
         let connects = line.subcommand.is_none() && !line.only_prints;
         if connects || line.host.is_some() || line.port.is_some() {
             self.host_and_port(line.host.unwrap_or("127.0.0.1"), line.port.unwrap_or("6379"))?;
         }
+
         match line.subcommand {
             Some(subcommand) => self.cluster_manager(subcommand, &line)?,
+            // Without a command, redis-cli starts an interactive session.
             None if line.operands.is_empty() => return Ok(CliInput::Commands),
             None => self.command(line.operands)?,
         }
-        let is_unrestricted = |name: &String| Allowlist::is_unrestricted(name.as_bytes());
-        let takes_any =
-            line.subcommand.is_none() && line.operands.first().is_some_and(is_unrestricted);
-        if line.reads_argument && !takes_any {
+
+        if line.reads_argument && !line.has_unrestricted_command() {
             let reason = "its last argument cannot be checked; write it on the command line";
             return Err(NotAllowed::new("`-x` with this command", reason));
         }
         Ok(CliInput::Data)
     }
 
+    /// Checks the operands of `--cluster SUBCOMMAND`.
     fn cluster_manager(&self, subcommand: &str, line: &CliLine<'_>) -> Result<(), NotAllowed> {
-        let (addresses, rest) = match subcommand {
-            "help" => return Ok(()),
-            _ if is_listed(ONLY_ADDRESSES, subcommand) => (line.operands, &[][..]),
-            _ if is_listed(ADDRESS_FIRST, subcommand) => {
-                line.operands.split_at(line.operands.len().min(1))
-            }
-            _ => return Err(unlisted(&format!("--cluster {subcommand}"))),
-        };
-        let source = line.cluster_from.filter(|_| subcommand == "import");
-        for address in addresses.iter().map(String::as_str).chain(source) {
-            let Some((host, port)) = address.rsplit_once(':') else {
-                let reason = "expected HOST:PORT of a node, as one word";
-                return Err(NotAllowed::new(format!("the address `{address}`"), reason));
-            };
-            self.host_and_port(host, port)?;
+        if subcommand == "help" {
+            return Ok(());
         }
-        if subcommand == "call" { self.command(rest) } else { Ok(()) }
+
+        let address_count = if is_listed(ONLY_ADDRESSES, subcommand) {
+            line.operands.len()
+        } else if is_listed(ADDRESS_FIRST, subcommand) {
+            line.operands.len().min(1)
+        } else {
+            return Err(unlisted(&format!("--cluster {subcommand}")));
+        };
+        let (addresses, other_operands) = line.operands.split_at(address_count);
+        for address in addresses {
+            self.address_operand(address)?;
+        }
+
+        if subcommand == "import"
+            && let Some(source) = line.cluster_from
+        {
+            self.address_operand(source)?;
+        }
+        if subcommand == "call" {
+            self.command(other_operands)?;
+        }
+        Ok(())
+    }
+
+    /// Checks an operand of the form `HOST:PORT`.
+    fn address_operand(&self, address: &str) -> Result<(), NotAllowed> {
+        let Some((host, port)) = address.rsplit_once(':') else {
+            let reason = "expected HOST:PORT of a node, as one word";
+            return Err(NotAllowed::new(format!("the address `{address}`"), reason));
+        };
+        self.host_and_port(host, port)?;
+        Ok(())
     }
 
     /// Checks a line of input to redis-cli. Fails if the command is not allowed, or if the terminal
@@ -111,65 +131,92 @@ impl Allowlist {
         if input == CliInput::Data {
             return Ok(());
         }
+
         let Some(words) = split_args(line.as_bytes()) else {
             return Err(NotAllowed::new("an unbalanced quote in a typed line", "close the quote"));
         };
-        let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
-        let command = match &words[..] {
-            [count, command @ ..] if !command.is_empty() && text(count).parse::<i32>().is_ok() => {
-                command
-            }
-            command => command,
-        };
-        match command {
-            [name, ..] if is_listed(LOCAL_COMMANDS, &text(name).to_ascii_lowercase()) => Ok(()),
+        match without_repeat_count(&words) {
+            [name, ..] if is_local_command(name) => Ok(()),
             [name, host, port] if name.eq_ignore_ascii_case(b"connect") => {
-                self.host_and_port(&text(host), &text(port)).map(drop)
+                self.host_and_port(&String::from_utf8_lossy(host), &String::from_utf8_lossy(port))?;
+                Ok(())
             }
-            _ => self.command(command),
+            command => self.command(command),
         }
     }
 }
 
 impl<'a> CliLine<'a> {
-    fn parse(mut rest: &'a [String]) -> Result<CliLine<'a>, NotAllowed> {
+    fn parse(mut unparsed: &'a [String]) -> Result<CliLine<'a>, NotAllowed> {
         let mut line = CliLine::default();
-        while let Some((word, after)) = rest.split_first() {
-            let value = after.first().map(String::as_str);
-            let mut values = 1;
-            match word.as_str() {
-                "-h" if value.is_none() => line.only_prints = true,
-                "-h" => line.host = value,
-                "-p" => line.port = value,
-                "--cluster" if line.subcommand.is_none() => {
-                    line.subcommand = value.or(Some("help"));
-                }
-                "--cluster-from" => line.cluster_from = value,
-                "--cluster-weight" => {
-                    let is_weight = |word: &&String| word.contains('=') && !word.starts_with('-');
-                    values = after.iter().take_while(is_weight).count();
-                }
-                option if is_listed(OPTIONS, option) => {}
-                flag if is_listed(FLAGS, flag) => {
-                    line.reads_argument |= flag == "-x";
-                    line.only_prints |= matches!(flag, "-v" | "--version" | "--help");
-                    values = 0;
-                }
-                option if option.starts_with('-') => return Err(unlisted(option)),
-                _ if line.subcommand.is_none() => return Ok(CliLine { operands: rest, ..line }),
-                _ if line.operands.is_empty() => {
-                    values = after.iter().take_while(|word| !word.starts_with('-')).count();
-                    line.operands = &rest[..=values];
-                }
-                stray => {
-                    let reason = "the operands of `--cluster` must not be separated by options";
-                    return Err(NotAllowed::new(format!("the argument `{stray}`"), reason));
-                }
+        while let Some((word, following)) = unparsed.split_first() {
+            let word_count;
+            if word.starts_with('-') {
+                let value_count = line.parse_option(word, following)?;
+                word_count = 1 + value_count;
+            } else if line.subcommand.is_none() {
+                // A Redis command takes all remaining words, even those that look like options.
+                word_count = unparsed.len();
+                line.operands = unparsed;
+            } else if line.operands.is_empty() {
+                // The operands of `--cluster` end at the next option.
+                word_count = unparsed.iter().take_while(|word| !word.starts_with('-')).count();
+                line.operands = &unparsed[..word_count];
+            } else {
+                let reason = "the operands of `--cluster` must not be separated by options";
+                return Err(NotAllowed::new(format!("the argument `{word}`"), reason));
             }
-            rest = after.get(values..).unwrap_or_default();
+
+            // The last option may lack its value.
+            unparsed = unparsed.get(word_count..).unwrap_or_default();
         }
         Ok(line)
     }
+
+    /// Records an option, and returns the number of `following` words that it takes as values.
+    fn parse_option(&mut self, option: &str, following: &'a [String]) -> Result<usize, NotAllowed> {
+        let value = following.first().map(String::as_str);
+        match option {
+            // As the last word, `-h` means `--help`.
+            "-h" if value.is_none() => self.only_prints = true,
+            "-h" => self.host = value,
+            "-p" => self.port = value,
+            "--cluster" if self.subcommand.is_none() => {
+                self.subcommand = Some(value.unwrap_or("help"))
+            }
+            "--cluster-from" => self.cluster_from = value,
+            "--cluster-weight" => {
+                let weights = following
+                    .iter()
+                    .take_while(|word| word.contains('=') && !word.starts_with('-'));
+                return Ok(weights.count());
+            }
+            _ if is_listed(OPTIONS, option) => {}
+            flag if is_listed(FLAGS, flag) => {
+                self.reads_argument |= flag == "-x";
+                self.only_prints |= matches!(flag, "-v" | "--version" | "--help");
+                return Ok(0);
+            }
+            _ => return Err(unlisted(option)),
+        }
+        Ok(1)
+    }
+
+    /// Returns true if the line runs a Redis command that is safe with any arguments.
+    fn has_unrestricted_command(&self) -> bool {
+        self.subcommand.is_none()
+            && self.operands.first().is_some_and(|name| Allowlist::is_unrestricted(name.as_bytes()))
+    }
+}
+
+/// Strips the count from a typed line such as `3 PING`.
+fn without_repeat_count(words: &[Vec<u8>]) -> &[Vec<u8>] {
+    let has_count = words.len() > 1 && String::from_utf8_lossy(&words[0]).parse::<i32>().is_ok();
+    if has_count { &words[1..] } else { words }
+}
+
+fn is_local_command(name: &[u8]) -> bool {
+    is_listed(LOCAL_COMMANDS, &String::from_utf8_lossy(name).to_ascii_lowercase())
 }
 
 fn unlisted(option: &str) -> NotAllowed {

@@ -98,65 +98,80 @@ impl Allowlist {
     /// Returns an error if the command or subcommand is not allowed, or if it refers to a file or
     /// an address that is not part of the run.
     pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
-        if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
+        let Some(name) = words.first() else { return Ok(()) };
+        if Allowlist::is_unrestricted(name.as_ref()) || restores_no_functions(words) {
             return Ok(());
         }
-        if restores_no_functions(words) {
-            return Ok(());
-        }
-        let words: Vec<Cow<'_, str>> =
+
+        let decoded: Vec<Cow<'_, str>> =
             words.iter().map(|word| String::from_utf8_lossy(word.as_ref())).collect();
-        let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
-        let name = words[0].to_ascii_lowercase();
-        match (name.as_str(), &words[1..]) {
-            ("replicaof" | "slaveof", [no, one])
-                if no.eq_ignore_ascii_case("no") && one.eq_ignore_ascii_case("one") =>
-            {
-                Ok(())
-            }
-            ("replicaof" | "slaveof" | "migrate", [host, port, ..]) => {
-                self.host_and_port(host, port).map(drop)
-            }
-            // Safe to allow, because the server rejects these with an arity error.
-            ("replicaof" | "slaveof" | "migrate", _) => Ok(()),
-            ("failover", options) => options.windows(3).try_for_each(|option| match option {
-                [to, host, port] if to.eq_ignore_ascii_case("to") => {
-                    self.host_and_port(host, port).map(drop)
+        let name = decoded[0].to_ascii_lowercase();
+        let arguments: Vec<&str> = decoded[1..].iter().map(AsRef::as_ref).collect();
+
+        match name.as_str() {
+            "replicaof" | "slaveof" if is_no_one(&arguments) => {}
+            "replicaof" | "slaveof" | "migrate" => {
+                // Fewer arguments are safe, because the server rejects them with an arity error.
+                if let [host, port, ..] = arguments[..] {
+                    self.host_and_port(host, port)?;
                 }
-                _ => Ok(()),
-            }),
-            (name, arguments) => self.container(name, arguments),
+            }
+            "failover" => {
+                for option in arguments.windows(3) {
+                    if let [keyword, host, port] = option
+                        && keyword.eq_ignore_ascii_case("to")
+                    {
+                        self.host_and_port(host, port)?;
+                    }
+                }
+            }
+            _ => self.container(&name, &arguments)?,
         }
+        Ok(())
     }
 
+    /// Checks a container command, such as CLUSTER. Any other command is refused.
     fn container(&self, name: &str, arguments: &[&str]) -> Result<(), NotAllowed> {
         let Some((_, allowed)) = SUBCOMMANDS.iter().find(|(container, _)| *container == name)
         else {
             return Err(unlisted(name, is_listed(SCRIPTS, name)));
         };
+
         let Some((subcommand, arguments)) = arguments.split_first() else { return Ok(()) };
         let subcommand = subcommand.to_ascii_lowercase();
         if subcommand != "help" && !is_listed(allowed, &subcommand) {
             let is_script = matches!(name, "script" | "function");
             return Err(unlisted(&format!("{name} {subcommand}"), is_script));
         }
-        match (name, subcommand.as_str(), arguments) {
-            ("config", "set", pairs) => pairs.chunks(2).try_for_each(|pair| {
-                directives::check(pair[0], pair.get(1).copied().unwrap_or_default())
-            }),
+
+        match (name, subcommand.as_str()) {
+            ("config", "set") => {
+                for pair in arguments.chunks(2) {
+                    let value = pair.get(1).copied().unwrap_or_default();
+                    directives::check(pair[0], value)?;
+                }
+            }
             // CONFIG REWRITE writes ACL rules to redis.conf, so they must not contain control
             // characters.
-            ("acl", "setuser", rules) => {
-                rules.iter().try_for_each(|rule| check_printable(rule, "an ACL rule"))
+            ("acl", "setuser") => {
+                for rule in arguments {
+                    check_printable(rule, "an ACL rule")?;
+                }
             }
-            ("cluster", "meet", [host, port]) => self.host_and_port(host, port).map(drop),
-            ("cluster", "meet", [host, port, bus_port, ..]) => {
-                let node = self.host_and_port(host, port)?;
-                let cport = bus_port.parse().unwrap_or_default();
-                self.endpoint(Endpoint { ip: Some(node.ip()), port: node.port(), cport, pport: 0 })
-            }
-            _ => Ok(()),
+            ("cluster", "meet") => self.cluster_meet(arguments)?,
+            _ => {}
         }
+        Ok(())
+    }
+
+    /// Checks the arguments of `CLUSTER MEET host port [bus-port]`.
+    fn cluster_meet(&self, arguments: &[&str]) -> Result<(), NotAllowed> {
+        let [host, port, optional @ ..] = arguments else { return Ok(()) };
+        let node = self.host_and_port(host, port)?;
+
+        let Some(bus_port) = optional.first() else { return Ok(()) };
+        let cport = bus_port.parse().unwrap_or_default();
+        self.endpoint(Endpoint { ip: Some(node.ip()), port: node.port(), cport, pport: 0 })
     }
 }
 
@@ -164,15 +179,23 @@ impl Allowlist {
 /// dump has only its RDB version and checksum, so it cannot contain code.
 fn restores_no_functions(words: &[impl AsRef<[u8]>]) -> bool {
     const FOOTER_BYTES: usize = 10;
-    matches!(words, [name, subcommand, dump] if name.as_ref().eq_ignore_ascii_case(b"function")
+    let [name, subcommand, dump] = words else { return false };
+    name.as_ref().eq_ignore_ascii_case(b"function")
         && subcommand.as_ref().eq_ignore_ascii_case(b"restore")
-        && dump.as_ref().len() == FOOTER_BYTES)
+        && dump.as_ref().len() == FOOTER_BYTES
+}
+
+/// Returns true for the arguments of `REPLICAOF NO ONE`.
+fn is_no_one(arguments: &[&str]) -> bool {
+    let [first, second] = arguments else { return false };
+    first.eq_ignore_ascii_case("no") && second.eq_ignore_ascii_case("one")
 }
 
 fn unlisted(command: &str, is_script: bool) -> NotAllowed {
-    let reason = match is_script {
-        true => "the commands that a script calls cannot be checked",
-        false => "not on the list of allowed commands",
+    let reason = if is_script {
+        "the commands that a script calls cannot be checked"
+    } else {
+        "not on the list of allowed commands"
     };
     NotAllowed::new(format!("`{}`", command.to_ascii_uppercase()), reason)
 }

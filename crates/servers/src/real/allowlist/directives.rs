@@ -107,51 +107,65 @@ impl Allowlist {
     /// Checks a line of redis.conf. Fails if the directive or its value is not allowed, or if the
     /// server could parse it as several lines.
     pub fn config_line(&self, line: &str) -> Result<(), NotAllowed> {
-        let what =
-            format!("the directive `{}`", line.split_whitespace().next().unwrap_or_default());
-        check_printable(&line.replace('\t', " "), &what)?;
+        let first_word = line.split_whitespace().next().unwrap_or_default();
+        let directive = format!("the directive `{first_word}`");
+        check_printable(&line.replace('\t', " "), &directive)?;
+
         let Some(words) = split_args(line.as_bytes()) else {
-            return Err(NotAllowed::new(
-                format!("an unbalanced quote in {what}"),
-                "close the quote",
-            ));
+            let subject = format!("an unbalanced quote in {directive}");
+            return Err(NotAllowed::new(subject, "close the quote"));
         };
         let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
-        words.split_first().map_or(Ok(()), |(name, values)| check(name, &values.join(" ")))
+        let Some((name, values)) = words.split_first() else { return Ok(()) };
+        check(name, &values.join(" "))
     }
 }
 
 /// Checks a directive and its unquoted value.
 pub(super) fn check(name: &str, value: &str) -> Result<(), NotAllowed> {
     let name = name.to_ascii_lowercase();
-    let what = format!("the directive `{name}`");
+    let subject = format!("the directive `{name}`");
     // CONFIG REWRITE writes the value to redis.conf, where it is parsed again at the next startup.
-    check_printable(value, &what)?;
-    let bad_value = |expected: String| {
-        Err(NotAllowed::new(format!("this value of `{name}`"), format!("expected {expected}")))
-    };
-    if let Some((_, values)) = RESTRICTED.iter().find(|(names, _)| is_listed(names, &name)) {
-        if values.iter().any(|allowed| allowed.eq_ignore_ascii_case(value)) {
-            return Ok(());
-        }
-        let values: Vec<String> = values.iter().map(|value| format!("\"{value}\"")).collect();
-        return bad_value(values.join(" or "));
+    check_printable(value, &subject)?;
+
+    if let Some((_, choices)) = RESTRICTED.iter().find(|(names, _)| is_listed(names, &name)) {
+        return check_choice(&name, value, choices);
     }
     if let Some((_, suffix)) = FILE_NAMES.iter().find(|(directive, _)| *directive == name) {
-        let is_plain = |c: char| {
-            c.is_ascii_alphanumeric() || matches!(c, '-' | '_') || c == '.' && !suffix.is_empty()
-        };
-        return match value.strip_suffix(suffix) {
-            Some(stem) if !stem.is_empty() && stem.chars().all(is_plain) => Ok(()),
-            _ => bad_value(format!("a name without a directory, such as `data{suffix}`")),
-        };
+        return check_file_name(&name, value, suffix);
     }
     if is_listed(UNRESTRICTED, &name) {
         return Ok(());
     }
-    let reason = match is_listed(SET_BY_THE_RUN, &name) {
-        true => "the run chooses the paths and addresses of its servers",
-        false => "not on the list of allowed directives",
+
+    let reason = if is_listed(SET_BY_THE_RUN, &name) {
+        "the run chooses the paths and addresses of its servers"
+    } else {
+        "not on the list of allowed directives"
     };
-    Err(NotAllowed::new(what, reason))
+    Err(NotAllowed::new(subject, reason))
+}
+
+fn check_choice(directive: &str, value: &str, choices: &[&str]) -> Result<(), NotAllowed> {
+    if choices.iter().any(|choice| choice.eq_ignore_ascii_case(value)) {
+        return Ok(());
+    }
+    let quoted: Vec<String> = choices.iter().map(|choice| format!("\"{choice}\"")).collect();
+    Err(bad_value(directive, &quoted.join(" or ")))
+}
+
+fn check_file_name(directive: &str, value: &str, suffix: &str) -> Result<(), NotAllowed> {
+    // Without a required suffix, dots would allow names such as `..` and `redis.conf`.
+    let punctuation = if suffix.is_empty() { "-_" } else { "-_." };
+    if let Some(stem) = value.strip_suffix(suffix)
+        && !stem.is_empty()
+        && stem.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
+    {
+        return Ok(());
+    }
+    Err(bad_value(directive, &format!("a name without a directory, such as `data{suffix}`")))
+}
+
+fn bad_value(directive: &str, expected: &str) -> NotAllowed {
+    NotAllowed::new(format!("this value of `{directive}`"), format!("expected {expected}"))
 }

@@ -93,10 +93,16 @@ impl Allowlist {
             "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             _ => host.parse().ok(),
         };
-        let address = ip.zip(port.parse().ok()).map(|(ip, port)| SocketAddr::new(ip, port));
-        address
-            .filter(|address| self.nodes.contains(address))
-            .ok_or_else(|| NotAllowed::address(format_args!("{host}:{port}")))
+
+        if let Some(ip) = ip
+            && let Ok(port) = port.parse()
+        {
+            let address = SocketAddr::new(ip, port);
+            if self.nodes.contains(&address) {
+                return Ok(address);
+            }
+        }
+        Err(NotAllowed::address(format_args!("{host}:{port}")))
     }
 }
 
