@@ -7,18 +7,17 @@
 use std::fs;
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::real::RealError;
 use crate::real::allowlist::{Allowlist, CliInput, NotAllowed};
 use crate::real::client::RespClient;
 use crate::real::group::ProcessGroup;
 use crate::real::server::Server;
 use crate::real::terminal::TerminalProgram;
+use crate::real::{RealError, command_in};
 use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
 
@@ -60,9 +59,13 @@ pub(super) fn prepare_server_in(
     files: ServerFiles<'_>,
     settings: Vec<String>,
 ) -> Result<Server, RealError> {
-    files.config.lines().try_for_each(|line| allowlist.config_line(line))?;
-    let mut nodes = files.nodes_conf.unwrap_or_default().lines();
-    nodes.try_for_each(|line| allowlist.nodes_conf_line(line))?;
+    for line in files.config.lines() {
+        allowlist.config_line(line)?;
+    }
+    for line in files.nodes_conf.unwrap_or_default().lines() {
+        allowlist.nodes_conf_line(line)?;
+    }
+
     let directory = run_directory.join(directory_name(files.name));
     let server = Server::new(program, directory, port, files.config, settings)?;
     if let Some(text) = files.nodes_conf {
@@ -74,8 +77,13 @@ pub(super) fn prepare_server_in(
 
 /// Turns a node's name, which may be an arbitrary hostname, into a single path component.
 fn directory_name(name: &str) -> String {
-    let is_plain = |at: usize, c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.' && at > 0;
-    name.char_indices().map(|(at, c)| if is_plain(at, c) { c } else { '-' }).collect()
+    let mut directory = String::new();
+    for (index, c) in name.char_indices() {
+        // A leading dot would allow `.` and `..`.
+        let is_safe = c.is_ascii_alphanumeric() || c == '_' || (c == '.' && index > 0);
+        directory.push(if is_safe { c } else { '-' });
+    }
+    directory
 }
 
 /// An error from a [`CheckedClient`].
@@ -136,8 +144,12 @@ impl CheckedConnection {
         let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
-        let (allowlist, replies) = (allowlist.clone(), Replies::default());
-        Ok(CheckedConnection { stream, allowlist, unsent: Vec::new(), replies })
+        Ok(CheckedConnection {
+            stream,
+            allowlist: allowlist.clone(),
+            unsent: Vec::new(),
+            replies: Replies::default(),
+        })
     }
 
     /// Queues a command and writes as much as the socket accepts. [`CheckedConnection::exchange`]
@@ -176,14 +188,19 @@ impl CheckedConnection {
     }
 
     /// Blocks until a connection is ready or the timeout expires.
-    pub(crate) fn wait_for_any<'c>(all: impl Iterator<Item = &'c Self>, timeout: Duration) {
-        let interest = |it: &'c Self| {
-            let writes = if it.unsent.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
-            PollFd::new(&it.stream, PollFlags::IN | writes)
-        };
+    pub(crate) fn wait_for_any<'c>(connections: impl Iterator<Item = &'c Self>, timeout: Duration) {
+        let mut fds = Vec::new();
+        for connection in connections {
+            let mut interest = PollFlags::IN;
+            if !connection.unsent.is_empty() {
+                interest |= PollFlags::OUT;
+            }
+            fds.push(PollFd::new(&connection.stream, interest));
+        }
+
         let timeout = Timespec::try_from(timeout).unwrap_or_default();
         // EINTR can be ignored, because the caller polls in a loop.
-        let _ = poll(&mut all.map(interest).collect::<Vec<_>>(), Some(&timeout));
+        let _ = poll(&mut fds, Some(&timeout));
     }
 }
 
@@ -209,23 +226,21 @@ impl CheckedCli {
         is_piped: bool,
     ) -> Result<CheckedCli, RealError> {
         let input = allowlist.cli_arguments(arguments)?;
-        let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
-        // A bare name is looked up in PATH. Other paths are made absolute, because the child runs
-        // in a different directory.
-        let path = match program.components().count() {
-            1 => PathBuf::from(program),
-            _ => std::path::absolute(program).map_err(cannot)?,
-        };
-        let mut command = Command::new(path);
-        command.args(arguments).current_dir(group.directory()).env("HOME", group.directory());
+        let cannot_run = RealError::cannot_run(program);
+
+        let mut command = command_in(group.directory(), program).map_err(cannot_run)?;
+        command.args(arguments);
+
+        // Isolate the run from the user's history and preferences.
+        command.env("HOME", group.directory());
         for brand in ["REDISCLI", "VALKEYCLI"] {
-            // Isolate the run from the user's history and preference files.
             command.env(format!("{brand}_HISTFILE"), "/dev/null");
             command.env(format!("{brand}_RCFILE"), "/dev/null");
             command.env_remove(format!("{brand}_AUTH"));
             command.env_remove(format!("{brand}_CLUSTER_YES"));
         }
-        let terminal = TerminalProgram::start(group, &mut command, is_piped).map_err(cannot)?;
+
+        let terminal = TerminalProgram::start(group, &mut command, is_piped).map_err(cannot_run)?;
         Ok(CheckedCli { terminal, allowlist: allowlist.clone(), input })
     }
 

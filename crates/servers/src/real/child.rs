@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, SigmaskHow};
-use rustix::process::{self, Pid, Signal, WaitOptions};
+use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::real::group::GuardedGroup;
@@ -55,12 +55,12 @@ impl SupervisedCommand {
         // If this call fails, processes that leave the group are not cleaned up.
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
+
         let group = GuardedGroup::new(Path::new(""))?;
         let mut supervised = SupervisedCommand {
+            // A placeholder until the command has started.
             pid: group.id(),
-            // If SIGTTIN is ignored, as it is within `$(...)`, reading from the terminal would fail
-            // instead of stopping the command. In that case, hand over the terminal right away.
-            wants_terminal: is_ignored(Signal::TTIN).unwrap_or(false).then(|| group.id()),
+            wants_terminal: None,
             group: None,
             exit_code: None,
             unrelated: children().into_iter().map(Pid::as_raw_pid).collect(),
@@ -69,15 +69,26 @@ impl SupervisedCommand {
             terminal: File::open("/dev/tty").ok(),
             has_terminal: false,
         };
-        supervised.hand_over_terminal();
-        let spawned = group.spawn(command).map_err(|cause| {
-            // There is no process to wait for.
-            supervised.exit_code = Some(1);
-            RealError::CannotRun { program: command.get_program().into(), cause }
-        });
-        supervised.pid = Pid::from_child(&spawned?);
-        supervised.group = Some(group);
-        Ok(supervised)
+
+        // If SIGTTIN is ignored, as it is within `$(...)`, reading from the terminal would fail
+        // instead of stopping the command. In that case, hand over the terminal right away.
+        if is_ignored(Signal::TTIN) == Some(true) {
+            supervised.wants_terminal = Some(group.id());
+            supervised.hand_over_terminal();
+        }
+
+        match group.spawn(command) {
+            Ok(child) => {
+                supervised.pid = Pid::from_child(&child);
+                supervised.group = Some(group);
+                Ok(supervised)
+            }
+            Err(cause) => {
+                // There is no process for `drop` to wait for.
+                supervised.exit_code = Some(1);
+                Err(RealError::CannotRun { program: command.get_program().into(), cause })
+            }
+        }
     }
 
     /// Forwards a signal to the command and its descendants, and starts the grace period.
@@ -98,19 +109,25 @@ impl SupervisedCommand {
     pub fn poll(&mut self) -> Option<u8> {
         self.reap();
         self.hand_over_terminal();
+
+        // Once the command has exited, end the processes that it has left behind.
         if self.exit_code.is_some() {
             self.end_within(Signal::TERM, LEFTOVER_GRACE);
         }
+
         let (signal, deadline) = self.termination?;
         let alive = self.alive();
         if alive.is_empty() || Instant::now() >= deadline {
             self.kill();
-            return self.exit_code.or(Some(1));
+            return Some(self.exit_code.unwrap_or(1));
         }
+
+        // A process that has left the group has missed the signal, so send it there once.
         let group = self.group.as_ref().map(GuardedGroup::id);
         for pid in alive {
-            if process::getpgid(Some(pid)).ok() != group && self.signalled.insert(pid.as_raw_pid())
-            {
+            let has_left_group = process::getpgid(Some(pid)).ok() != group;
+            if has_left_group && !self.signalled.contains(&pid.as_raw_pid()) {
+                self.signalled.insert(pid.as_raw_pid());
                 let _ = process::kill_process(pid, signal);
             }
         }
@@ -120,13 +137,19 @@ impl SupervisedCommand {
     /// Kills the command and all its descendants.
     pub fn kill(&mut self) {
         self.take_back_terminal();
+        // Dropping the group kills its members.
         self.group = None;
+
         // Killing a process reparents its children to the current process, so repeat until there is
         // nothing left to kill. Processes that belong to other users may survive.
         loop {
             self.reap();
-            let is_killed = |&pid: &Pid| process::kill_process(pid, Signal::KILL).is_ok();
-            if self.alive().into_iter().filter(is_killed).count() == 0 {
+            let mut has_killed_any = false;
+            for pid in self.alive() {
+                let result = process::kill_process(pid, Signal::KILL);
+                has_killed_any |= result.is_ok();
+            }
+            if !has_killed_any {
                 return;
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -157,15 +180,18 @@ impl SupervisedCommand {
     fn alive(&self) -> Vec<Pid> {
         let mut alive = children();
         alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
-        alive.extend(self.exit_code.is_none().then_some(self.pid));
+        if self.exit_code.is_none() {
+            alive.push(self.pid);
+        }
         alive
     }
 
+    /// Handles the children that have exited or stopped, without blocking.
     fn reap(&mut self) {
-        while let Ok(Some((pid, status))) =
-            process::wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)
-        {
+        let options = WaitOptions::NOHANG | WaitOptions::UNTRACED;
+        while let Ok(Some((pid, status))) = process::wait(options) {
             match status.stopping_signal().and_then(Signal::from_named_raw) {
+                // The child has tried to use the terminal from the background.
                 Some(Signal::TTIN | Signal::TTOU) => {
                     self.wants_terminal = process::getpgid(Some(pid)).ok();
                 }
@@ -175,11 +201,7 @@ impl SupervisedCommand {
                     self.take_back_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
                 }
-                None if pid == self.pid => {
-                    let signal = status.terminating_signal().map(|signal| SIGNAL_BASE + signal);
-                    let code = status.exit_status().or(signal);
-                    self.exit_code = code.and_then(|code| code.try_into().ok()).or(Some(1));
-                }
+                None if pid == self.pid => self.exit_code = Some(shell_exit_code(status)),
                 _ => {}
             }
         }
@@ -188,19 +210,27 @@ impl SupervisedCommand {
     /// Makes the command the foreground job once it tries to use the terminal. Until then, this
     /// process's job keeps the terminal, so a pager or calling script still receives Ctrl-C.
     fn hand_over_terminal(&mut self) {
-        let (Some(terminal), Some(group)) = (&self.terminal, self.wants_terminal) else { return };
+        let Some(terminal) = &self.terminal else { return };
+        let Some(group) = self.wants_terminal else { return };
         let is_foreground = self.has_terminal || tcgetpgrp(terminal) == Ok(process::getpgrp());
-        if is_foreground && set_foreground(terminal, group).is_ok() {
-            (self.has_terminal, self.wants_terminal) = (true, None);
-            let _ = process::kill_process_group(group, Signal::CONT);
+        if !is_foreground {
+            return;
         }
+
+        let Ok(()) = set_foreground(terminal, group) else { return };
+        self.has_terminal = true;
+        self.wants_terminal = None;
+        let _ = process::kill_process_group(group, Signal::CONT);
     }
 
     fn take_back_terminal(&mut self) {
-        if let (Some(terminal), true) = (&self.terminal, std::mem::take(&mut self.has_terminal)) {
+        if self.has_terminal
+            && let Some(terminal) = &self.terminal
+        {
             // The terminal may have hung up.
             let _ = set_foreground(terminal, process::getpgrp());
         }
+        self.has_terminal = false;
     }
 }
 
@@ -208,6 +238,13 @@ impl Drop for SupervisedCommand {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Returns the exit code that a shell would report for a process that has ended.
+fn shell_exit_code(status: WaitStatus) -> u8 {
+    let signal_code = status.terminating_signal().map(|signal| SIGNAL_BASE + signal);
+    let code = status.exit_status().or(signal_code);
+    code.and_then(|code| code.try_into().ok()).unwrap_or(1)
 }
 
 /// Sets the terminal's foreground process group. SIGTTOU is blocked during the call, because it
@@ -225,7 +262,9 @@ fn set_foreground(terminal: &File, group: Pid) -> io::Result<()> {
 pub fn is_ignored(signal: Signal) -> Option<bool> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    Some(u128::from_str_radix(mask.trim(), 16).ok()? >> (signal.as_raw() - 1) & 1 == 1)
+    let mask = u128::from_str_radix(mask.trim(), 16).ok()?;
+    let signal_bit = 1 << (signal.as_raw() - 1);
+    Some(mask & signal_bit != 0)
 }
 
 /// Returns the children of this process. The list is empty if Linux's `/proc` is not available.
@@ -240,21 +279,32 @@ fn listed_children() -> io::Result<Vec<Pid>> {
     let mut children = Vec::new();
     for thread in fs::read_dir("/proc/self/task")? {
         let list = fs::read_to_string(thread?.path().join("children"))?;
-        children.extend(list.split_whitespace().filter_map(|pid| Pid::from_raw(pid.parse().ok()?)));
+        children.extend(list.split_whitespace().filter_map(parse_pid));
     }
     Ok(children)
 }
 
 /// Finds the children by reading the parent of every process on the machine.
 fn scan_for_children() -> Vec<Pid> {
-    let own = process::getpid().as_raw_pid().to_string();
-    let child = |entry: fs::DirEntry| {
-        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The command name in parentheses can contain any character, so split at the last `)`. The
-        // next two fields are the state and the parent PID.
-        let stat = String::from_utf8_lossy(&stat);
-        (stat.rsplit_once(") ")?.1.split(' ').nth(1)? == own).then_some(pid)
-    };
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
+    let this_process = process::getpid();
+    entries
+        .flatten()
+        .filter_map(|entry| parse_pid(entry.file_name().to_str()?))
+        .filter(|&pid| parent_of(pid) == Some(this_process))
+        .collect()
+}
+
+fn parent_of(pid: Pid) -> Option<Pid> {
+    let stat = fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+
+    // The command name in parentheses can contain any character, so split at the last `)`. The
+    // next two fields are the state and the parent PID.
+    let (_, fields) = stat.rsplit_once(") ")?;
+    parse_pid(fields.split(' ').nth(1)?)
+}
+
+fn parse_pid(text: &str) -> Option<Pid> {
+    Pid::from_raw(text.parse().ok()?)
 }

@@ -26,15 +26,21 @@ impl GuardedGroup {
     /// Starts the guard process, which removes `directory` if this process dies. An empty path
     /// disables the removal.
     pub(super) fn new(directory: &Path) -> Result<GuardedGroup, RealError> {
-        let mut guard = Command::new("sh");
-        guard.args(["-c", GUARD, "guard"]).arg(directory);
-        guard.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let cannot = |cause| RealError::CannotRun { program: "sh".into(), cause };
-        let guard = guard.process_group(0).spawn().map_err(cannot)?;
+        let cannot_run = RealError::cannot_run(Path::new("sh"));
+        let guard = Command::new("sh")
+            .args(["-c", GUARD, "guard"])
+            .arg(directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()
+            .map_err(cannot_run)?;
         let mut group = GuardedGroup { guard, is_killed: false };
+
         // Wait for the newline that the guard prints once its signal traps are installed.
-        if let Some(mut ready) = group.guard.stdout.take() {
-            ready.read_exact(&mut [0]).map_err(cannot)?;
+        if let Some(mut stdout) = group.guard.stdout.take() {
+            stdout.read_exact(&mut [0]).map_err(cannot_run)?;
         }
         Ok(group)
     }
@@ -49,7 +55,8 @@ impl GuardedGroup {
 
     /// Kills the group, but only once, because its ID can be reused after the guard is reaped.
     pub(super) fn kill(&mut self) {
-        if !std::mem::replace(&mut self.is_killed, true) {
+        if !self.is_killed {
+            self.is_killed = true;
             let _ = kill_process_group(self.id(), Signal::KILL);
             let _ = self.guard.wait();
         }
@@ -74,11 +81,15 @@ pub(super) struct GuardedDirectory {
 #[cfg(target_os = "linux")]
 impl GuardedDirectory {
     pub(super) fn new() -> Result<GuardedDirectory, RealError> {
-        let made = tempfile::Builder::new().prefix("sim-").make(|path| {
-            let guard = GuardedGroup::new(path).map_err(|it| io::Error::other(it.to_string()))?;
-            std::fs::create_dir(path).map(|()| guard)
+        let created = tempfile::Builder::new().prefix("sim-").make(|path| {
+            let guard =
+                GuardedGroup::new(path).map_err(|error| io::Error::other(error.to_string()))?;
+            std::fs::create_dir(path)?;
+            Ok(guard)
         });
-        let kept = made.and_then(|made| made.keep().map_err(|it| it.error));
+
+        // `tempfile` only chooses the name. This type removes the directory.
+        let kept = created.and_then(|created| created.keep().map_err(|failure| failure.error));
         let (guard, path) = kept.map_err(RealError::refused("create a temporary directory"))?;
         Ok(GuardedDirectory { path, _guard: guard })
     }
@@ -118,25 +129,21 @@ impl ProcessGroup {
     /// # Errors
     /// Fails if the directory cannot be created or the guard cannot be started.
     pub fn new(keep: Option<&Path>) -> Result<ProcessGroup, RealError> {
-        let directory = match keep {
-            Some(kept) => {
-                std::fs::create_dir_all(kept)
-                    .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
-                let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
-                GroupDirectory::Kept(kept)
-            }
-            None => GroupDirectory::Temporary(
-                tempfile::Builder::new()
-                    .prefix("sim-")
-                    .tempdir()
-                    .map_err(RealError::refused("create a temporary directory"))?,
-            ),
+        let Some(kept) = keep else {
+            let temporary = tempfile::Builder::new()
+                .prefix("sim-")
+                .tempdir()
+                .map_err(RealError::refused("create a temporary directory"))?;
+            let group = GuardedGroup::new(temporary.path())?;
+            return Ok(ProcessGroup { group, directory: GroupDirectory::Temporary(temporary) });
         };
-        let removed = match &directory {
-            GroupDirectory::Temporary(folder) => folder.path(),
-            GroupDirectory::Kept(_) => Path::new(""),
-        };
-        Ok(ProcessGroup { group: GuardedGroup::new(removed)?, directory })
+
+        std::fs::create_dir_all(kept)
+            .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
+        let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
+        // With an empty path, the guard removes nothing.
+        let group = GuardedGroup::new(Path::new(""))?;
+        Ok(ProcessGroup { group, directory: GroupDirectory::Kept(kept) })
     }
 
     #[must_use]

@@ -22,6 +22,7 @@ pub mod terminal;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 /// The interval at which conditions are polled.
@@ -79,6 +80,22 @@ impl RealError {
         let what = what.into();
         move |cause| RealError::Refused { what, cause }
     }
+
+    /// Returns a closure for `map_err` that blames an I/O error on the attempt to run `program`.
+    fn cannot_run(program: &Path) -> impl Fn(io::Error) -> RealError + Copy {
+        move |cause| RealError::CannotRun { program: program.to_owned(), cause }
+    }
+}
+
+/// Returns a command that runs `program` in `directory`.
+fn command_in(directory: &Path, program: &Path) -> io::Result<Command> {
+    // A bare name is looked up in PATH. Other paths must not depend on the working directory.
+    let is_bare_name = program.components().count() == 1;
+    let path = if is_bare_name { program.to_owned() } else { std::path::absolute(program)? };
+
+    let mut command = Command::new(path);
+    command.current_dir(directory);
+    Ok(command)
 }
 
 fn quoted(output: &str) -> String {

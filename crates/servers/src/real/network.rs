@@ -78,28 +78,33 @@ enum PortKind {
     Bus,
 }
 
+/// The server port to which a proxy forwards its connections.
+#[derive(Debug, Clone, Copy)]
+struct ProxyTarget {
+    node: NodeNo,
+    address: SocketAddr,
+    kind: PortKind,
+}
+
 impl ProxyNetwork {
     /// Creates a proxy for each `(announced, real)` pair of ports. Call [`open`](Self::open) to
     /// start listening.
     #[must_use]
     pub fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
-        let nodes = u32::try_from(ports.len()).unwrap_or(u32::MAX);
-        let proxy = |(node, &(announced, real)): (u32, &(u16, u16))| NodeProxy {
-            node: NodeNo(node),
-            announced,
-            real,
-            listening: None,
+        let node_count = u32::try_from(ports.len()).unwrap_or(u32::MAX);
+        let shared = SharedPaths {
+            paths: Mutex::new(Paths::new(node_count)),
+            changed: Condvar::new(),
+            is_shut_down: AtomicBool::new(false),
+            announced: ports.iter().map(|(announced, _)| *announced).collect(),
+            ids: Mutex::default(),
         };
-        ProxyNetwork {
-            shared: Arc::new(SharedPaths {
-                paths: Mutex::new(Paths::new(nodes)),
-                changed: Condvar::new(),
-                is_shut_down: AtomicBool::new(false),
-                announced: ports.iter().map(|(announced, _)| *announced).collect(),
-                ids: Mutex::default(),
-            }),
-            proxies: (0..).zip(ports).map(proxy).collect(),
+
+        let mut proxies = Vec::new();
+        for (number, &(announced, real)) in (0..).zip(ports) {
+            proxies.push(NodeProxy { node: NodeNo(number), announced, real, listening: None });
         }
+        ProxyNetwork { shared: Arc::new(shared), proxies }
     }
 
     /// Starts accepting connections for a node. Does nothing if its proxies are already open.
@@ -111,26 +116,20 @@ impl ProxyNetwork {
         if proxy.listening.is_some() {
             return Ok(());
         }
-        let listening = proxy
-            .listening
-            .insert(Listening { is_open: Arc::new(AtomicBool::new(true)), threads: Vec::new() });
+
+        let is_open = Arc::new(AtomicBool::new(true));
+        let listening = proxy.listening.insert(Listening { is_open, threads: Vec::new() });
         for (kind, offset) in [(PortKind::Clients, 0), (PortKind::Bus, BUS_OFFSET)] {
             let port = proxy.announced + offset;
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
                 .map_err(RealError::refused(format!("listen on port {port}")))?;
-            let real = SocketAddr::from((Ipv4Addr::LOCALHOST, proxy.real + offset));
-            let (shared, is_open, node) =
-                (Arc::clone(&self.shared), Arc::clone(&listening.is_open), proxy.node);
-            listening.threads.push(thread::spawn(move || {
-                for incoming in listener.incoming() {
-                    if !is_open.load(Ordering::Relaxed) {
-                        return;
-                    }
-                    let Ok(incoming) = incoming else { continue };
-                    let shared = Arc::clone(&shared);
-                    thread::spawn(move || bridge(&shared, &incoming, node, real, kind));
-                }
-            }));
+
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, proxy.real + offset));
+            let target = ProxyTarget { node: proxy.node, address, kind };
+            let shared = Arc::clone(&self.shared);
+            let is_open = Arc::clone(&listening.is_open);
+            let acceptor = thread::spawn(move || accept_loop(&shared, &listener, &is_open, target));
+            listening.threads.push(acceptor);
         }
         Ok(())
     }
@@ -165,7 +164,9 @@ impl Drop for ProxyNetwork {
     fn drop(&mut self) {
         self.shared.is_shut_down.store(true, Ordering::Relaxed);
         self.shared.changed.notify_all();
-        (0..self.proxies.len() as u32).for_each(|node| self.close(NodeNo(node)));
+        for number in 0..self.proxies.len() as u32 {
+            self.close(NodeNo(number));
+        }
     }
 }
 
@@ -189,38 +190,45 @@ impl SharedPaths {
     /// Blocks until a connection attempt would succeed. Returns `None` if the peer disconnects
     /// first or the network shuts down.
     fn establish(&self, incoming: &TcpStream, from: Site, to: Site) -> Option<()> {
-        let is_open = |paths: &Paths| {
+        // The TCP handshake needs both directions.
+        let waited = self.wait_for_retry(CONNECTION_RETRY, |paths| {
             !paths.between(from, to).is_closed() && !paths.between(to, from).is_closed()
-        };
-        let waited = self.wait_for_retry(CONNECTION_RETRY, is_open)?;
-        (waited.is_zero() || !is_peer_closed(incoming)).then_some(())
+        })?;
+        if !waited.is_zero() && is_peer_closed(incoming) {
+            return None;
+        }
+        Some(())
     }
 
     /// Retries with exponential backoff until `is_open` returns true. Returns the total backoff, or
     /// `None` if the network shuts down.
     fn wait_for_retry(
         &self,
-        first: Duration,
+        initial_timeout: Duration,
         is_open: impl Fn(&Paths) -> bool,
     ) -> Option<Duration> {
         let started = Instant::now();
-        let mut retry = Duration::ZERO;
+        let mut total_backoff = Duration::ZERO;
         loop {
             let mut paths = self.lock();
             if self.is_shut_down.load(Ordering::Relaxed) {
                 return None;
             }
             if is_open(&paths) {
-                return Some(retry);
+                return Some(total_backoff);
             }
+
+            // Every retry would fail until the path opens, so sleep through them.
             while !is_open(&paths) && !self.is_shut_down.load(Ordering::Relaxed) {
                 paths = self.changed.wait(paths).unwrap_or_else(PoisonError::into_inner);
             }
             drop(paths);
-            while started.elapsed() > retry {
-                retry = retry * 2 + first;
+
+            // Wait for the next retry. They are due after 1, 3, 7, ... times the initial timeout.
+            while started.elapsed() > total_backoff {
+                total_backoff = total_backoff * 2 + initial_timeout;
             }
-            self.wait(retry.saturating_sub(started.elapsed()));
+            self.wait(total_backoff.saturating_sub(started.elapsed()));
         }
     }
 
@@ -245,21 +253,31 @@ impl SharedPaths {
     /// Identifies the sending node from the first bytes of a connection, if possible.
     fn sender(&self, bytes: &[u8], kind: PortKind) -> Option<u32> {
         match kind {
-            PortKind::Bus => {
-                let port = bytes.get(PORT_IN_MESSAGE..PORT_IN_MESSAGE + 2)?;
-                let node = self.node_at(u16::from_be_bytes([port[0], port[1]]))?;
-                if let Some(id) = bytes.get(ID_IN_MESSAGE) {
-                    self.ids().insert(id.to_vec(), node);
-                }
-                Some(node)
-            }
+            PortKind::Bus => self.identify_bus_peer(bytes),
             PortKind::Clients => {
-                let port = || std::str::from_utf8(argument_after(bytes, REPLICA_PORT_MARKER)?).ok();
-                let importer =
-                    || self.ids().get(argument_after(bytes, IMPORTER_ID_MARKER)?).copied();
-                port().and_then(|port| self.node_at(port.parse().ok()?)).or_else(importer)
+                self.identify_replica(bytes).or_else(|| self.identify_importer(bytes))
             }
         }
+    }
+
+    /// Identifies the sender of a bus message by its port, and remembers its node ID.
+    fn identify_bus_peer(&self, bytes: &[u8]) -> Option<u32> {
+        let port = bytes.get(PORT_IN_MESSAGE..PORT_IN_MESSAGE + 2)?;
+        let node = self.node_at(u16::from_be_bytes([port[0], port[1]]))?;
+        if let Some(id) = bytes.get(ID_IN_MESSAGE) {
+            self.ids().insert(id.to_vec(), node);
+        }
+        Some(node)
+    }
+
+    fn identify_replica(&self, bytes: &[u8]) -> Option<u32> {
+        let port = argument_after(bytes, REPLICA_PORT_MARKER)?;
+        self.node_at(str::from_utf8(port).ok()?.parse().ok()?)
+    }
+
+    fn identify_importer(&self, bytes: &[u8]) -> Option<u32> {
+        let id = argument_after(bytes, IMPORTER_ID_MARKER)?;
+        self.ids().get(id).copied()
     }
 }
 
@@ -271,40 +289,64 @@ fn argument_after<'a>(bytes: &'a [u8], marker: &[u8]) -> Option<&'a [u8]> {
     Some(lines.nth(1)?.trim_ascii())
 }
 
-/// Forwards a connection in both directions until both halves are closed.
-fn bridge(
-    shared: &SharedPaths,
-    incoming: &TcpStream,
-    node: NodeNo,
-    real: SocketAddr,
-    kind: PortKind,
+/// Forwards each new connection on a thread of its own, until `is_open` is cleared.
+fn accept_loop(
+    shared: &Arc<SharedPaths>,
+    listener: &TcpListener,
+    is_open: &AtomicBool,
+    target: ProxyTarget,
 ) {
-    let Ok(outgoing) = TcpStream::connect(real) else { return };
-    let _ = (incoming.set_nodelay(true), outgoing.set_nodelay(true));
+    for incoming in listener.incoming() {
+        if !is_open.load(Ordering::Relaxed) {
+            return;
+        }
+        let Ok(incoming) = incoming else { continue };
+        let shared = Arc::clone(shared);
+        thread::spawn(move || bridge(&shared, &incoming, target));
+    }
+}
+
+/// Forwards a connection in both directions until both halves are closed.
+fn bridge(shared: &SharedPaths, incoming: &TcpStream, target: ProxyTarget) {
+    let Ok(outgoing) = TcpStream::connect(target.address) else { return };
+    let _ = incoming.set_nodelay(true);
+    let _ = outgoing.set_nodelay(true);
+
+    let server = Site::Node(target.node);
+    // The sender counts as a client until its first bytes identify it as a node.
     let sender = AtomicU32::new(CLIENT);
-    let site = || match sender.load(Ordering::Relaxed) {
-        CLIENT => Site::Clients,
-        node => Site::Node(NodeNo(node)),
-    };
+
     thread::scope(|scope| {
+        // From the sender to the server.
         scope.spawn(|| {
             let mut reads = 0;
             pump(incoming, &outgoing, |bytes| {
                 if reads < IDENTIFYING_READS {
                     reads += 1;
-                    if let Some(node) = shared.sender(bytes, kind) {
+                    if let Some(node) = shared.sender(bytes, target.kind) {
                         sender.store(node, Ordering::Relaxed);
                     }
                 }
+                // The first bytes also wait for the simulated TCP handshake.
                 if reads == 1 {
-                    shared.establish(incoming, site(), node.into())?;
+                    shared.establish(incoming, site_of(&sender), server)?;
                 }
-                shared.wait_for_delivery(site(), node.into())
-            })
+                shared.wait_for_delivery(site_of(&sender), server)
+            });
         });
-        scope
-            .spawn(|| pump(&outgoing, incoming, |_| shared.wait_for_delivery(node.into(), site())));
+
+        // From the server to the sender.
+        scope.spawn(|| {
+            pump(&outgoing, incoming, |_| shared.wait_for_delivery(server, site_of(&sender)));
+        });
     });
+}
+
+fn site_of(sender: &AtomicU32) -> Site {
+    match sender.load(Ordering::Relaxed) {
+        CLIENT => Site::Clients,
+        node => Site::Node(NodeNo(node)),
+    }
 }
 
 /// Returns true if the peer has closed the connection, even if unread data remains.
@@ -321,21 +363,25 @@ fn is_peer_closed(stream: &TcpStream) -> bool {
     polled.is_ok() && !fds[0].revents().difference(PollFlags::IN).is_empty()
 }
 
-/// Copies one stream to another, calling `pass` before each write. `pass` may block, which also
-/// delays the forwarding of EOF.
-fn pump(mut from: &TcpStream, mut to: &TcpStream, mut pass: impl FnMut(&[u8]) -> Option<()>) {
+/// Copies one stream to another, calling `delay` before it forwards data or EOF. `delay` may block,
+/// and returns `None` to end the connection.
+fn pump(mut from: &TcpStream, mut to: &TcpStream, mut delay: impl FnMut(&[u8]) -> Option<()>) {
     let mut buffer = vec![0; 1 << 16];
-    let mut copy = || -> io::Result<bool> {
-        let count = match from.read(&mut buffer) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(true),
-            read => read.unwrap_or(0),
+    loop {
+        let bytes = match from.read(&mut buffer) {
+            Ok(count) => &buffer[..count],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            // Forward any other error as EOF.
+            Err(_) => &[],
         };
-        if pass(&buffer[..count]).is_none() || count == 0 {
-            return Ok(false);
+
+        let is_delivered = delay(bytes).is_some();
+        if !is_delivered || bytes.is_empty() {
+            break;
         }
-        to.write_all(&buffer[..count]).map(|()| true)
-    };
-    while copy().unwrap_or(false) {}
+        let Ok(()) = to.write_all(bytes) else { break };
+    }
+
     // Ignore errors, since either socket may already be closed.
     let _ = to.shutdown(Shutdown::Write);
     let _ = from.shutdown(Shutdown::Read);

@@ -30,14 +30,24 @@ static RESERVATIONS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 /// # Errors
 /// Fails if there are not enough free ports.
 pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
-    let all = PORTS.len() as u32;
-    let start = std::process::id().wrapping_mul(97) % all;
-    let next = |_| {
-        let taken = u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
-        PORTS.start + ((start + taken) % all) as u16
-    };
-    let found: Vec<u16> = (0..all).map(next).filter_map(claim).take(count).collect();
+    let mut found = Vec::new();
+    for _ in 0..PORTS.len() {
+        if found.len() == count {
+            break;
+        }
+        if let Some(port) = claim(next_candidate()) {
+            found.push(port);
+        }
+    }
     if found.len() == count { Ok(found) } else { Err(RealError::NoPorts(count)) }
+}
+
+/// Advances the search, and returns the next port to try.
+fn next_candidate() -> u16 {
+    let port_count = PORTS.len() as u32;
+    let start = std::process::id().wrapping_mul(97) % port_count;
+    let taken = u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
+    PORTS.start + ((start + taken) % port_count) as u16
 }
 
 /// Reserves a TCP port, and returns false if it is already reserved.
@@ -68,8 +78,11 @@ fn claim(port: u16) -> Option<u16> {
 }
 
 fn is_free(port: u16) -> bool {
-    let listens = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    listens(port) && listens(port + BUS_OFFSET)
+    can_listen_on(port) && can_listen_on(port + BUS_OFFSET)
+}
+
+fn can_listen_on(port: u16) -> bool {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
 #[cfg(test)]

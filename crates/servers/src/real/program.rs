@@ -46,19 +46,21 @@ impl ServerProgram {
 
     /// Identifies a server by the output of `--version`.
     pub(super) fn from_version_text(path: &Path, output: &str) -> Result<ServerProgram, RealError> {
-        let first = output.lines().next().unwrap_or_default().trim();
-        let brand = [("Redis server", Brand::Redis), ("Valkey server", Brand::Valkey)];
-        let brand = brand.into_iter().find(|(begin, _)| first.starts_with(begin));
-        let version = first.split_whitespace().find_map(|word| word.strip_prefix("v="));
-        match (brand, version) {
-            (Some((_, brand)), Some(version)) => {
-                Ok(ServerProgram { path: path.to_owned(), brand, version: version.to_owned() })
-            }
-            _ => {
-                let says = first.chars().take(80).collect();
-                Err(RealError::NoServer { program: path.to_owned(), says })
-            }
-        }
+        let first_line = output.lines().next().unwrap_or_default().trim();
+        let brand = if first_line.starts_with("Redis server") {
+            Some(Brand::Redis)
+        } else if first_line.starts_with("Valkey server") {
+            Some(Brand::Valkey)
+        } else {
+            None
+        };
+        let version = first_line.split_whitespace().find_map(|word| word.strip_prefix("v="));
+
+        let Some((brand, version)) = brand.zip(version) else {
+            let excerpt = first_line.chars().take(80).collect();
+            return Err(RealError::NoServer { program: path.to_owned(), says: excerpt });
+        };
+        Ok(ServerProgram { path: path.to_owned(), brand, version: version.to_owned() })
     }
 
     /// Returns the `redis-cli` or `valkey-cli` in the same directory as the server, if any.
@@ -71,24 +73,27 @@ impl ServerProgram {
 
 /// Returns the output of `--version`.
 fn version_text(path: &Path) -> Result<String, RealError> {
-    let cannot = |cause| RealError::CannotRun { program: path.to_owned(), cause };
+    let cannot_run = RealError::cannot_run(path);
     let mut child = Command::new(path)
         .arg("--version")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .map_err(cannot)?;
-    let begin = Instant::now();
-    while child.try_wait().map_err(cannot)?.is_none() {
-        if begin.elapsed() > VERSION_TIMEOUT {
+        .map_err(cannot_run)?;
+
+    // A program that is not a server may never exit.
+    let started = Instant::now();
+    while child.try_wait().map_err(cannot_run)?.is_none() {
+        if started.elapsed() > VERSION_TIMEOUT {
             let _ = child.kill();
             let _ = child.wait();
             return Err(RealError::NoServer { program: path.to_owned(), says: String::new() });
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    let output = child.wait_with_output().map_err(cannot)?;
+
+    let output = child.wait_with_output().map_err(cannot_run)?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

@@ -53,13 +53,12 @@ impl Server {
         config: &str,
         settings: Vec<String>,
     ) -> Result<Server, RealError> {
-        let here = directory.display().to_string();
-        let cannot = || RealError::refused(format!("write to {here}"));
-        fs::create_dir_all(&directory).map_err(cannot())?;
-        fs::write(directory.join("redis.conf"), config).map_err(cannot())?;
-        let program = program.to_owned();
+        let operation = format!("write to {}", directory.display());
+        fs::create_dir_all(&directory).map_err(RealError::refused(&operation))?;
+        fs::write(directory.join("redis.conf"), config).map_err(RealError::refused(&operation))?;
+
         Ok(Server {
-            program,
+            program: program.to_owned(),
             port,
             directory,
             settings,
@@ -95,8 +94,9 @@ impl Server {
     /// # Errors
     /// Fails if the program cannot be run.
     pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealError> {
-        let cannot = |cause| RealError::CannotRun { program: self.program.clone(), cause };
-        let printed = File::create(self.file(OUTPUT_FILE)).map_err(cannot)?;
+        let cannot_run = RealError::cannot_run(&self.program);
+        let output = File::create(self.file(OUTPUT_FILE)).map_err(cannot_run)?;
+
         let mut command = Command::new(&self.program);
         command
             .arg(self.file("redis.conf"))
@@ -107,9 +107,10 @@ impl Server {
             .args(&self.settings)
             .env("TZ", "UTC")
             .stdin(Stdio::null())
-            .stderr(printed.try_clone().map_err(cannot)?)
-            .stdout(printed);
-        self.process = Some(group.spawn(&mut command).map_err(cannot)?);
+            .stderr(output.try_clone().map_err(cannot_run)?)
+            .stdout(output);
+
+        self.process = Some(group.spawn(&mut command).map_err(cannot_run)?);
         self.is_paused.store(false, Ordering::Relaxed);
         self.has_crashed.store(false, Ordering::Relaxed);
         Ok(())
@@ -151,11 +152,12 @@ impl Server {
 
     /// Returns true if the process has been spawned and has not exited.
     pub fn is_running(&mut self) -> bool {
-        let has_ended = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
-        if self.process.as_mut().is_some_and(has_ended) {
+        let Some(process) = &mut self.process else { return false };
+        let is_running = matches!(process.try_wait(), Ok(None));
+        if !is_running {
             self.process = None;
         }
-        self.process.is_some()
+        is_running
     }
 
     /// Returns true if the server has never been launched.

@@ -45,15 +45,8 @@ impl TerminalProgram {
         is_piped: bool,
     ) -> io::Result<TerminalProgram> {
         let keyboard = open_terminal()?;
-        grantpt(&keyboard)?;
-        unlockpt(&keyboard)?;
-        let name = ptsname(&keyboard, Vec::new())?;
-        let no_control = i32::try_from(OFlags::NOCTTY.bits()).unwrap_or_default();
-        let terminal = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .custom_flags(no_control)
-            .open(name.to_string_lossy().as_ref())?;
+        let terminal = open_child_side(&keyboard)?;
+
         // Disable colours and line editing.
         command.env("TERM", "dumb");
         command.stdin(terminal.try_clone()?).stderr(terminal.try_clone()?);
@@ -63,8 +56,10 @@ impl TerminalProgram {
             command.stdout(terminal);
         }
         let mut child = group.spawn(command)?;
+
         // Close our copies of the terminal, or the reader would never see EOF.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+
         let keyboard = File::from(keyboard);
         let screen = collect(keyboard.try_clone()?);
         let piped = child.stdout.take().map(collect);
@@ -135,6 +130,19 @@ fn open_terminal() -> io::Result<OwnedFd> {
     let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
     rustix::io::fcntl_setfd(&terminal, rustix::io::FdFlags::CLOEXEC)?;
     Ok(terminal)
+}
+
+/// Opens the side of a pseudo-terminal that the program uses.
+fn open_child_side(master: &OwnedFd) -> io::Result<File> {
+    grantpt(master)?;
+    unlockpt(master)?;
+    let name = ptsname(master, Vec::new())?;
+    let flags = i32::try_from(OFlags::NOCTTY.bits()).unwrap_or_default();
+    OpenOptions::new()
+        .read(true)
+        .write(true)
+        .custom_flags(flags)
+        .open(name.to_string_lossy().as_ref())
 }
 
 fn collect(mut stream: impl Read + Send + 'static) -> Collected {
