@@ -91,9 +91,15 @@ impl Cluster {
         if to.is_ipv6() {
             return Err(LockstepError::InvalidAddress(to));
         }
-        let link = self.net.connect(self.now(), beside.map_or(Site::Clients, Site::Beside), to);
-        let (state, requests) = (ClientState::Connecting, Requests::default());
-        self.clients.open.insert(link, StreamClient { state, requests, received: Vec::new() });
+
+        let from = beside.map_or(Site::Clients, Site::Beside);
+        let link = self.net.connect(self.now(), from, to);
+        let client = StreamClient {
+            state: ClientState::Connecting,
+            requests: Requests::default(),
+            received: Vec::new(),
+        };
+        self.clients.open.insert(link, client);
         Ok(ClientId(link))
     }
 
@@ -142,7 +148,8 @@ impl Cluster {
     #[must_use]
     pub fn server_writes(&self, node: NodeNo, client: &ClientId) -> ServerWrites {
         let running = self.nodes[node.index()].running.as_ref();
-        running.and_then(|it| it.sockets.writes(client.0.other())).unwrap_or_default()
+        let server_end = client.0.other();
+        running.and_then(|running| running.sockets.writes(server_end)).unwrap_or_default()
     }
 
     /// Returns the outcome of a TCP keepalive probe sent now.
@@ -180,8 +187,10 @@ impl Cluster {
         address: SocketAddr,
         timeout: Span,
     ) -> Result<Reply, LockstepError> {
-        let (until, mut replies) = (self.now() + timeout, Replies::default());
-        while self.step(until)?.is_some() {
+        let deadline = self.now() + timeout;
+        let mut replies = Replies::default();
+
+        while self.step(deadline)?.is_some() {
             replies.push(&self.read(client));
             if let Some(reply) = replies.take().map_err(|_| LockstepError::InvalidReply(address))? {
                 return Ok(reply);

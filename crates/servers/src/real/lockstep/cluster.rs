@@ -48,6 +48,14 @@ pub enum Stepped {
     Network,
 }
 
+/// Work that is due. Network events sort first, so that one turn handles everything that arrives at
+/// the same time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum DueWork {
+    NetworkEvent,
+    Turn(NodeNo),
+}
+
 /// Real servers on a simulated network. Dropping it kills them and removes their files.
 ///
 /// Methods that take a [`NodeNo`] panic if it is not an index into [`LockstepSetup::nodes`].
@@ -93,18 +101,15 @@ impl Cluster {
         check_addresses(&initial, setup.network.client_ip)?;
         let addresses: BTreeSet<SocketAddr> = initial.iter().chain(spare).copied().collect();
         let allowlist = Allowlist::new(addresses.iter().copied());
+
         let directory = GuardedDirectory::new()?;
-        let (mut nodes, mut logins) = (Vec::new(), Logins::default());
-        for (node, number) in setup.nodes.iter().zip(0..) {
-            nodes.push(LockstepNode::new(
-                NodeNo(number),
-                node,
-                setup.start,
-                &allowlist,
-                directory.path(),
-            )?);
+        let mut nodes = Vec::new();
+        let mut logins = Logins::default();
+        for (number, node) in (0..).map(NodeNo).zip(&setup.nodes) {
+            nodes.push(LockstepNode::new(number, node, setup.start, &allowlist, directory.path())?);
             logins.learn_config(&node.config);
         }
+
         Ok(Cluster {
             nodes,
             _directory: directory,
@@ -269,28 +274,49 @@ impl Cluster {
     /// # Errors
     /// Fails if a server hangs or makes an unsupported call. That server is killed.
     pub fn step(&mut self, until: Time) -> Result<Option<Stepped>, LockstepError> {
-        // Network events sort first, so that one turn handles everything that arrives at once.
-        let turns = self.nodes.iter().zip(0..);
-        let turns = turns.filter_map(|(node, no)| Some((node.next_turn()?, Some(NodeNo(no)))));
-        let all = turns.chain(self.net.next_time().map(|at| (at, None)));
-        let next = all.map(|(at, node)| (at.max(self.now), node)).min();
-        let Some((at, node)) = next.filter(|&(at, _)| at <= until) else {
+        let Some((due, work)) = self.next_work().filter(|&(due, _)| due <= until) else {
             self.now = self.now.max(until);
             return Ok(None);
         };
-        self.now = at;
-        let Some(node) = node else { return Ok(Some(self.step_network())) };
-        self.check_breakpoint(node)?;
-        self.run_turn(node, false)?;
-        Ok(Some(Stepped::Turn(node)))
+
+        self.now = due;
+        match work {
+            DueWork::NetworkEvent => Ok(Some(self.step_network())),
+            DueWork::Turn(node) => {
+                self.check_breakpoint(node)?;
+                self.run_turn(node, false)?;
+                Ok(Some(Stepped::Turn(node)))
+            }
+        }
     }
 
+    /// Returns the earliest work and its time. Overdue work counts as due now.
+    fn next_work(&self) -> Option<(Time, DueWork)> {
+        let mut earliest =
+            self.net.next_time().map(|due| (due.max(self.now), DueWork::NetworkEvent));
+        for (node, number) in self.nodes.iter().zip(0..) {
+            let Some(due) = node.next_turn() else { continue };
+            let turn = (due.max(self.now), DueWork::Turn(NodeNo(number)));
+            if earliest.is_none_or(|earliest| turn < earliest) {
+                earliest = Some(turn);
+            }
+        }
+        earliest
+    }
+
+    /// Gives a node a turn, and records its log and any exit. The node is killed if the turn fails.
     pub(super) fn run_turn(&mut self, number: NodeNo, is_peek: bool) -> Result<(), LockstepError> {
-        let (node, now) = (&mut self.nodes[number.index()], self.now);
-        let fingerprint = if is_peek { &mut Fingerprint::default() } else { &mut self.fingerprint };
+        let node = &mut self.nodes[number.index()];
+        let now = self.now;
+
+        // A peek only contributes to the run's fingerprint through the log.
+        let mut discarded = Fingerprint::default();
+        let fingerprint = if is_peek { &mut discarded } else { &mut self.fingerprint };
         fingerprint.absorb(now.0);
         fingerprint.absorb(number.0.into());
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
+
+        // Record the turn even if it has failed.
         node.log.update();
         for text in node.log.take_lines() {
             self.fingerprint.absorb_bytes(text.as_bytes());
@@ -299,7 +325,13 @@ impl Cluster {
         if !is_peek {
             self.history.push(now, number, self.fingerprint.value());
         }
-        self.exits.extend(result.inspect_err(|_| node.kill(now, &mut self.net))?);
+
+        if result.is_err() {
+            node.kill(now, &mut self.net);
+        }
+        if let Some(exit) = result? {
+            self.exits.push(exit);
+        }
         Ok(())
     }
 
@@ -324,7 +356,13 @@ fn check_addresses(nodes: &[SocketAddr], client_ip: IpAddr) -> Result<(), Lockst
     if client_ip.is_ipv6() {
         return Err(LockstepError::InvalidAddress(SocketAddr::new(client_ip, 0)));
     }
+
     let mut seen = BTreeSet::new();
-    let is_invalid = |it: &&SocketAddr| !(is_node_address(**it) && seen.insert(**it));
-    nodes.iter().find(is_invalid).map_or(Ok(()), |it| Err(LockstepError::InvalidAddress(*it)))
+    for &address in nodes {
+        if !is_node_address(address) || seen.contains(&address) {
+            return Err(LockstepError::InvalidAddress(address));
+        }
+        seen.insert(address);
+    }
+    Ok(())
 }

@@ -34,8 +34,12 @@ impl Cluster {
 
     pub(super) fn check_breakpoint(&mut self, node: NodeNo) -> Result<(), LockstepError> {
         let Some(running) = &mut self.nodes[node.index()].running else { return Ok(()) };
-        let is_due = |it: &mut Breakpoint| it.node == node && it.at <= self.now;
-        let Some(breakpoint) = self.breakpoint.take_if(is_due) else { return Ok(()) };
+        let Some(breakpoint) = self.breakpoint else { return Ok(()) };
+        if breakpoint.node != node || self.now < breakpoint.at {
+            return Ok(());
+        }
+
+        self.breakpoint = None;
         running.process.allow_debugger()?;
         (breakpoint.announce)(running.process.pid());
         while is_waiting(running.process.pid()) {
@@ -48,6 +52,10 @@ impl Cluster {
 /// Returns true if the process is alive and has not been stopped by a debugger.
 fn is_waiting(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-    field("TracerPid:") == Some("0") && field("State:").is_some_and(|it| !it.starts_with('Z'))
+    let is_alive = status_field(&status, "State:").is_some_and(|state| !state.starts_with('Z'));
+    is_alive && status_field(&status, "TracerPid:") == Some("0")
+}
+
+fn status_field<'s>(status: &'s str, label: &str) -> Option<&'s str> {
+    status.lines().find_map(|line| line.strip_prefix(label)).map(str::trim)
 }

@@ -74,8 +74,16 @@ struct TrackedFile {
 }
 
 impl TrackedFile {
+    /// Starts tracking a file whose contents are not durable yet.
+    fn open(path: &Path, inode: u64) -> io::Result<TrackedFile> {
+        let file = Arc::new(File::open(path)?);
+        Ok(TrackedFile { file, inode, durable: None, syncing: None, dirty_since: None })
+    }
+
     fn make_durable(&mut self) -> io::Result<()> {
-        (self.durable, self.syncing, self.dirty_since) = (Some(Image::of(&self.file)?), None, None);
+        self.durable = Some(Image::of(&self.file)?);
+        self.syncing = None;
+        self.dirty_since = None;
         Ok(())
     }
 
@@ -117,7 +125,8 @@ impl NodeDisk {
             next_write_back: Time::ZERO + WRITE_BACK_INTERVAL,
             snapshot: None,
         };
-        disk.sync_all().map(|()| disk)
+        disk.sync_all()?;
+        Ok(disk)
     }
 
     pub(super) fn directory(&self) -> &Path {
@@ -136,11 +145,13 @@ impl NodeDisk {
     pub(super) fn copy_to(&self, to: &Path) -> io::Result<()> {
         let mut files = vec![(PathBuf::from(LOG), 0)];
         list(&self.directory, Path::new(""), &mut files)?;
-        files.iter().try_for_each(|(name, _)| {
+
+        for (name, _inode) in &files {
             let target = to.join(name);
             fs::create_dir_all(target.parent().unwrap_or(to))?;
-            fs::copy(self.directory.join(name), target).map(drop)
-        })
+            fs::copy(self.directory.join(name), target)?;
+        }
+        Ok(())
     }
 
     pub(super) fn read(&self, name: impl AsRef<Path>) -> Option<Vec<u8>> {
@@ -149,15 +160,17 @@ impl NodeDisk {
 
     /// Writes a file durably.
     pub(super) fn write(&mut self, name: &str, bytes: &[u8]) -> Result<(), RealError> {
-        fs::write(self.directory.join(name), bytes).and_then(|()| self.scan()).map_err(failed)?;
-        self.entries
-            .get_mut(Path::new(name))
-            .map_or(Ok(()), TrackedFile::make_durable)
-            .map_err(failed)
+        fs::write(self.directory.join(name), bytes).map_err(failed)?;
+        self.scan().map_err(failed)?;
+        if let Some(entry) = self.entries.get_mut(Path::new(name)) {
+            entry.make_durable().map_err(failed)?;
+        }
+        Ok(())
     }
 
     pub(super) fn remove(&mut self, name: &str) -> Result<(), RealError> {
-        fs::remove_file(self.directory.join(name)).and_then(|()| self.scan()).map_err(failed)
+        fs::remove_file(self.directory.join(name)).map_err(failed)?;
+        self.scan().map_err(failed)
     }
 
     /// Performs the writeback that is due before the server runs.
@@ -191,21 +204,34 @@ impl NodeDisk {
     /// Discards the data that is not durable. The server must not be running.
     pub(super) fn lose_power(&mut self, now: Time) -> Result<(), RealError> {
         self.write_back(now).map_err(failed)?;
+        if self.config.loses_unsynced {
+            self.discard_unsynced().map_err(failed)?;
+        }
+        self.sync_all()
+    }
+
+    /// Reverts each dirty file to its durable contents. A dirty nodes.conf may be torn instead.
+    fn discard_unsynced(&mut self) -> io::Result<()> {
         for (name, entry) in &mut self.entries {
-            if !(self.config.loses_unsynced && entry.is_dirty().map_err(failed)?) {
+            if !entry.is_dirty()? {
                 continue;
             }
             let path = self.directory.join(name);
+            let durable = entry.durable.take();
+
             let tears = self.config.tears && name == Path::new("nodes.conf");
-            let whole = tears.then(|| fs::read_to_string(&path).ok()).flatten();
-            let survivor = match (whole.as_deref().and_then(first_half), entry.durable.take()) {
-                (Some(torn), _) => torn.into(),
-                (None, Some(image)) => image.into_bytes().map_err(failed)?,
-                (None, None) => Vec::new(),
-            };
-            fs::write(path, survivor).map_err(failed)?;
+            if tears
+                && let Ok(text) = fs::read_to_string(&path)
+                && let Some(torn) = first_half(&text)
+            {
+                fs::write(path, torn)?;
+            } else if let Some(image) = durable {
+                fs::write(path, image.into_bytes()?)?;
+            } else {
+                fs::write(path, "")?;
+            }
         }
-        self.sync_all()
+        Ok(())
     }
 
     /// Copies the data files, including unsynced writes.
@@ -249,18 +275,24 @@ impl NodeDisk {
     fn complete_syncs(&mut self, now: Time) {
         for entry in self.entries.values_mut() {
             if let Some((_, image)) = entry.syncing.take_if(|(ends, _)| *ends <= now) {
-                (entry.durable, entry.dirty_since) = (Some(image), None);
+                entry.durable = Some(image);
+                entry.dirty_since = None;
             }
         }
     }
 
+    /// Makes the files durable that have been dirty for long enough, as the kernel does.
     fn write_back(&mut self, now: Time) -> io::Result<()> {
         self.complete_syncs(now);
         self.scan()?;
+
         for entry in self.entries.values_mut() {
             if !entry.is_dirty()? {
                 entry.dirty_since = None;
-            } else if now.since(*entry.dirty_since.get_or_insert(self.last_turn)) >= WRITE_BACK {
+                continue;
+            }
+            let dirty_since = *entry.dirty_since.get_or_insert(self.last_turn);
+            if now.since(dirty_since) >= WRITE_BACK {
                 entry.make_durable()?;
             }
         }
@@ -269,38 +301,52 @@ impl NodeDisk {
 
     /// Updates the entries for the files that the server has created, renamed or deleted.
     fn scan(&mut self) -> io::Result<()> {
-        let mut found = Vec::new();
-        list(&self.directory, Path::new(""), &mut found)?;
-        let mut old = std::mem::take(&mut self.entries);
-        for (name, inode) in found {
-            let known = old.iter().find(|(_, entry)| entry.inode == inode);
-            let entry = match known.map(|(name, _)| name.clone()).and_then(|it| old.remove(&it)) {
+        let mut files = Vec::new();
+        list(&self.directory, Path::new(""), &mut files)?;
+
+        // Match files by inode number, so that an entry follows a rename.
+        let mut unmatched = std::mem::take(&mut self.entries);
+        for (name, inode) in files {
+            let entry = match remove_by_inode(&mut unmatched, inode) {
                 Some(entry) => entry,
-                None => {
-                    let file = Arc::new(File::open(self.directory.join(&name))?);
-                    TrackedFile { file, inode, durable: None, syncing: None, dirty_since: None }
-                }
+                None => TrackedFile::open(&self.directory.join(&name), inode)?,
             };
             self.entries.insert(name, entry);
         }
-        for (name, replaced) in old {
-            if let Some(entry) = self.entries.get_mut(&name).filter(|it| it.durable.is_none()) {
-                (entry.durable, entry.dirty_since) = (replaced.durable, replaced.dirty_since);
+
+        // The contents of a replaced file survive until those of its replacement are durable.
+        for (name, replaced) in unmatched {
+            if let Some(replacement) = self.entries.get_mut(&name)
+                && replacement.durable.is_none()
+            {
+                replacement.durable = replaced.durable;
+                replacement.dirty_since = replaced.dirty_since;
             }
         }
         Ok(())
     }
 }
 
+fn remove_by_inode(
+    entries: &mut BTreeMap<PathBuf, TrackedFile>,
+    inode: u64,
+) -> Option<TrackedFile> {
+    let (name, _) = entries.iter().find(|(_, entry)| entry.inode == inode)?;
+    let name = name.clone();
+    entries.remove(&name)
+}
+
 /// Collects the path and the inode number of every file that belongs to the server.
 fn list(root: &Path, prefix: &Path, found: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
     for entry in fs::read_dir(root.join(prefix))? {
         let entry = entry?;
-        let (name, kind) = (prefix.join(entry.file_name()), entry.file_type()?);
-        let is_ours = [LOG, OUTPUT_FILE, UNSENT_FILE].iter().any(|it| name == Path::new(it));
+        let name = prefix.join(entry.file_name());
+        let kind = entry.file_type()?;
+        let is_driver_file =
+            [LOG, OUTPUT_FILE, UNSENT_FILE].iter().any(|file| name == Path::new(file));
         if kind.is_dir() {
             list(root, &name, found)?;
-        } else if kind.is_file() && !is_ours {
+        } else if kind.is_file() && !is_driver_file {
             // On overlayfs, the directory entry's inode number can differ from that of `fstat`.
             found.push((name, entry.metadata()?.ino()));
         }

@@ -57,7 +57,8 @@ impl WallClock {
 
     fn set_drift(&mut self, now: Time, drift: i32) {
         self.error = self.error.saturating_add(self.drifted(now));
-        (self.drift, self.since) = (drift, now);
+        self.drift = drift;
+        self.since = now;
     }
 }
 
@@ -72,6 +73,7 @@ impl Cluster {
             return Err(LockstepError::UnsupportedFault(reason));
         }
         self.check(fault)?;
+
         let now = self.now;
         match *fault {
             Fault::Start(node) => self.start(node)?,
@@ -129,39 +131,45 @@ impl Cluster {
         if let Some(&node) = nodes.iter().find(|node| node.index() >= self.nodes.len()) {
             return Err(FaultError::NoSuchNode(node));
         }
+
         let running = nodes.first().and_then(|node| self.nodes[node.index()].running.as_ref());
-        match (fault, running) {
-            (Fault::Start(_) | Fault::Move(..), Some(_)) => Err(FaultError::AlreadyRunning),
-            (Fault::Move(_, to), None) => self.check_address(*to),
-            (Fault::Restore(_) | Fault::LoseDisk(_), Some(_)) => Err(FaultError::ReadsNothing),
-            (Fault::Crash(_), Some(it)) if it.is_crashing => Err(FaultError::AlreadyCrashing),
-            (Fault::Pause(_), Some(it)) if it.is_paused => Err(FaultError::AlreadyPaused),
-            (Fault::Resume(_), Some(it)) if !it.is_paused => {
-                Err(FaultError::NotPaused(ProcessStatus::Running))
-            }
-            (
+        let Some(running) = running else {
+            return match fault {
+                Fault::Move(_, to) => self.check_address(*to),
                 Fault::Kill(_)
                 | Fault::Crash(_)
                 | Fault::Terminate(_)
                 | Fault::Pause(_)
                 | Fault::Resume(_)
-                | Fault::PowerOff(_),
-                None,
-            ) => Err(FaultError::NotRunning),
+                | Fault::PowerOff(_) => Err(FaultError::NotRunning),
+                _ => Ok(()),
+            };
+        };
+
+        match fault {
+            Fault::Start(_) | Fault::Move(..) => Err(FaultError::AlreadyRunning),
+            Fault::Restore(_) | Fault::LoseDisk(_) => Err(FaultError::ReadsNothing),
+            Fault::Crash(_) if running.is_crashing => Err(FaultError::AlreadyCrashing),
+            Fault::Pause(_) if running.is_paused => Err(FaultError::AlreadyPaused),
+            Fault::Resume(_) if !running.is_paused => {
+                Err(FaultError::NotPaused(ProcessStatus::Running))
+            }
             _ => Ok(()),
         }
     }
 
     fn check_address(&self, address: SocketAddr) -> Result<(), FaultError> {
-        match self.nodes.iter().any(|node| node.running.is_some() && node.address == address) {
-            true => Err(FaultError::AddressInUse),
-            false => Ok(()),
+        if self.nodes.iter().any(|node| node.running.is_some() && node.address == address) {
+            return Err(FaultError::AddressInUse);
         }
+        Ok(())
     }
 
     /// Sets what the disks keep after a power failure. The durations in `config` are not used.
     pub fn configure_disks(&mut self, config: DiskConfig) {
-        self.nodes.iter_mut().for_each(|node| node.disk.config = config);
+        for node in &mut self.nodes {
+            node.disk.config = config;
+        }
     }
 
     /// Powers off the machine of a stopped node, after syncing its disk.

@@ -43,8 +43,9 @@ impl TurnHistory {
     /// Returns the first turn that differs from another run, or `None` if the runs are equal.
     #[must_use]
     pub fn divergence(&self, other: &TurnHistory) -> Option<DivergentTurn> {
-        let equal = self.turns.iter().zip(&other.turns).take_while(|(a, b)| a == b).count();
-        let next = [self, other].into_iter().filter_map(|history| history.turns.get(equal));
-        next.min_by_key(|turn| turn.at).map(|turn| DivergentTurn { node: turn.node, at: turn.at })
+        let common = self.turns.iter().zip(&other.turns).take_while(|(a, b)| a == b).count();
+        let next_turns = [self.turns.get(common), other.turns.get(common)];
+        let earlier = next_turns.into_iter().flatten().min_by_key(|turn| turn.at)?;
+        Some(DivergentTurn { node: earlier.node, at: earlier.at })
     }
 }

@@ -93,7 +93,29 @@ impl Running {
 
     /// Returns true if the last turn ended although a task could have continued.
     pub(super) fn is_runnable(&self) -> bool {
-        self.deadline.is_some_and(|at| at <= self.busy_until)
+        self.deadline.is_some_and(|deadline| deadline <= self.busy_until)
+    }
+
+    /// Handles the `Wait` record that ends a turn.
+    fn schedule_next_turn(&mut self, timer: Option<Time>, busy_until: Time, is_peek: bool) {
+        if !is_peek {
+            self.lateness = self.jitter.span(Span::ZERO, TIMER_JITTER);
+        }
+        self.busy_until = busy_until;
+        self.deadline = match timer {
+            Some(expiry) if expiry > busy_until => Some(expiry + self.lateness),
+            Some(_) => Some(busy_until),
+            None => None,
+        };
+    }
+
+    fn socket_error(&self, program: &ProbedProgram, error: SocketCallError) -> LockstepError {
+        match error {
+            SocketCallError::Invalid => self.process.protocol_error(),
+            SocketCallError::AddressInUse(address) => {
+                program.unsupported_error(format!("another node's address, {address}"))
+            }
+        }
     }
 }
 
@@ -106,59 +128,88 @@ impl LockstepNode {
         allowlist: &Allowlist,
         directory: &Path,
     ) -> Result<LockstepNode, LockstepError> {
-        let (address, name) = (setup.address, format!("node{}", number.0));
-        let (program, path) = (setup.program.clone(), &setup.program.server().path);
-        let (config, nodes_conf) = (&setup.config, setup.nodes_conf.as_deref());
-        let files = ServerFiles { name: &name, config, nodes_conf };
-        let server =
-            prepare_server_in(allowlist, directory, path, address.port(), files, Vec::new())?;
-        let (log, disk) = (Log::create(&server.file(LOG))?, NodeDisk::new(server.file(""))?);
-        let clock = WallClock::new(start);
-        Ok(LockstepNode { number, running: None, program, address, disk, log, clock, starts: 0 })
+        let files = ServerFiles {
+            name: &format!("node{}", number.0),
+            config: &setup.config,
+            nodes_conf: setup.nodes_conf.as_deref(),
+        };
+        let path = &setup.program.server().path;
+        let port = setup.address.port();
+        let server = prepare_server_in(allowlist, directory, path, port, files, Vec::new())?;
+        let node_directory = server.file("");
+
+        Ok(LockstepNode {
+            number,
+            running: None,
+            program: setup.program.clone(),
+            address: setup.address,
+            log: Log::create(&server.file(LOG))?,
+            disk: NodeDisk::new(node_directory)?,
+            clock: WallClock::new(start),
+            starts: 0,
+        })
     }
 
     /// Spawns the process, which runs nothing until its first turn.
     pub(super) fn start(&mut self, now: Time, seed: Seed) -> Result<(), LockstepError> {
-        let (program, log_start) = (&self.program.server().path, self.log.text().len());
-        let (library, directory) = (self.program.library(), self.disk.directory());
+        let program = &self.program.server().path;
+        let library = self.program.library();
+        let directory = self.disk.directory();
         let mut process =
             PreloadedProcess::spawn(program, &self.arguments(), library, directory, now)?;
-        if !process.handshake()? {
+        let is_preloaded = process.handshake()?;
+        if !is_preloaded {
             return Err(LockstepError::NotPreloaded(program.clone()));
         }
+
         self.log.set_library(library);
         self.starts += 1;
-        let stream = |purpose| seed.small_stream(purpose, self.number.0.into(), self.starts);
-        let (pid, ip) = (1_000 + stream(Purpose::Pid).below(30_000), self.address.ip());
-        let mut input = Vec::new();
-        DriverRecord::Start { pid, random: stream(Purpose::Identity).bits(), ip }.write(&mut input);
-        DriverRecord::SyncTime(self.disk.sync_time).write(&mut input);
         self.running = Some(Running {
             process,
-            sockets: NodeSockets::new(self.number, ip),
+            sockets: NodeSockets::new(self.number, self.address.ip()),
             observer: PeekState::default(),
             event_loop: None,
             is_paused: false,
             is_crashing: false,
-            input,
+            input: self.initial_input(seed),
             deadline: None,
             busy_until: now,
-            jitter: stream(Purpose::Loop),
+            jitter: self.random_stream(seed, Purpose::Loop),
             lateness: Span::ZERO,
             starting_for: Some(Span::ZERO),
-            log_start,
+            log_start: self.log.text().len(),
         });
         Ok(())
     }
 
+    /// Encodes the records that set up the library in a process's first turn.
+    fn initial_input(&self, seed: Seed) -> Vec<u8> {
+        let pid = 1_000 + self.random_stream(seed, Purpose::Pid).below(30_000);
+        let random = self.random_stream(seed, Purpose::Identity).bits();
+
+        let mut input = Vec::new();
+        DriverRecord::Start { pid, random, ip: self.address.ip() }.write(&mut input);
+        DriverRecord::SyncTime(self.disk.sync_time).write(&mut input);
+        input
+    }
+
+    /// Returns a stream that is specific to the node's latest process.
+    fn random_stream(&self, seed: Seed, purpose: Purpose) -> SmallStream {
+        seed.small_stream(purpose, self.number.0.into(), self.starts)
+    }
+
     fn arguments(&self) -> Vec<String> {
-        let (ip, port) = (self.address.ip().to_string(), self.address.port().to_string());
+        let ip = self.address.ip().to_string();
+        let port = self.address.port().to_string();
         let mut arguments = vec!["redis.conf", "--bind", &ip, "--port", &port, "--logfile", LOG];
         arguments.extend(["--daemonize", "no", "--protected-mode", "no"]);
         // A shared jemalloc starts its background thread without going through the library.
         arguments.extend(["--jemalloc-bg-thread", "no"]);
+
+        // Scenarios may use DEBUG, which is disabled by default since Redis 7.
         let server = self.program.server();
-        if server.brand != Brand::Redis || !server.version.starts_with("6.") {
+        let is_redis_6 = server.brand == Brand::Redis && server.version.starts_with("6.");
+        if !is_redis_6 {
             arguments.extend(["--enable-debug-command", "yes"]);
         }
         arguments.into_iter().map(str::to_owned).collect()
@@ -181,68 +232,79 @@ impl LockstepNode {
         let Some(running) = &mut self.running else { return Ok(None) };
         running.sockets.write_input(&mut running.input);
         self.disk.begin_turn(now)?;
-        // A peek does not wait for the driver's clock to catch up with the node's.
-        let (begin, wall_offset) = (now.max(running.busy_until), self.clock.offset(now));
-        DriverRecord::Resume { now: begin, wall_offset, is_peek }.write(&mut running.input);
+
+        // Send the input and resume the process. Its clock can be ahead of `now` in a peek, which
+        // does not wait for the driver's clock to catch up.
+        let turn_start = now.max(running.busy_until);
+        let wall_offset = self.clock.offset(now);
+        DriverRecord::Resume { now: turn_start, wall_offset, is_peek }.write(&mut running.input);
         running.process.begin_turn(now, &running.input)?;
         running.input.clear();
-        let path = &self.program.server().path;
-        let unsupported = |what| LockstepError::Unsupported { program: path.clone(), what };
-        let mut synced = None;
-        while let Some(request) = running.process.receive(fingerprint)? {
-            match request {
+
+        // Execute the process's calls until it ends the turn with `Wait`.
+        let mut inode_to_sync = None;
+        while let Some(record) = running.process.receive(fingerprint)? {
+            match record {
                 NodeRecord::Wait { deadline, busy_until } => {
-                    if let Some(inode) = synced {
+                    if let Some(inode) = inode_to_sync {
                         self.disk.sync(now, inode)?;
                     }
-                    if !is_peek {
-                        running.lateness = running.jitter.span(Span::ZERO, TIMER_JITTER);
-                    }
-                    running.busy_until = busy_until;
-                    running.deadline = deadline.map(|at| match at > busy_until {
-                        true => at + running.lateness,
-                        false => busy_until,
-                    });
-                    return self.check_startup(begin).map(|()| None);
+                    running.schedule_next_turn(deadline, busy_until, is_peek);
+                    self.check_startup(turn_start)?;
+                    return Ok(None);
                 }
-                NodeRecord::Socket(socket, call) => match running
-                    .sockets
-                    .call(now, net, socket, call)
-                {
-                    Ok(()) => {}
-                    Err(SocketCallError::Invalid) => return Err(running.process.protocol_error()),
-                    Err(SocketCallError::AddressInUse(address)) => {
-                        return Err(unsupported(format!("another node's address, {address}")));
-                    }
-                },
-                NodeRecord::Unsupported(what) => return Err(unsupported(what)),
-                NodeRecord::Sync(inode) => synced = Some(inode),
+                NodeRecord::Socket(socket, call) => {
+                    let result = running.sockets.call(now, net, socket, call);
+                    result.map_err(|error| running.socket_error(&self.program, error))?;
+                }
+                NodeRecord::Sync(inode) => inode_to_sync = Some(inode),
                 NodeRecord::EventLoop(state) => running.event_loop = Some(state),
+                NodeRecord::Unsupported(feature) => {
+                    return Err(self.program.unsupported_error(feature));
+                }
                 NodeRecord::Hello(_) | NodeRecord::DryReplies(_) => {
                     return Err(running.process.protocol_error());
                 }
             }
         }
-        let (status, log_start) = (running.process.exit_status()?, running.log_start);
+
+        // The process has exited. Close its sockets, and kill any children.
+        let status = running.process.exit_status()?;
+        let log_start = running.log_start;
         fingerprint.absorb(status.into_raw() as u64);
         self.kill(now, net);
-        self.log.update();
-        let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
-        let log = format!("{}{output}", &self.log.text()[log_start..]);
+        let log = self.read_final_output(log_start);
         Ok(Some(ServerExit { node: self.number, at: now, status, log }))
     }
 
-    /// Fails if a new process will not listen in time. `begin` is the start of its latest turn.
-    fn check_startup(&mut self, begin: Time) -> Result<(), LockstepError> {
+    /// Returns the log from `log_start`, followed by the standard output and standard error.
+    fn read_final_output(&mut self, log_start: usize) -> String {
+        self.log.update();
+        let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
+        format!("{}{output}", &self.log.text()[log_start..])
+    }
+
+    /// Fails if a new process will not listen in time. Call this after each turn.
+    fn check_startup(&mut self, turn_start: Time) -> Result<(), LockstepError> {
         let Some(running) = &mut self.running else { return Ok(()) };
-        // A slow disk can delay a server for any length of time.
-        let is_slow = self.disk.sync_time > Span::ZERO;
-        running.starting_for.take_if(|_| is_slow || running.sockets.listens_on(self.address));
-        let Some(spent) = &mut running.starting_for else { return Ok(()) };
-        *spent = *spent + running.deadline.map_or(STARTUP_LIMIT, |at| at.since(begin));
-        if *spent < STARTUP_LIMIT {
+        let Some(spent) = running.starting_for else { return Ok(()) };
+
+        // A slow disk can delay a server for any length of time, so it lifts the limit.
+        let has_slow_disk = self.disk.sync_time > Span::ZERO;
+        if has_slow_disk || running.sockets.listens_on(self.address) {
+            running.starting_for = None;
             return Ok(());
         }
+
+        // Count the time until the next turn. Without a deadline, the process would wait forever.
+        let until_next_turn =
+            running.deadline.map_or(STARTUP_LIMIT, |deadline| deadline.since(turn_start));
+        let spent = spent + until_next_turn;
+        running.starting_for = Some(spent);
+        if spent < STARTUP_LIMIT {
+            return Ok(());
+        }
+
         let program = self.program.server().path.clone();
         Err(LockstepError::NotListening { program, address: self.address, waited: STARTUP_LIMIT })
     }

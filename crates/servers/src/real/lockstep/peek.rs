@@ -8,7 +8,7 @@ use crate::real::lockstep::{Cluster, LockstepError};
 use sim_engine::codec::{Replies, split_args, write_command};
 use sim_engine::network::NodeNo;
 use sim_store::resp::{Args, Reply, args};
-use sim_store::time::Span;
+use sim_store::time::{Span, Time};
 
 /// How long a node may compute without replying before it counts as busy. This is `MAX_DRIFT`.
 const PATIENCE: Span = Span::millis(1);
@@ -27,14 +27,17 @@ pub(super) struct Logins(Vec<Args>);
 
 impl Logins {
     pub(super) fn learn_config(&mut self, text: &str) {
-        let lines = text.lines().filter_map(|line| split_args(line.as_bytes()));
-        lines.for_each(|words| self.learn_directive(&words));
+        for words in text.lines().filter_map(|line| split_args(line.as_bytes())) {
+            self.learn_directive(&words);
+        }
     }
 
     pub(super) fn learn(&mut self, command: &Args) {
         match &command[..] {
             [config, set, pairs @ ..] if is(config, "config") && is(set, "set") => {
-                pairs.chunks(2).for_each(|pair| self.learn_directive(pair));
+                for pair in pairs.chunks(2) {
+                    self.learn_directive(pair);
+                }
             }
             [acl, setuser, user, rules @ ..] if is(acl, "acl") && is(setuser, "setuser") => {
                 self.learn_user(user, rules);
@@ -53,10 +56,21 @@ impl Logins {
 
     fn learn_user(&mut self, user: &[u8], rules: &[Vec<u8>]) {
         for rule in rules {
-            if let Some(password) = rule.strip_prefix(b">").or(is(rule, "nopass").then_some(rule)) {
+            if let Some(password) = rule.strip_prefix(b">") {
                 self.add(user, password);
+            } else if is(rule, "nopass") {
+                // Any password will do, including the word itself.
+                self.add(user, rule);
             }
         }
+    }
+
+    /// Returns the AUTH commands in the order in which to try them: the newest first, except that
+    /// users other than `default` come last, because they may lack permissions.
+    fn in_preferred_order(&self) -> Vec<Args> {
+        let mut logins: Vec<Args> = self.0.iter().rev().cloned().collect();
+        logins.sort_by_key(|login| login[1] != b"default");
+        logins
     }
 
     fn add(&mut self, user: &[u8], password: &[u8]) {
@@ -92,21 +106,20 @@ impl Cluster {
             self.allowlist.command(command)?;
             self.logins.learn(command);
         }
-        let replies = self.exchange(node, commands)?;
-        if !replies.as_ref().is_some_and(|replies| starts_with_error(replies, "NOAUTH")) {
-            return Ok(replies);
+
+        let Some(replies) = self.exchange(node, commands)? else { return Ok(None) };
+        if !starts_with_error(&replies, "NOAUTH") {
+            return Ok(Some(replies));
         }
-        // Other users are a last resort, because they may lack permissions.
-        let mut logins: Vec<Args> = self.logins.0.iter().rev().cloned().collect();
-        logins.sort_by_key(|login| login[1] != b"default");
-        for login in logins {
-            match self.exchange(node, &[login])? {
-                None => return Ok(None),
-                Some(reply) if reply[0].error().is_none() => return self.exchange(node, commands),
-                Some(_) => {}
+
+        // Try the known passwords, and repeat the commands if one is accepted.
+        for login in self.logins.in_preferred_order() {
+            let Some(auth_replies) = self.exchange(node, &[login])? else { return Ok(None) };
+            if auth_replies[0].error().is_none() {
+                return self.exchange(node, commands);
             }
         }
-        Ok(replies)
+        Ok(Some(replies))
     }
 
     /// Sends commands on the hidden connection, and gives the node turns until it has replied.
@@ -115,53 +128,84 @@ impl Cluster {
         node: NodeNo,
         commands: &[Args],
     ) -> Result<Option<Vec<Reply>>, LockstepError> {
-        let (address, now) = (self.address(node), self.now);
-        let Some(running) = self.observed(node) else { return Ok(None) };
-        if running.is_runnable() && running.busy_until >= now + PATIENCE {
+        let address = self.address(node);
+        let now = self.now;
+        let Some(running) = self.unpaused_process(node) else { return Ok(None) };
+        let is_busy = running.is_runnable() && running.busy_until >= now + PATIENCE;
+        if is_busy {
             return Ok(None);
         }
-        // Sending more commands to a blocked server would only build up a backlog.
-        let stale = running.take_replies().ok_or(LockstepError::InvalidReply(address));
-        if stale.map(|_| running.sockets.has_hidden() && running.observer.outstanding > 0)? {
-            return Ok(None);
-        }
+
+        // Discard late replies to earlier peeks.
+        running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
+
         if !running.sockets.has_hidden() {
             running.observer = PeekState::default();
-            if !running.sockets.connect_hidden(address) {
+            let is_connected = running.sockets.connect_hidden(address);
+            if !is_connected {
                 return Ok(None);
             }
+        } else if running.observer.outstanding > 0 {
+            // Sending more commands to a blocked server would only build up a backlog.
+            return Ok(None);
         }
-        let mut bytes = Vec::new();
-        commands.iter().for_each(|command| write_command(command, &mut bytes));
-        running.sockets.send_hidden(&bytes);
-        running.observer.outstanding = commands.len();
 
-        let (mut replies, mut limit) = (Vec::new(), running.busy_until.max(now) + PATIENCE);
-        while replies.len() < commands.len() {
+        running.send_commands(commands);
+        let deadline = running.busy_until.max(now) + PATIENCE;
+        self.await_hidden_replies(node, commands.len(), deadline)
+    }
+
+    /// Gives a node turns until it has sent `count` replies. Returns `None` if it blocks, or
+    /// computes past the `deadline` on its own clock. Each reply extends the deadline.
+    fn await_hidden_replies(
+        &mut self,
+        node: NodeNo,
+        count: usize,
+        mut deadline: Time,
+    ) -> Result<Option<Vec<Reply>>, LockstepError> {
+        let address = self.address(node);
+        let mut replies = Vec::new();
+        while replies.len() < count {
             self.run_turn(node, true)?;
-            let Some(running) = self.observed(node) else { return Ok(None) };
-            let new = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
-            if !new.is_empty() {
-                limit = running.busy_until + PATIENCE;
+            let Some(running) = self.unpaused_process(node) else { return Ok(None) };
+
+            let new_replies = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
+            if !new_replies.is_empty() {
+                deadline = running.busy_until + PATIENCE;
             }
-            replies.extend(new);
-            let can_continue =
-                running.has_input() || (running.is_runnable() && running.busy_until < limit);
-            let is_rejected = starts_with_error(&replies, "ERR max number of clients");
-            let is_stuck = !(can_continue && running.sockets.has_hidden());
-            if is_rejected || (is_stuck && replies.len() < commands.len()) {
+            replies.extend(new_replies);
+
+            if starts_with_error(&replies, "ERR max number of clients") {
+                return Ok(None);
+            }
+            if replies.len() < count && !running.may_reply_before(deadline) {
                 return Ok(None);
             }
         }
         Ok(Some(replies))
     }
 
-    fn observed(&mut self, node: NodeNo) -> Option<&mut Running> {
+    fn unpaused_process(&mut self, node: NodeNo) -> Option<&mut Running> {
         self.nodes[node.index()].running.as_mut().filter(|running| !running.is_paused)
     }
 }
 
 impl Running {
+    fn send_commands(&mut self, commands: &[Args]) {
+        let mut bytes = Vec::new();
+        for command in commands {
+            write_command(command, &mut bytes);
+        }
+        self.sockets.send_hidden(&bytes);
+        self.observer.outstanding = commands.len();
+    }
+
+    /// Returns true if another turn may produce a reply on the hidden connection.
+    fn may_reply_before(&self, deadline: Time) -> bool {
+        let is_computing = self.is_runnable() && self.busy_until < deadline;
+        self.sockets.has_hidden() && (self.has_input() || is_computing)
+    }
+
     /// Takes the complete replies on the hidden connection. Returns `None` if one is malformed.
     fn take_replies(&mut self) -> Option<Vec<Reply>> {
         self.observer.replies.push(&self.sockets.read_hidden());

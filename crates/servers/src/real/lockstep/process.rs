@@ -14,12 +14,12 @@ use nix::sys::personality::{self, Persona};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process_group};
 
-use crate::real::RealError;
 use crate::real::group::GuardedGroup;
 use crate::real::lockstep::LockstepError;
 use crate::real::lockstep::protocol::{DriverRecord, NodeRecord, WINDOW};
 use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
 use crate::real::server::OUTPUT_FILE;
+use crate::real::{RealError, command_in};
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
@@ -73,29 +73,31 @@ impl PreloadedProcess {
         directory: &Path,
         now: Time,
     ) -> Result<PreloadedProcess, RealError> {
-        let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
-        let (channel, remote) = UnixStream::pair().map_err(cannot)?;
-        channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
-        let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot)?;
+        let cannot_run = RealError::cannot_run(program);
+
+        // The library exchanges records with the driver over the program's standard input.
+        let (channel, remote_end) = UnixStream::pair().map_err(cannot_run)?;
+        channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot_run)?;
+
+        let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot_run)?;
         let unsent_path = directory.join(UNSENT_FILE);
         // A new file is cheaper than a truncated one, which ext4 flushes when it is closed.
         let _ = fs::remove_file(&unsent_path);
-        let unsent = File::create_new(&unsent_path).map_err(cannot)?;
-        // A bare name is looked up in PATH. Other paths must not depend on the working directory.
-        let mut command = match program.components().count() {
-            1 => Command::new(program),
-            _ => Command::new(std::path::absolute(program).map_err(cannot)?),
-        };
-        // The environment is a hidden input, so only pass what is needed to find the server.
-        command.args(arguments).current_dir(directory).env_clear().env("TZ", "UTC");
-        for name in ["PATH", "LD_LIBRARY_PATH"] {
-            command.envs(std::env::var_os(name).map(|value| (name, value)));
-        }
-        command.env("LD_PRELOAD", library).env("SIM_FIRST_ARGUMENT", &arguments[0]);
-        command.env("SIM_OUTPUT", unsent_path).stdin(OwnedFd::from(remote));
-        command.stderr(output.try_clone().map_err(cannot)?).stdout(output);
+        let unsent = File::create_new(&unsent_path).map_err(cannot_run)?;
+
+        let mut command = command_in(directory, program).map_err(cannot_run)?;
+        reset_environment(&mut command);
+        command
+            .args(arguments)
+            .env("LD_PRELOAD", library)
+            .env("SIM_FIRST_ARGUMENT", &arguments[0])
+            .env("SIM_OUTPUT", unsent_path)
+            .stdin(OwnedFd::from(remote_end))
+            .stderr(output.try_clone().map_err(cannot_run)?)
+            .stdout(output);
+
         let group = GuardedGroup::new(Path::new(""))?;
-        let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot)?;
+        let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot_run)?;
         Ok(PreloadedProcess {
             program: program.to_owned(),
             group,
@@ -133,24 +135,28 @@ impl PreloadedProcess {
     /// Waits until the library has connected and is ready for its first turn. Returns false if the
     /// program exits without loading the library.
     pub(super) fn handshake(&mut self) -> Result<bool, LockstepError> {
-        let unused = &mut Fingerprint::default();
-        match (self.receive(unused)?, self.receive(unused)?) {
-            (Some(NodeRecord::Hello(pid)), Some(NodeRecord::Wait { .. })) => {
-                self.server_pid = pid;
-                let group = Pid::from_raw(pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
-                match group == Some(self.group.id()) {
-                    true => Ok(true),
-                    false => Err(LockstepError::LeftGroup(self.program.clone())),
-                }
-            }
-            (None, _) => Ok(false),
-            _ => Err(self.protocol_error()),
+        let mut discarded = Fingerprint::default();
+        let first = self.receive(&mut discarded)?;
+        let second = self.receive(&mut discarded)?;
+        self.server_pid = match (first, second) {
+            (Some(NodeRecord::Hello(pid)), Some(NodeRecord::Wait { .. })) => pid,
+            (None, _) => return Ok(false),
+            _ => return Err(self.protocol_error()),
+        };
+
+        // In another process group, the server could outlive the run.
+        let group = Pid::from_raw(self.server_pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
+        if group != Some(self.group.id()) {
+            return Err(LockstepError::LeftGroup(self.program.clone()));
         }
+        Ok(true)
     }
 
     /// Sends a batch of records that ends in `Resume`.
     pub(super) fn begin_turn(&mut self, now: Time, mut batch: &[u8]) -> Result<(), LockstepError> {
-        (self.turn_began, self.watchdog) = (now, Watchdog::new());
+        self.turn_began = now;
+        self.watchdog = Watchdog::new();
+
         while !batch.is_empty() {
             match self.channel.write(batch).map_err(|error| error.kind()) {
                 Ok(count) => batch = &batch[count..],
@@ -172,33 +178,49 @@ impl PreloadedProcess {
         loop {
             let unparsed = &self.buffer[self.start..self.end];
             let parsed = NodeRecord::parse(unparsed).map_err(|_| self.protocol_error())?;
-            if let Some((request, length)) = parsed {
+            if let Some((record, length)) = parsed {
                 // Inode numbers differ between runs, and peeks also advance the event loop.
-                if !matches!(request, NodeRecord::Sync(_) | NodeRecord::EventLoop(_)) {
+                let is_repeatable =
+                    !matches!(record, NodeRecord::Sync(_) | NodeRecord::EventLoop(_));
+                if is_repeatable {
                     fingerprint.absorb_bytes(&unparsed[..length]);
                 }
                 self.start += length;
-                return Ok(Some(request));
+                return Ok(Some(record));
             }
+
             // A node can also spin while it produces records, so output is no sign of progress.
             self.check_progress()?;
-            self.buffer.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, self.end - self.start);
-            if !self.await_input() {
-                continue;
-            }
-            match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
-                Ok(count @ 1..) => self.end += count,
-                Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
-                Ok(0) | Err(_) => match self.unsent.take().and_then(|file| read_unsent(&file)) {
-                    Some(records) => {
-                        self.buffer.splice(self.end..self.end, records.iter().copied());
-                        self.end += records.len();
-                    }
-                    None => return Ok(None),
-                },
+            let may_have_more = self.fill_buffer();
+            if !may_have_more {
+                return Ok(None);
             }
         }
+    }
+
+    /// Reads the bytes that arrive within one sample interval. Returns false once the server has
+    /// exited and all its records have been read.
+    fn fill_buffer(&mut self) -> bool {
+        // Make room by moving the unparsed bytes to the front.
+        self.buffer.copy_within(self.start..self.end, 0);
+        self.end -= self.start;
+        self.start = 0;
+
+        if !self.await_input() {
+            return true;
+        }
+        match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
+            Ok(count @ 1..) => self.end += count,
+            Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
+            Ok(0) | Err(_) => {
+                // The server has exited. The records that it had not sent yet are in a file.
+                let Some(file) = self.unsent.take() else { return false };
+                let Some(records) = read_unsent(&file) else { return false };
+                self.buffer.splice(self.end..self.end, records.iter().copied());
+                self.end += records.len();
+            }
+        }
+        true
     }
 
     /// Waits for at most one sample interval. A blocked `read` would also be woken when the server
@@ -236,14 +258,26 @@ impl PreloadedProcess {
     }
 }
 
+/// Removes all variables that are not needed to find the server, because they are hidden inputs.
+fn reset_environment(command: &mut Command) {
+    command.env_clear().env("TZ", "UTC");
+    for name in ["PATH", "LD_LIBRARY_PATH"] {
+        if let Some(value) = std::env::var_os(name) {
+            command.env(name, value);
+        }
+    }
+}
+
 /// Disables address randomisation for the processes that `spawn` starts, so that behaviour that
 /// depends on pointer values is repeatable. Some containers forbid this.
 fn with_fixed_addresses<T>(spawn: impl FnOnce() -> T) -> T {
     // The setting belongs to the calling thread, and children inherit it.
     let previous =
-        personality::get().and_then(|it| personality::set(it | Persona::ADDR_NO_RANDOMIZE));
+        personality::get().and_then(|flags| personality::set(flags | Persona::ADDR_NO_RANDOMIZE));
     let result = spawn();
-    let _ = previous.and_then(personality::set);
+    if let Ok(flags) = previous {
+        let _ = personality::set(flags);
+    }
     result
 }
 

@@ -50,13 +50,15 @@ impl ProbedProgram {
         let library_file =
             File::open(&installed).map_err(RealError::refused("open the preloaded library"))?;
         let library = preload_name(installed, &library_file);
-        let (server, version_line) =
-            probe(path, &library, directory.path()).map_err(|error| match error {
-                LockstepError::Hung { program, hang, .. } => {
-                    LockstepError::NoVersion { program, hang }
-                }
-                other => other,
-            })?;
+
+        let (server, version_line) = match identify_server(path, &library, directory.path()) {
+            Ok(identified) => identified,
+            Err(LockstepError::Hung { program, hang, .. }) => {
+                return Err(LockstepError::NoVersion { program, hang });
+            }
+            Err(error) => return Err(error),
+        };
+
         Ok(ProbedProgram(Arc::new(Installed {
             server,
             version_line,
@@ -90,6 +92,11 @@ impl ProbedProgram {
     pub(super) fn library(&self) -> &Path {
         &self.0.library
     }
+
+    /// Returns the error for a feature that the program needs and virtual time lacks.
+    pub(super) fn unsupported_error(&self, feature: String) -> LockstepError {
+        LockstepError::Unsupported { program: self.server().path.clone(), what: feature }
+    }
 }
 
 /// Returns a name for an open file that works in `LD_PRELOAD`. The dynamic loader splits that
@@ -103,7 +110,8 @@ fn preload_name(path: PathBuf, file: &File) -> PathBuf {
     format!("{name:/>32}").into()
 }
 
-fn probe(
+/// Runs a program with `--version`, and returns the server that it identifies and its version line.
+fn identify_server(
     program: &Path,
     library: &Path,
     directory: &Path,
@@ -111,38 +119,60 @@ fn probe(
     if is_statically_linked(program) == Some(true) {
         return Err(LockstepError::StaticallyLinked(program.to_owned()));
     }
+
     let arguments = ["--version".to_owned()];
     let mut process = PreloadedProcess::spawn(program, &arguments, library, directory, Time::ZERO)?;
     process.limit_file_size(MAX_FILE_SIZE);
     let is_preloaded = process.handshake()?;
-    if !is_preloaded || runs_to_exit(&mut process)? {
+    // Without the library, the program has already run to its end.
+    let has_exited = if is_preloaded { run_to_exit(&mut process)? } else { true };
+    if has_exited {
         process.exit_status()?;
     }
     drop(process);
 
+    // If the program is not a server at all, report that instead of the missing library.
+    let identified = read_version(program, directory)?;
+    if !is_preloaded {
+        return Err(LockstepError::NotPreloaded(program.to_owned()));
+    }
+    Ok(identified)
+}
+
+/// Parses the output that `--version` has left in `directory`.
+fn read_version(program: &Path, directory: &Path) -> Result<(ServerProgram, String), RealError> {
     let mut output = Vec::new();
     File::open(directory.join(OUTPUT_FILE))
         .and_then(|file| file.take(MAX_OUTPUT).read_to_end(&mut output))
         .map_err(RealError::refused("read the output of `--version`"))?;
     let output = String::from_utf8_lossy(&output);
+
     // Warnings from a wrapper script or the dynamic loader may precede the version.
-    let parse = |text: &str| {
-        ServerProgram::from_version_text(program, text).map(|it| (it, text.to_owned()))
-    };
-    let server =
-        output.lines().find_map(|line| parse(line).ok()).map_or_else(|| parse(&output), Ok)?;
-    if is_preloaded { Ok(server) } else { Err(LockstepError::NotPreloaded(program.to_owned())) }
+    let version_line = output
+        .lines()
+        .find(|line| ServerProgram::from_version_text(program, line).is_ok())
+        .unwrap_or(&output);
+    let server = ServerProgram::from_version_text(program, version_line)?;
+    Ok((server, version_line.to_owned()))
 }
 
-fn runs_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
-    let (mut batch, mut now) = (Vec::new(), Time::ZERO);
+/// Gives a process turns until it exits. Returns false if it does anything but sleep until then,
+/// or needs too many turns.
+fn run_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
+    let mut batch = Vec::new();
     DriverRecord::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);
+
+    let mut now = Time::ZERO;
     for _ in 0..MAX_TURNS {
         DriverRecord::Resume { now, wall_offset: 0, is_peek: false }.write(&mut batch);
-        process.begin_turn(now, &std::mem::take(&mut batch))?;
+        process.begin_turn(now, &batch)?;
+        batch.clear();
+
         match process.receive(&mut Fingerprint::default())? {
             None => return Ok(true),
-            Some(NodeRecord::Wait { deadline: Some(at), busy_until }) => now = at.max(busy_until),
+            Some(NodeRecord::Wait { deadline: Some(deadline), busy_until }) => {
+                now = deadline.max(busy_until);
+            }
             Some(_) => break,
         }
     }
@@ -151,24 +181,38 @@ fn runs_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
 
 /// Returns whether a 64-bit ELF file lacks an interpreter, or `None` for any other file.
 fn is_statically_linked(program: &Path) -> Option<bool> {
+    const ELF64_MAGIC: [u8; 5] = *b"\x7fELF\x02";
+    // The offsets of the ELF header's fields that describe the table of program headers.
+    const E_PHOFF: u64 = 32;
+    const E_PHENTSIZE: u64 = 54;
+    const E_PHNUM: u64 = 56;
+    // The type of the program header that names the dynamic loader.
     const PT_INTERP: u32 = 3;
-    fn read<const N: usize>(file: &File, at: u64) -> Option<[u8; N]> {
-        let mut bytes = [0; N];
-        file.read_exact_at(&mut bytes, at).ok().map(|()| bytes)
-    }
+
     // Opening a FIFO would block.
-    let file = program.is_file().then(|| File::open(program))?.ok()?;
-    if read(&file, 0)? != *b"\x7fELF\x02" {
+    if !program.is_file() {
         return None;
     }
-    let table = u64::from_ne_bytes(read(&file, 32)?);
-    let (size, count) =
-        (u16::from_ne_bytes(read(&file, 54)?), u16::from_ne_bytes(read(&file, 56)?));
-    for index in 0..u64::from(count) {
-        let kind = read(&file, table.checked_add(index * u64::from(size))?)?;
-        if u32::from_ne_bytes(kind) == PT_INTERP {
+    let file = File::open(program).ok()?;
+    if read_bytes(&file, 0)? != ELF64_MAGIC {
+        return None;
+    }
+
+    let table_offset = u64::from_ne_bytes(read_bytes(&file, E_PHOFF)?);
+    let entry_size = u16::from_ne_bytes(read_bytes(&file, E_PHENTSIZE)?);
+    let entry_count = u16::from_ne_bytes(read_bytes(&file, E_PHNUM)?);
+    for index in 0..u64::from(entry_count) {
+        let entry_offset = table_offset.checked_add(index * u64::from(entry_size))?;
+        let entry_type = u32::from_ne_bytes(read_bytes(&file, entry_offset)?);
+        if entry_type == PT_INTERP {
             return Some(false);
         }
     }
     Some(true)
+}
+
+fn read_bytes<const N: usize>(file: &File, offset: u64) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    file.read_exact_at(&mut bytes, offset).ok()?;
+    Some(bytes)
 }

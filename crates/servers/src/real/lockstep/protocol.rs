@@ -16,6 +16,75 @@ pub(super) const MAX_SOCKETS: u32 = 4096;
 pub(super) const WINDOW: usize = 65536;
 pub(super) const DRY_RUN_BYTES: usize = 512;
 const HEADER: usize = 24;
+const NO_DEADLINE: u64 = u64::MAX;
+
+/// The values of the library's `enum record_kind`.
+mod kind {
+    // From the node to the driver.
+    pub(super) const HELLO: u32 = 1;
+    pub(super) const WAIT: u32 = 2;
+    pub(super) const LISTEN: u32 = 3;
+    pub(super) const CONNECT: u32 = 4;
+    pub(super) const SEND: u32 = 5;
+    pub(super) const CONSUMED: u32 = 6;
+    pub(super) const SHUTDOWN: u32 = 7;
+    pub(super) const CLOSE: u32 = 8;
+    pub(super) const UNSUPPORTED: u32 = 9;
+    pub(super) const NO_DELAY: u32 = 10;
+    pub(super) const KEEPALIVE: u32 = 11;
+    pub(super) const SYNC: u32 = 12;
+    pub(super) const EVENT_LOOP: u32 = 13;
+    pub(super) const DRY_REPLIES: u32 = 14;
+
+    // From the driver to the node.
+    pub(super) const START: u32 = 32;
+    pub(super) const RESUME: u32 = 33;
+    pub(super) const SIGNAL: u32 = 34;
+    pub(super) const ACCEPTED: u32 = 35;
+    pub(super) const CONNECTED: u32 = 36;
+    pub(super) const DATA: u32 = 37;
+    pub(super) const ENDED: u32 = 38;
+    pub(super) const DRAINED: u32 = 39;
+    pub(super) const SYNC_TIME: u32 = 40;
+    pub(super) const DEBUGGER: u32 = 41;
+    pub(super) const DRY_RUN: u32 = 42;
+}
+
+/// The library's `struct record`. The meaning of the arguments `a` and `b` depends on the kind.
+struct RecordHeader {
+    kind: u32,
+    socket: u32,
+    a: u64,
+    b: u64,
+}
+
+impl RecordHeader {
+    fn parse(bytes: &[u8; HEADER]) -> RecordHeader {
+        let (half_words, _) = bytes.as_chunks::<4>();
+        let (words, _) = bytes.as_chunks::<8>();
+        RecordHeader {
+            kind: u32::from_ne_bytes(half_words[0]),
+            socket: u32::from_ne_bytes(half_words[1]),
+            a: u64::from_ne_bytes(words[1]),
+            b: u64::from_ne_bytes(words[2]),
+        }
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.kind.to_ne_bytes());
+        out.extend_from_slice(&self.socket.to_ne_bytes());
+        out.extend_from_slice(&self.a.to_ne_bytes());
+        out.extend_from_slice(&self.b.to_ne_bytes());
+    }
+
+    /// Returns the number of bytes that follow the header of a record from a node.
+    fn payload_length(&self) -> u64 {
+        match self.kind {
+            kind::SEND | kind::UNSUPPORTED | kind::DRY_REPLIES => self.a,
+            _ => 0,
+        }
+    }
+}
 
 /// A record from a node.
 #[derive(Debug, PartialEq, Eq)]
@@ -103,74 +172,102 @@ pub(super) enum DriverRecord<'a> {
 pub(super) struct Malformed;
 
 impl DriverRecord<'_> {
+    /// Appends the record to `out`: a header, and the payload if there is one.
     pub(super) fn write(&self, out: &mut Vec<u8>) {
-        let (kind, socket, a, b): (u32, u32, u64, u64) = match *self {
-            DriverRecord::Start { pid, random, ip } => (32, pid, random, ip_bits(ip)),
-            DriverRecord::Resume { now, wall_offset, is_peek } => {
-                (33, is_peek.into(), now.0, wall_offset as u64)
-            }
-            DriverRecord::Signal(number) => (34, 0, number as u64, 0),
-            DriverRecord::Accepted { socket, peer, listener } => {
-                (35, socket, pack(peer), listener.into())
-            }
-            DriverRecord::Connected { socket, local } => (36, socket, pack(local), 0),
-            DriverRecord::Data { socket, bytes } => (37, socket, bytes.len() as u64, 0),
-            DriverRecord::Ended { socket, error } => {
-                (38, socket, error.map_or(0, Errno::raw_os_error) as u64, 0)
-            }
-            DriverRecord::Drained { socket, count } => (39, socket, count as u64, 0),
-            DriverRecord::SyncTime(span) => (40, 0, span.0, 0),
-            DriverRecord::Debugger => (41, 0, 0, 0),
-            DriverRecord::DryRun { socket, bytes } => (42, socket, bytes.len() as u64, 0),
-        };
-        out.extend_from_slice(&kind.to_ne_bytes());
-        out.extend_from_slice(&socket.to_ne_bytes());
-        out.extend_from_slice(&a.to_ne_bytes());
-        out.extend_from_slice(&b.to_ne_bytes());
+        self.header().write(out);
         if let DriverRecord::Data { bytes, .. } | DriverRecord::DryRun { bytes, .. } = self {
             out.extend_from_slice(bytes);
         }
+    }
+
+    /// Maps the record's fields to those of the library's `struct record`.
+    fn header(&self) -> RecordHeader {
+        let (kind, socket, a, b) = match *self {
+            // These two records use the socket field for a third argument.
+            DriverRecord::Start { pid, random, ip } => (kind::START, pid, random, ip_bits(ip)),
+            DriverRecord::Resume { now, wall_offset, is_peek } => {
+                (kind::RESUME, is_peek.into(), now.0, wall_offset as u64)
+            }
+
+            DriverRecord::Signal(number) => (kind::SIGNAL, 0, number as u64, 0),
+            DriverRecord::SyncTime(span) => (kind::SYNC_TIME, 0, span.0, 0),
+            DriverRecord::Debugger => (kind::DEBUGGER, 0, 0, 0),
+
+            DriverRecord::Accepted { socket, peer, listener } => {
+                (kind::ACCEPTED, socket, pack_address(peer), listener.into())
+            }
+            DriverRecord::Connected { socket, local } => {
+                (kind::CONNECTED, socket, pack_address(local), 0)
+            }
+            DriverRecord::Data { socket, bytes } => (kind::DATA, socket, bytes.len() as u64, 0),
+            DriverRecord::Ended { socket, error } => {
+                (kind::ENDED, socket, error.map_or(0, Errno::raw_os_error) as u64, 0)
+            }
+            DriverRecord::Drained { socket, count } => (kind::DRAINED, socket, count as u64, 0),
+            DriverRecord::DryRun { socket, bytes } => {
+                (kind::DRY_RUN, socket, bytes.len() as u64, 0)
+            }
+        };
+        RecordHeader { kind, socket, a, b }
     }
 }
 
 impl NodeRecord {
     /// Parses the first record and returns it with its length, or `None` if it is incomplete.
     pub(super) fn parse(bytes: &[u8]) -> Result<Option<(NodeRecord, usize)>, Malformed> {
-        let Some((header, rest)) = bytes.split_at_checked(HEADER) else { return Ok(None) };
-        let (halves, words) = (header.as_chunks().0, header.as_chunks().0);
-        let (kind, socket) = (u32::from_ne_bytes(halves[0]), u32::from_ne_bytes(halves[1]));
-        let (a, b) = (u64::from_ne_bytes(words[1]), u64::from_ne_bytes(words[2]));
-        let length = if matches!(kind, 5 | 9 | 14) { a } else { 0 };
-        if length > WINDOW as u64 || socket >= MAX_SOCKETS {
+        let Some((header, body)) = bytes.split_first_chunk() else { return Ok(None) };
+        let header = RecordHeader::parse(header);
+
+        let length = header.payload_length();
+        if length > WINDOW as u64 || header.socket >= MAX_SOCKETS {
             return Err(Malformed);
         }
-        let Some(payload) = rest.get(..length as usize) else { return Ok(None) };
-        let call = |call| NodeRecord::Socket(socket, call);
-        let request = match kind {
-            1 => NodeRecord::Hello(a as u32),
-            2 => NodeRecord::Wait {
-                deadline: (a != u64::MAX).then_some(Time(a)),
-                busy_until: Time(b),
-            },
-            3 => call(SocketCall::Listen(a as u16)),
-            4 => call(SocketCall::Connect((Ipv4Addr::from((a >> 16) as u32), a as u16).into())),
-            5 => call(SocketCall::Send(payload.to_vec())),
-            6 => call(SocketCall::Consumed(a as usize)),
-            7 => call(SocketCall::Shutdown),
-            8 => call(SocketCall::Close),
-            9 => NodeRecord::Unsupported(String::from_utf8_lossy(payload).into_owned()),
-            10 => call(SocketCall::NoDelay),
-            11 => call(SocketCall::Keepalive(KeepaliveSettings {
-                idle: Span::secs(a >> 32),
-                interval: Span::secs((a as u32).into()),
-                probes: b as u32,
-            })),
-            12 => NodeRecord::Sync(a),
-            13 => NodeRecord::EventLoop(EventLoop { is_waiting: a != 0, polls: b }),
-            14 => NodeRecord::DryReplies((socket != 0).then(|| payload.to_vec())),
+        let Some(payload) = body.get(..length as usize) else { return Ok(None) };
+
+        let record = NodeRecord::decode(&header, payload)?;
+        Ok(Some((record, HEADER + payload.len())))
+    }
+
+    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<NodeRecord, Malformed> {
+        Ok(match header.kind {
+            kind::HELLO => NodeRecord::Hello(header.a as u32),
+            kind::WAIT => {
+                let deadline = if header.a == NO_DEADLINE { None } else { Some(Time(header.a)) };
+                NodeRecord::Wait { deadline, busy_until: Time(header.b) }
+            }
+            kind::UNSUPPORTED => {
+                NodeRecord::Unsupported(String::from_utf8_lossy(payload).into_owned())
+            }
+            kind::SYNC => NodeRecord::Sync(header.a),
+            kind::EVENT_LOOP => {
+                NodeRecord::EventLoop(EventLoop { is_waiting: header.a != 0, polls: header.b })
+            }
+            // This record uses the socket field as a success flag.
+            kind::DRY_REPLIES if header.socket == 0 => NodeRecord::DryReplies(None),
+            kind::DRY_REPLIES => NodeRecord::DryReplies(Some(payload.to_vec())),
+            _ => NodeRecord::Socket(header.socket, SocketCall::decode(header, payload)?),
+        })
+    }
+}
+
+impl SocketCall {
+    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<SocketCall, Malformed> {
+        Ok(match header.kind {
+            kind::LISTEN => SocketCall::Listen(header.a as u16),
+            kind::CONNECT => SocketCall::Connect(unpack_address(header.a)),
+            kind::SEND => SocketCall::Send(payload.to_vec()),
+            kind::CONSUMED => SocketCall::Consumed(header.a as usize),
+            kind::SHUTDOWN => SocketCall::Shutdown,
+            kind::CLOSE => SocketCall::Close,
+            kind::NO_DELAY => SocketCall::NoDelay,
+            // The two durations are the halves of the first argument.
+            kind::KEEPALIVE => SocketCall::Keepalive(KeepaliveSettings {
+                idle: Span::secs(header.a >> 32),
+                interval: Span::secs((header.a as u32).into()),
+                probes: header.b as u32,
+            }),
             _ => return Err(Malformed),
-        };
-        Ok(Some((request, HEADER + payload.len())))
+        })
     }
 }
 
@@ -181,6 +278,53 @@ fn ip_bits(ip: IpAddr) -> u64 {
     }
 }
 
-fn pack(address: SocketAddr) -> u64 {
+fn pack_address(address: SocketAddr) -> u64 {
     ip_bits(address.ip()) << 16 | u64::from(address.port())
+}
+
+fn unpack_address(bits: u64) -> SocketAddr {
+    let ip = Ipv4Addr::from((bits >> 16) as u32);
+    let port = bits as u16;
+    SocketAddr::from((ip, port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn header(kind: u32, socket: u32, a: u64) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        RecordHeader { kind, socket, a, b: 0 }.write(&mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn a_record_is_only_parsed_once_it_is_complete() {
+        let mut bytes = header(kind::SEND, 3, 4);
+        bytes.extend(b"PING");
+        for length in 0..bytes.len() {
+            assert_eq!(NodeRecord::parse(&bytes[..length]), Ok(None));
+        }
+
+        let record = NodeRecord::Socket(3, SocketCall::Send(b"PING".to_vec()));
+        assert_eq!(NodeRecord::parse(&bytes), Ok(Some((record, bytes.len()))));
+    }
+
+    #[test]
+    fn invalid_headers_are_rejected() {
+        for bytes in [
+            header(kind::START, 0, 0),
+            header(kind::CLOSE, MAX_SOCKETS, 0),
+            header(kind::SEND, 0, WINDOW as u64 + 1),
+        ] {
+            assert_eq!(NodeRecord::parse(&bytes), Err(Malformed));
+        }
+    }
+
+    #[test]
+    fn an_address_is_packed_with_its_port_in_the_low_bits() {
+        let address = SocketAddr::from(([10, 0, 0, 2], 0x1b58));
+        assert_eq!(pack_address(address), 0x0a00_0002_1b58);
+        assert_eq!(unpack_address(0x0a00_0002_1b58), address);
+    }
 }

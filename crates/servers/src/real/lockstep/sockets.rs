@@ -34,8 +34,8 @@ struct NodeConnection {
     inbox: VecDeque<u8>,
     /// The number of unread bytes in the library's receive buffer.
     buffered: usize,
-    /// The end of the stream and its error, if any. It is passed on after the inbox.
-    end: Option<Option<Errno>>,
+    /// How the stream has ended, if it has. This is passed on after the inbox.
+    end: Option<Result<(), Errno>>,
 }
 
 impl NodeConnection {
@@ -87,7 +87,7 @@ impl NodeSockets {
     }
 
     pub(super) fn listens_on(&self, address: SocketAddr) -> bool {
-        self.listeners.values().any(|it| *it == address)
+        self.listeners.values().any(|listening| *listening == address)
     }
 
     pub(super) fn has_input(&self) -> bool {
@@ -100,16 +100,18 @@ impl NodeSockets {
         while let Some(socket) = self.ready.pop_first() {
             let Some(connection) = self.connections.get_mut(&socket) else { continue };
             while !connection.inbox.is_empty() && connection.buffered < WINDOW {
-                let front = connection.inbox.as_slices().0;
+                let (front, _) = connection.inbox.as_slices();
                 let count = front.len().min(WINDOW - connection.buffered);
                 DriverRecord::Data { socket, bytes: &front[..count] }.write(out);
                 connection.inbox.drain(..count);
                 connection.buffered += count;
             }
+
+            // The end of the stream must not overtake its data.
             if connection.inbox.is_empty()
-                && let Some(error) = connection.end.take()
+                && let Some(end) = connection.end.take()
             {
-                DriverRecord::Ended { socket, error }.write(out);
+                DriverRecord::Ended { socket, error: end.err() }.write(out);
             }
         }
     }
@@ -123,25 +125,28 @@ impl NodeSockets {
         event: StreamEvent,
     ) {
         if event == StreamEvent::Accepted {
-            return self.accept(now, net, link);
+            self.accept(now, net, link);
+            return;
         }
+
         let Some(&socket) = self.by_link.get(&link) else { return };
         let Some(connection) = self.connections.get_mut(&socket) else { return };
         match event {
-            StreamEvent::Accepted => {}
+            StreamEvent::Accepted => unreachable!("handled above"),
             StreamEvent::Connected => {
-                DriverRecord::Connected { socket, local: net.addresses(link).0 }
-                    .write(&mut self.events);
+                let (local, _peer) = net.addresses(link);
+                DriverRecord::Connected { socket, local }.write(&mut self.events);
             }
             StreamEvent::Data(bytes) => connection.inbox.extend(&bytes),
             StreamEvent::Drained(count) => {
-                DriverRecord::Drained { socket, count }.write(&mut self.events)
+                DriverRecord::Drained { socket, count }.write(&mut self.events);
             }
-            StreamEvent::Closed => connection.end = Some(None),
-            StreamEvent::Reset => connection.end = Some(Some(Errno::CONNRESET)),
-            StreamEvent::Refused => connection.end = Some(Some(Errno::CONNREFUSED)),
-            StreamEvent::TimedOut => connection.end = Some(Some(Errno::TIMEDOUT)),
+            StreamEvent::Closed => connection.end = Some(Ok(())),
+            StreamEvent::Reset => connection.end = Some(Err(Errno::CONNRESET)),
+            StreamEvent::Refused => connection.end = Some(Err(Errno::CONNREFUSED)),
+            StreamEvent::TimedOut => connection.end = Some(Err(Errno::TIMEDOUT)),
         }
+
         if connection.has_input() {
             self.ready.insert(socket);
         }
@@ -150,7 +155,9 @@ impl NodeSockets {
     fn accept(&mut self, now: Time, net: &mut Streams, link: LinkId) {
         let (local, peer) = net.addresses(link);
         match self.enqueue(local, peer, Some(link)) {
-            Some(socket) => drop(self.by_link.insert(link, socket)),
+            Some(socket) => {
+                self.by_link.insert(link, socket);
+            }
             None => net.close(now, link, true),
         }
     }
@@ -192,7 +199,9 @@ impl NodeSockets {
     /// Takes the bytes that the server has written to the hidden connection.
     pub(super) fn read_hidden(&mut self) -> Vec<u8> {
         self.hidden.undrained += self.hidden.received.len();
-        if let Some(socket) = self.hidden.socket.filter(|_| self.hidden.undrained >= DRAIN_STEP) {
+        if let Some(socket) = self.hidden.socket
+            && self.hidden.undrained >= DRAIN_STEP
+        {
             let count = std::mem::take(&mut self.hidden.undrained);
             DriverRecord::Drained { socket, count }.write(&mut self.events);
         }
@@ -211,10 +220,14 @@ impl NodeSockets {
         socket: u32,
         call: SocketCall,
     ) -> Result<(), SocketCallError> {
-        match (call, self.connections.get_mut(&socket)) {
+        // `Listen` and `Connect` need an unconnected socket, and most other calls a connected one.
+        // A connection has no link if it is the hidden one, or after `Shutdown`.
+        let connection = self.connections.get_mut(&socket);
+        match (call, connection) {
             (SocketCall::Listen(port), None) => {
                 let address = SocketAddr::new(self.ip, port);
-                if !net.listen(now, self.node, address) {
+                let is_bound = net.listen(now, self.node, address);
+                if !is_bound {
                     return Err(SocketCallError::AddressInUse(address));
                 }
                 self.listeners.insert(socket, address);
@@ -226,8 +239,8 @@ impl NodeSockets {
             }
             (SocketCall::Send(bytes), Some(connection)) => {
                 if let Some(link) = connection.link {
-                    let (count, is_error) = (connection.writes.count + 1, bytes.starts_with(b"-"));
-                    connection.writes = ServerWrites { count, is_error };
+                    connection.writes.count += 1;
+                    connection.writes.is_error = bytes.starts_with(b"-");
                     net.send(now, link, bytes);
                 } else if self.hidden.socket == Some(socket) {
                     self.hidden.received.extend(bytes);
@@ -263,7 +276,9 @@ impl NodeSockets {
     /// Closes every socket, as the kernel does when a process exits.
     pub(super) fn close_all(&mut self, now: Time, net: &mut Streams) {
         let all: Vec<u32> = self.listeners.keys().chain(self.connections.keys()).copied().collect();
-        all.into_iter().for_each(|socket| self.close(now, net, socket));
+        for socket in all {
+            self.close(now, net, socket);
+        }
     }
 
     fn close(&mut self, now: Time, net: &mut Streams, socket: u32) {
@@ -277,11 +292,16 @@ impl NodeSockets {
     fn disconnect(&mut self, now: Time, net: &mut Streams, socket: u32) {
         let Some(connection) = self.connections.get_mut(&socket) else { return };
         if let Some(link) = connection.link.take() {
-            net.close(now, link, connection.buffered + connection.inbox.len() > 0);
+            let has_unread_data = connection.buffered > 0 || !connection.inbox.is_empty();
+            net.close(now, link, has_unread_data);
             self.by_link.remove(&link);
         }
-        (connection.inbox, connection.end) = (VecDeque::new(), None);
-        self.hidden.socket.take_if(|hidden| *hidden == socket);
+
+        connection.inbox = VecDeque::new();
+        connection.end = None;
         self.ready.remove(&socket);
+        if self.hidden.socket == Some(socket) {
+            self.hidden.socket = None;
+        }
     }
 }

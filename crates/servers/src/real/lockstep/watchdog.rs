@@ -38,32 +38,39 @@ impl Watchdog {
         }
         self.sampled = Instant::now();
         let processes = members(group);
-        let ticks: u64 = processes.iter().map(|process| process.ticks).sum();
-        if ticks.saturating_sub(*self.first_ticks.get_or_insert(ticks)) > MAX_TICKS {
+
+        let cpu_ticks: u64 = processes.iter().map(|process| process.ticks).sum();
+        let first_ticks = *self.first_ticks.get_or_insert(cpu_ticks);
+        if cpu_ticks.saturating_sub(first_ticks) > MAX_TICKS {
             return Err(Hang::Spinning);
         }
-        let threads: Vec<Stat> =
-            processes.iter().flat_map(|process| stats(&process.path.join("task"))).collect();
-        // Running, waiting for the disk, or stopped by a debugger.
-        if !threads.iter().any(|thread| matches!(thread.state, 'R' | 'D' | 't')) {
+
+        let threads: Vec<Stat> = processes.iter().flat_map(Stat::threads).collect();
+        if !threads.iter().any(Stat::is_active) {
             self.idle_samples += 1;
         }
-        if self.idle_samples < MAX_IDLE_SAMPLES {
-            return Ok(());
+        if self.idle_samples >= MAX_IDLE_SAMPLES {
+            return Err(Hang::Blocked(wait_channels(&threads)));
         }
-        let wait_channel = |thread: &Stat| fs::read_to_string(thread.path.join("wchan")).ok();
-        let names: BTreeSet<String> =
-            threads.iter().filter_map(wait_channel).filter(|name| name != "0").collect();
-        let names = Vec::from_iter(names).join(", ");
-        Err(Hang::Blocked(if names.is_empty() { "unknown".to_owned() } else { names }))
+        Ok(())
     }
 }
 
 /// Returns true if a process of the group may still hold files or locks.
 pub(super) fn has_live_members(group: Pid) -> bool {
     // The main thread becomes a zombie before the other threads have exited.
-    let threads = |process: &Stat| stats(&process.path.join("task"));
-    members(group).iter().flat_map(threads).any(|thread| !matches!(thread.state, 'Z' | 'X'))
+    members(group).iter().flat_map(Stat::threads).any(|thread| !thread.has_exited())
+}
+
+/// Lists the kernel functions in which the threads sleep.
+fn wait_channels(threads: &[Stat]) -> String {
+    let names: BTreeSet<String> = threads
+        .iter()
+        .filter_map(|thread| fs::read_to_string(thread.path.join("wchan")).ok())
+        .filter(|name| name != "0")
+        .collect();
+    let list = Vec::from_iter(names).join(", ");
+    if list.is_empty() { "unknown".to_owned() } else { list }
 }
 
 /// The `stat` file of a process or thread.
@@ -76,6 +83,42 @@ struct Stat {
     ticks: u64,
 }
 
+impl Stat {
+    fn read(entry: &fs::DirEntry) -> Option<Stat> {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let text = fs::read(entry.path().join("stat")).ok()?;
+        let text = String::from_utf8_lossy(&text);
+
+        // The command name in parentheses can contain any character.
+        let (_, after_name) = text.rsplit_once(") ")?;
+        let fields: Vec<&str> = after_name.split(' ').collect();
+        let [state, _parent, group, ..] = fields[..] else { return None };
+        // `utime`, `stime`, `cutime` and `cstime` in proc(5).
+        let cpu_times = fields.get(11..15)?;
+
+        Some(Stat {
+            path: entry.path(),
+            pid,
+            state: state.chars().next()?,
+            group: group.parse().ok()?,
+            ticks: cpu_times.iter().filter_map(|ticks| ticks.parse::<u64>().ok()).sum(),
+        })
+    }
+
+    fn threads(&self) -> Vec<Stat> {
+        stats(&self.path.join("task"))
+    }
+
+    /// Returns true if the thread is running, waiting for the disk, or stopped by a debugger.
+    fn is_active(&self) -> bool {
+        matches!(self.state, 'R' | 'D' | 't')
+    }
+
+    fn has_exited(&self) -> bool {
+        matches!(self.state, 'Z' | 'X')
+    }
+}
+
 /// Returns the processes of a group, except for its leader, which is the guard.
 fn members(group: Pid) -> Vec<Stat> {
     let mut all = stats(Path::new("/proc"));
@@ -84,15 +127,6 @@ fn members(group: Pid) -> Vec<Stat> {
 }
 
 fn stats(directory: &Path) -> Vec<Stat> {
-    let read = |entry: fs::DirEntry| {
-        let pid = entry.file_name().to_str()?.parse().ok()?;
-        let text = fs::read(entry.path().join("stat")).ok()?;
-        let text = String::from_utf8_lossy(&text);
-        // The command name in parentheses can contain any character.
-        let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
-        let ticks = fields.get(11..15)?.iter().filter_map(|it| it.parse::<u64>().ok()).sum();
-        let (state, group) = (fields[0].chars().next()?, fields[2].parse().ok()?);
-        Some(Stat { path: entry.path(), pid, state, group, ticks })
-    };
-    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(read).collect()
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    entries.flatten().filter_map(|entry| Stat::read(&entry)).collect()
 }
