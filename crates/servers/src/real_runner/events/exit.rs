@@ -20,9 +20,14 @@ pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<Act>
         Some(code) => (AbortStatus::Code(code), Exit::Fatal),
         None => (AbortStatus::Signal(signal(status)), Exit::Crash),
     };
-    let segfault = (status == AbortStatus::Signal(SIGSEGV)).then_some(Act::Crashed(node));
-    let aborted = Act::Observed(node, Observation::Aborted { status, log: excerpt(log) });
-    segfault.into_iter().chain([Act::Ended(node, Some(exit)), aborted]).collect()
+
+    let mut acts = Vec::new();
+    if status == AbortStatus::Signal(SIGSEGV) {
+        acts.push(Act::Crashed(node));
+    }
+    acts.push(Act::Ended(node, Some(exit)));
+    acts.push(Act::Observed(node, Observation::Aborted { status, log: excerpt(log) }));
+    acts
 }
 
 #[cfg(unix)]
@@ -41,13 +46,41 @@ fn signal(_: ExitStatus) -> i32 {
 fn excerpt(log: &[String]) -> Vec<String> {
     let lines: Vec<&str> =
         log.iter().map(String::as_str).filter(|line| !line.trim().is_empty()).collect();
-    let report = lines.iter().rposition(|line| line.contains(BUG_REPORT_START));
-    let head = report.map_or(&[][..], |start| &lines[start + 1..]);
-    let is_heading = |line: &&str| line.starts_with("------ ") || line.contains(" BUG REPORT END");
-    let head = &head[..head.iter().position(is_heading).unwrap_or(head.len())];
-    let (lines, count) = match head {
-        [] => (lines.as_slice(), TAIL_LINES),
-        _ => (head, REPORT_LINES_MAX),
+    match report_head(&lines) {
+        [] => last_lines(&lines, TAIL_LINES),
+        head => last_lines(head, REPORT_LINES_MAX),
+    }
+}
+
+/// Returns the lines of the last bug report that precede its first section.
+fn report_head<'l>(lines: &'l [&'l str]) -> &'l [&'l str] {
+    let Some(start) = lines.iter().rposition(|line| line.contains(BUG_REPORT_START)) else {
+        return &[];
     };
+    let report = &lines[start + 1..];
+    let end = report
+        .iter()
+        .position(|line| line.starts_with("------ ") || line.contains(" BUG REPORT END"))
+        .unwrap_or(report.len());
+    &report[..end]
+}
+
+fn last_lines(lines: &[&str], count: usize) -> Vec<String> {
     lines[lines.len().saturating_sub(count)..].iter().map(|&line| line.to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_excerpt_is_the_head_of_the_bug_report() {
+        let log = ["ready", "=== REDIS BUG REPORT START", "", "signal 11", "------ STACK", "main"];
+        assert_eq!(excerpt(&log.map(str::to_owned)), ["signal 11"]);
+    }
+
+    #[test]
+    fn without_a_bug_report_an_excerpt_is_the_end_of_the_log() {
+        assert_eq!(excerpt(&["a", "b", "c", " ", "d"].map(str::to_owned)), ["b", "c", "d"]);
+    }
 }

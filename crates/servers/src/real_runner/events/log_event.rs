@@ -39,15 +39,18 @@ type MessageParser = fn(&str) -> Option<LogEvent>;
 /// The start of each message, and the parser for the rest of it.
 const MESSAGES: [(&str, MessageParser); 20] = [
     ("Marking node ", |rest| {
-        let about = id(rest).filter(|_| rest.contains(" as failing (quorum reached)"));
-        about.map(LogEvent::QuorumReached)
+        if !rest.contains(" as failing (quorum reached)") {
+            return None;
+        }
+        id(rest).map(LogEvent::QuorumReached)
     }),
     ("FAIL message received from ", |rest| {
         Some(LogEvent::FailReceived { from: id(rest)?, about: id(after(rest, " about ")?)? })
     }),
     ("Clear FAIL state for node ", |rest| id(rest).map(LogEvent::FailCleared)),
     ("Start of election delayed for ", |rest| {
-        let (rank, offset) = (number(after(rest, "(rank #")?)?, number(after(rest, "offset ")?)?);
+        let rank = number(after(rest, "(rank #")?)?;
+        let offset = number(after(rest, "offset ")?)?;
         Some(LogEvent::ElectionScheduled { delay: Millis(number(rest)?), rank, offset })
     }),
     ("Replica rank updated to #", |rest| {
@@ -85,27 +88,33 @@ impl LogEvent {
     }
 }
 
+/// The reasons for denying a vote that have no parameters, with their phrases in the log.
+const PLAIN_DENIALS: [(&str, Denial); 7] = [
+    (": already voted for epoch ", Denial::AlreadyVoted),
+    (": it is a master node", Denial::IsMaster),
+    (": it is a primary node", Denial::IsMaster),
+    (": I don't know its ", Denial::MasterUnknown),
+    (": its master is up", Denial::MasterUp),
+    (": its primary is up", Denial::MasterUp),
+    (": it is not safe to vote", Denial::JustStarted),
+];
+
+/// Parses the reason in a "Failover auth denied" message.
 fn denial(text: &str) -> Option<Denial> {
-    let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| text.contains(phrase));
-    Some(if let Some(rest) = after(text, ": reqEpoch (") {
-        Denial::OldRequest(Epoch(number(rest)?))
-    } else if let Some(rest) = after(text, ": can't vote about this master before ") {
-        Denial::TooSoon(Millis(number(rest)?))
-    } else if let Some(rest) = after(text, ": slot ") {
-        Denial::OldSlot(Slot::new(number(rest)?)?, Epoch(number(after(rest, " epoch (")?)?))
-    } else if has_any(&[": already voted for epoch "]) {
-        Denial::AlreadyVoted
-    } else if has_any(&[": it is a master node", ": it is a primary node"]) {
-        Denial::IsMaster
-    } else if has_any(&[": I don't know its "]) {
-        Denial::MasterUnknown
-    } else if has_any(&[": its master is up", ": its primary is up"]) {
-        Denial::MasterUp
-    } else if has_any(&[": it is not safe to vote"]) {
-        Denial::JustStarted
-    } else {
-        return None;
-    })
+    if let Some(rest) = after(text, ": reqEpoch (") {
+        return Some(Denial::OldRequest(Epoch(number(rest)?)));
+    }
+    if let Some(rest) = after(text, ": can't vote about this master before ") {
+        return Some(Denial::TooSoon(Millis(number(rest)?)));
+    }
+    if let Some(rest) = after(text, ": slot ") {
+        let slot = Slot::new(number(rest)?)?;
+        let epoch = Epoch(number(after(rest, " epoch (")?)?);
+        return Some(Denial::OldSlot(slot, epoch));
+    }
+
+    let (_, denial) = PLAIN_DENIALS.iter().find(|(phrase, _)| text.contains(phrase))?;
+    Some(*denial)
 }
 
 fn after<'t>(text: &'t str, marker: &str) -> Option<&'t str> {

@@ -1,112 +1,142 @@
 //! Converts the events in a node's log into notices.
 
 use crate::real_runner::events::log_event::LogEvent;
-use crate::real_runner::events::{EventSink, RoleChange, TraceReader};
+use crate::real_runner::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_node::effect::notice::{Denial, FailEvidence, NodeRole};
+use sim_node::wire::packet::Epoch;
 use sim_runner::story::{Act, Observation};
+use sim_store::id::NodeId;
 use sim_store::rules::{Rule, majority};
 use sim_store::time::{Millis, Time};
 
 impl<S: EventSink> TraceReader<'_, S> {
+    /// Reports an event from a node's log, or keeps it as evidence for the node's next snapshot.
     pub(super) fn logged(&mut self, at: Time, node: NodeNo, event: LogEvent) {
-        if let Some(act) = self.act_of(at, node, event) {
-            self.act(act);
-        }
-    }
-
-    /// Returns the act for a log line, or `None` if the line is only evidence for a later one.
-    fn act_of(&mut self, at: Time, node: NodeNo, event: LogEvent) -> Option<Act> {
-        let (view, ids) = (self.view.node(node), &mut self.ids);
-        let process = self.processes.get_mut(&node)?;
-        let observed = |observation| Some(Act::Observed(node, observation));
-        let notice = match event {
-            LogEvent::QuorumReached(about) => {
-                // The log does not name the reporters.
-                let reporters = ids.intern_group(&[]);
-                let needed = majority(view.voters().len() as u32);
-                let by = FailEvidence::Majority { reporters, needed };
-                Notice::Fail { about: ids.intern(about), by }
-            }
+        let Some(process) = self.processes.get_mut(&node) else { return };
+        match event {
+            // Failure detection.
+            LogEvent::QuorumReached(peer) => self.logged_quorum(at, node, peer),
             LogEvent::FailReceived { from, about } => {
-                let by = FailEvidence::Message(ids.intern(from));
-                Notice::Fail { about: ids.intern(about), by }
+                let evidence = FailEvidence::Message(self.ids.intern(from));
+                self.logged_fail(at, node, about, evidence);
             }
-            LogEvent::FailCleared(about) => Notice::FailCleared(ids.intern(about)),
+            LogEvent::FailCleared(peer) => self.logged_fail_cleared(at, node, peer),
+
+            // Elections and manual failovers.
             LogEvent::ElectionScheduled { delay, rank, offset } => {
                 process.election_due = Some(at + delay.span());
                 process.is_too_old = false;
-                Notice::Candidate { delay, rank, offset }
+                self.notice(node, Notice::Candidate { delay, rank, offset });
             }
-            LogEvent::RankRaised { rank, added } => {
-                let due = process.election_due.insert(process.election_due? + added.span());
-                let delay = Millis(i64::try_from(due.since(at).as_millis()).ok()?);
-                Notice::Candidate { delay, rank, offset: 0 }
-            }
+            LogEvent::RankRaised { rank, added } => self.logged_rank(at, node, rank, added),
             LogEvent::ElectionStarted(epoch) => {
-                (process.election_epoch, process.is_electing) = (epoch, true);
+                process.election_epoch = epoch;
+                process.is_electing = true;
                 // The line has only the epoch, and the reports show nothing else.
-                Notice::Election { epoch, rank: 0, delay: Millis(0), offset: 0 }
+                self.notice(node, Notice::Election { epoch, rank: 0, delay: Millis(0), offset: 0 });
             }
-            LogEvent::Vote { to, epoch } => {
-                let to = ids.intern(to);
-                self.votes.entry((to, epoch)).or_default().extend(view.name());
-                Notice::Vote { to, epoch }
+            LogEvent::Vote { to, epoch } => self.logged_vote(node, to, epoch),
+            LogEvent::VoteDenied { to, why } => self.logged_denial(node, to, why),
+            LogEvent::FailoverRequested(replica) => {
+                let replica = self.ids.intern(replica);
+                self.notice(node, Notice::Yields(replica));
             }
-            LogEvent::VoteDenied { to, why } => {
-                // Most of these lines omit the request's epoch, but the candidate has logged it.
-                let to = ids.intern(to);
-                let candidate = self.view.named(to).and_then(|it| self.processes.get(&it));
-                let epoch = candidate.map(|it| it.election_epoch).unwrap_or_default();
-                Notice::VoteRefused { to, epoch, why }
+            LogEvent::FailoverTimedOut => self.logged_failover_timeout(node),
+
+            // Servers repeat these lines, so only the first is reported.
+            LogEvent::ElectionExpired if process.is_electing => {
+                process.is_electing = false;
+                self.act(Act::Observed(node, Observation::ElectionExpired));
             }
-            LogEvent::FailoverRequested(by) => Notice::Yields(ids.intern(by)),
+            LogEvent::DataTooOld if !process.is_too_old => {
+                process.is_too_old = true;
+                self.act(Act::Observed(node, Observation::DataTooOld));
+            }
+            LogEvent::ElectionExpired | LogEvent::DataTooOld => {}
+
+            // These changes are reported when the next snapshot confirms them.
             LogEvent::ElectionWon => {
-                (process.role_change, process.is_electing) = (Some(RoleChange::Elected), false);
-                return None;
+                process.role_change = Some(RoleChange::Elected);
+                process.is_electing = false;
             }
-            LogEvent::TookOver => {
-                process.role_change = Some(RoleChange::TookOver);
-                return None;
+            LogEvent::TookOver => process.role_change = Some(RoleChange::TookOver),
+            LogEvent::Migrating(master) => {
+                process.role_change = Some(RoleChange::Migrated(self.ids.intern(master)));
             }
-            LogEvent::Migrating(to) => {
-                process.role_change = Some(RoleChange::Migrated(ids.intern(to)));
-                return None;
-            }
-            LogEvent::Imported => {
-                process.has_imported = true;
-                return None;
-            }
-            LogEvent::ElectionExpired => {
-                let is_new = std::mem::take(&mut process.is_electing);
-                return observed(Observation::ElectionExpired).filter(|_| is_new);
-            }
-            LogEvent::DataTooOld => {
-                let is_new = !std::mem::replace(&mut process.is_too_old, true);
-                return observed(Observation::DataTooOld).filter(|_| is_new);
-            }
-            LogEvent::FailoverTimedOut => {
-                let ends_pause = view.role() == NodeRole::Master
-                    && view.settings().version.has(Rule::FailoverPauseEnds);
-                return observed(Observation::FailoverTimedOut { ends_pause });
-            }
+            LogEvent::Imported => process.has_imported = true,
+
+            // Replication.
             LogEvent::FullResync => {
                 process.is_too_old = false;
-                return observed(Observation::FullResync);
+                self.act(Act::Observed(node, Observation::FullResync));
             }
             LogEvent::PartialResync => {
                 process.is_too_old = false;
-                return observed(Observation::PartialResync);
-            }
-        };
-        if let Notice::Fail { about, .. } | Notice::FailCleared(about) = notice {
-            let is_failed = matches!(notice, Notice::Fail { .. });
-            self.processes.get_mut(&node)?.logged_flags.insert(about, (at, is_failed));
-            if view.marks_failed(about) == is_failed {
-                return None;
+                self.act(Act::Observed(node, Observation::PartialResync));
             }
         }
-        Some(Act::Notice(node, notice))
+    }
+
+    /// Reports a logged FAIL flag, unless a snapshot has already shown it.
+    fn logged_fail(&mut self, at: Time, node: NodeNo, peer: NodeId, by: FailEvidence) {
+        let about = self.ids.intern(peer);
+        let Some(process) = self.processes.get_mut(&node) else { return };
+        process.logged_flags.insert(about, LoggedFailFlag { at, is_set: true });
+
+        if !self.view.node(node).marks_failed(about) {
+            self.notice(node, Notice::Fail { about, by });
+        }
+    }
+
+    /// Reports that a FAIL flag was cleared, unless a snapshot has already shown that.
+    fn logged_fail_cleared(&mut self, at: Time, node: NodeNo, peer: NodeId) {
+        let about = self.ids.intern(peer);
+        let Some(process) = self.processes.get_mut(&node) else { return };
+        process.logged_flags.insert(about, LoggedFailFlag { at, is_set: false });
+
+        if self.view.node(node).marks_failed(about) {
+            self.notice(node, Notice::FailCleared(about));
+        }
+    }
+
+    fn logged_quorum(&mut self, at: Time, node: NodeNo, peer: NodeId) {
+        // The log does not name the reporters.
+        let reporters = self.ids.intern_group(&[]);
+        let needed = majority(self.view.node(node).voters().len() as u32);
+        self.logged_fail(at, node, peer, FailEvidence::Majority { reporters, needed });
+    }
+
+    /// Postpones the scheduled election of a replica whose rank has become worse.
+    fn logged_rank(&mut self, at: Time, node: NodeNo, rank: u32, added_delay: Millis) {
+        let Some(process) = self.processes.get_mut(&node) else { return };
+        let Some(due) = &mut process.election_due else { return };
+        *due += added_delay.span();
+
+        let Ok(remaining) = i64::try_from(due.since(at).as_millis()) else { return };
+        self.notice(node, Notice::Candidate { delay: Millis(remaining), rank, offset: 0 });
+    }
+
+    fn logged_vote(&mut self, voter: NodeNo, candidate: NodeId, epoch: Epoch) {
+        let to = self.ids.intern(candidate);
+        let voters = self.votes.entry((to, epoch)).or_default();
+        voters.extend(self.view.node(voter).name());
+        self.notice(voter, Notice::Vote { to, epoch });
+    }
+
+    fn logged_denial(&mut self, voter: NodeNo, candidate: NodeId, why: Denial) {
+        let to = self.ids.intern(candidate);
+        // Most of these lines omit the request's epoch, but the candidate has logged it.
+        let process = self.view.named(to).and_then(|node| self.processes.get(&node));
+        let epoch = process.map(|process| process.election_epoch).unwrap_or_default();
+        self.notice(voter, Notice::VoteRefused { to, epoch, why });
+    }
+
+    fn logged_failover_timeout(&mut self, node: NodeNo) {
+        let view = self.view.node(node);
+        let ends_pause =
+            view.role() == NodeRole::Master && view.settings().version.has(Rule::FailoverPauseEnds);
+        self.act(Act::Observed(node, Observation::FailoverTimedOut { ends_pause }));
     }
 }

@@ -46,7 +46,9 @@ pub(super) trait EventSink {
 
 pub(super) fn read(plan: &Plan, trace: &Trace, sink: impl EventSink) {
     let mut reader = TraceReader::new(plan, sink);
-    trace.events.iter().for_each(|(at, event)| reader.read(*at, event));
+    for (at, event) in &trace.events {
+        reader.read(*at, event);
+    }
 }
 
 /// The state that is tracked for a running process.
@@ -56,8 +58,8 @@ struct TracedProcess {
     has_snapshot: bool,
     /// The temporary IDs of the handshakes in progress.
     handshakes: BTreeSet<NodeIx>,
-    /// The last logged change of each peer's FAIL flag, as its time and the new value.
-    logged_flags: BTreeMap<NodeIx, (Time, bool)>,
+    /// The last logged change of each peer's FAIL flag.
+    logged_flags: BTreeMap<NodeIx, LoggedFailFlag>,
     /// The time at which the scheduled election is due.
     election_due: Option<Time>,
     /// The epoch of the last election.
@@ -70,6 +72,12 @@ struct TracedProcess {
     /// True if the end of an atomic slot import was logged since the last snapshot.
     has_imported: bool,
     service: TracedService,
+}
+
+#[derive(Debug)]
+struct LoggedFailFlag {
+    at: Time,
+    is_set: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,12 +100,20 @@ pub(super) struct TraceReader<'p, S> {
 
 impl<'p, S: EventSink> TraceReader<'p, S> {
     pub(super) fn new(plan: &'p Plan, sink: S) -> Self {
-        let (processes, votes) = (BTreeMap::new(), BTreeMap::new());
-        TraceReader { plan, sink, ids: Ids::new(), view: View::default(), processes, votes }
+        TraceReader {
+            plan,
+            sink,
+            ids: Ids::new(),
+            view: View::default(),
+            processes: BTreeMap::new(),
+            votes: BTreeMap::new(),
+        }
     }
 
+    /// Sends the sink everything that can be derived from the next event of the trace.
     pub(super) fn read(&mut self, at: Time, event: &TraceEvent) {
         self.sink.begin(at, event, &self.ids);
+
         match event {
             TraceEvent::Fault(fault) => self.fault(fault),
             TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
@@ -111,7 +127,9 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             }
             TraceEvent::Exit(node, status) => {
                 let Some(process) = self.processes.remove(node) else { return };
-                exit::acts(*node, *status, &process.log).into_iter().for_each(|act| self.act(act));
+                for act in exit::acts(*node, *status, &process.log) {
+                    self.act(act);
+                }
             }
             TraceEvent::Command(node, args) => self.command(*node, args),
             TraceEvent::Executed(node, args) => {
@@ -153,18 +171,18 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
     }
 
     fn command(&mut self, node: NodeNo, args: &Args) {
-        if let Some(order) = self.admin_command(node, args) {
-            self.notice(node, Notice::Ordered(order));
-        } else if let [name, subcommand, seconds] = args.as_slice()
-            && name.eq_ignore_ascii_case(b"debug")
-            && subcommand.eq_ignore_ascii_case(b"sleep")
-        {
+        if let Some(command) = self.admin_command(node, args) {
+            self.notice(node, Notice::Ordered(command));
+            return;
+        }
+
+        let [name, subcommand, arguments @ ..] = args.as_slice() else { return };
+        if name.eq_ignore_ascii_case(b"debug") && subcommand.eq_ignore_ascii_case(b"sleep") {
+            let [seconds] = arguments else { return };
             self.notice(node, Notice::Asleep(Span::micros(micros_of_seconds(seconds))));
-        } else if let [name, subcommand, ..] = args.as_slice()
-            && name.eq_ignore_ascii_case(b"client")
-            && subcommand.eq_ignore_ascii_case(b"pause")
-            && let Some(process) = self.processes.get_mut(&node)
+        } else if name.eq_ignore_ascii_case(b"client") && subcommand.eq_ignore_ascii_case(b"pause")
         {
+            let Some(process) = self.processes.get_mut(&node) else { return };
             process.service.pause_reason = PauseReason::Command;
         }
     }

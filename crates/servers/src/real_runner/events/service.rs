@@ -13,8 +13,10 @@ use sim_store::slot::Slot;
 /// The evidence on one process's treatment of clients.
 #[derive(Debug, Default)]
 pub(super) struct TracedService {
-    /// The access and `holds_writes` from the last dry run. There is none on the wall clock.
-    tested: Option<(Access, bool)>,
+    /// The access that the last dry run found. There is none on the wall clock.
+    tested_access: Option<Access>,
+    /// True if the last dry run found a write pause.
+    holds_writes: bool,
     /// `None` while the cluster state is `ok`.
     down_reason: Option<DownReason>,
     open_slots: Vec<(Slot, SlotRoute)>,
@@ -33,9 +35,11 @@ impl TracedService {
     }
 
     fn admission(&self) -> Admission {
-        let by_state =
-            self.down_reason.map_or(Access::Served, |it| Access::Down(Obstacle::ClusterDown(it)));
-        let (mut access, holds_writes) = self.tested.unwrap_or((by_state, false));
+        let implied_by_cluster_state = match self.down_reason {
+            Some(reason) => Access::Down(Obstacle::ClusterDown(reason)),
+            None => Access::Served,
+        };
+        let mut access = self.tested_access.unwrap_or(implied_by_cluster_state);
 
         // A reply does not give the reason for a pause or for CLUSTERDOWN.
         if let Access::WritesHeld(why) | Access::WritesRefused(why) | Access::Down(why) =
@@ -47,36 +51,49 @@ impl TracedService {
                 _ => {}
             }
         }
-        Admission { access, holds_writes, open_slots: self.open_slots.clone() }
+        Admission { access, holds_writes: self.holds_writes, open_slots: self.open_slots.clone() }
+    }
+
+    fn set_test_result(&mut self, access: Option<Access>, holds_writes: bool) {
+        let has_pause_ended = self.holds_writes && !holds_writes;
+        if has_pause_ended {
+            self.pause_reason = PauseReason::Unknown;
+        }
+        self.tested_access = access;
+        self.holds_writes = holds_writes;
+    }
+
+    fn clear_test_result(&mut self) {
+        self.set_test_result(None, false);
     }
 }
 
 impl<S: EventSink> TraceReader<'_, S> {
+    /// Passes a change in a node's treatment of clients to the sink.
     pub(super) fn observed_service(&mut self, node: NodeNo, observed: ObservedService) {
         let Some(process) = self.processes.get_mut(&node) else { return };
-        let tested = match observed {
-            ObservedService::Blocked => {
-                return self.sink.service(node, ServiceUpdate::Blocked, &self.ids);
-            }
+        match observed {
+            ObservedService::Blocked => self.sink.service(node, ServiceUpdate::Blocked, &self.ids),
             ObservedService::Unblocked => {
-                return self.sink.service(node, ServiceUpdate::Unblocked, &self.ids);
+                self.sink.service(node, ServiceUpdate::Unblocked, &self.ids);
             }
-            ObservedService::Tested { access, holds_writes } => Some((access, holds_writes)),
-            ObservedService::Redirects => None,
+            ObservedService::Tested { access, holds_writes } => {
+                process.service.set_test_result(Some(access), holds_writes);
+                self.publish_admission(node);
+            }
+            ObservedService::Redirects => {
+                process.service.clear_test_result();
+                self.publish_admission(node);
+            }
             ObservedService::Unknown => {
                 self.sink.service(node, ServiceUpdate::Unobservable, &self.ids);
-                None
+                process.service.clear_test_result();
+                self.publish_admission(node);
             }
-        };
-
-        let service = &mut process.service;
-        if matches!(service.tested, Some((_, true))) && !matches!(tested, Some((_, true))) {
-            service.pause_reason = PauseReason::Unknown;
         }
-        service.tested = tested;
-        self.publish_admission(node);
     }
 
+    /// Updates a node's admission with the cluster state and the open slots in its snapshot.
     pub(super) fn listed_service(&mut self, node: NodeNo, snapshot: &NodeSnapshot, why: Coverage) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         let Some(myself) = snapshot.myself() else { return };
@@ -111,7 +128,7 @@ impl<S: EventSink> TraceReader<'_, S> {
     fn publish_admission(&mut self, node: NodeNo) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         let service = &mut process.service;
-        if !process.has_snapshot && service.tested.is_none() {
+        if !process.has_snapshot && service.tested_access.is_none() {
             return;
         }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::real_runner::NodeSnapshot;
-use crate::real_runner::events::{EventSink, RoleChange, TraceReader};
+use crate::real_runner::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
@@ -38,48 +38,103 @@ struct ListedPeer {
 }
 
 impl ListedTable {
+    /// Returns `None` if the snapshot has no line for the node itself.
     fn of(snapshot: &NodeSnapshot, ids: &mut Ids) -> Option<ListedTable> {
-        let myself = ids.intern(snapshot.myself()?.id);
-        let (entries, handshakes) = (BTreeMap::new(), BTreeSet::new());
-        let mut table = ListedTable { myself, entries, handshakes, slots: Owners::new() };
+        let mut table = ListedTable {
+            myself: ids.intern(snapshot.myself()?.id),
+            entries: BTreeMap::new(),
+            handshakes: BTreeSet::new(),
+            slots: Owners::new(),
+        };
+
         // Servers list nodes in hash table order, which is of no interest.
         let mut lines: Vec<&NodeLine> = snapshot.lines.iter().collect();
         lines.sort_by_key(|line| line.port);
         for line in lines {
-            let (name, flags) = (ids.intern(line.id), line.flags);
-            if flags.any(Flags::HANDSHAKE) {
-                table.handshakes.insert(name);
-                continue;
-            }
-            let role = if flags.is_replica() {
-                NodeRole::Replica(line.master.map(|master| ids.intern(master)))
-            } else if flags.is_master() {
-                NodeRole::Master
-            } else {
-                NodeRole::Unknown
-            };
-            table.entries.insert(name, ListedPeer { role, flags, epoch: Epoch(line.config_epoch) });
-            line.slots.runs().for_each(|(first, last)| table.slots.assign(first, last, Some(name)));
+            table.add_line(line, ids);
         }
         Some(table)
+    }
+
+    fn add_line(&mut self, line: &NodeLine, ids: &mut Ids) {
+        let name = ids.intern(line.id);
+        let flags = line.flags;
+        if flags.any(Flags::HANDSHAKE) {
+            self.handshakes.insert(name);
+            return;
+        }
+
+        let role = if flags.is_replica() {
+            NodeRole::Replica(line.master.map(|master| ids.intern(master)))
+        } else if flags.is_master() {
+            NodeRole::Master
+        } else {
+            NodeRole::Unknown
+        };
+        self.entries.insert(name, ListedPeer { role, flags, epoch: Epoch(line.config_epoch) });
+
+        for (first, last) in line.slots.runs() {
+            self.slots.assign(first, last, Some(name));
+        }
+    }
+
+    /// Overrides the listed FAIL flags with those that were logged within [`SNAPSHOT_LAG`].
+    fn apply_recently_logged(&mut self, now: Time, flags: &BTreeMap<NodeIx, LoggedFailFlag>) {
+        for (peer, logged) in flags {
+            let Some(entry) = self.entries.get_mut(peer) else { continue };
+            if now.since(logged.at) >= SNAPSHOT_LAG {
+                continue;
+            }
+            if logged.is_set {
+                entry.flags.set(Flags::FAIL);
+            } else {
+                entry.flags.clear(Flags::FAIL);
+            }
+        }
+    }
+
+    /// Returns the notices for the handshakes that have ended or begun since `previous`.
+    fn handshake_changes(&self, previous: &BTreeSet<NodeIx>) -> Vec<Notice> {
+        let ended = previous.difference(&self.handshakes).copied().map(Notice::Forgotten);
+        let begun = self.handshakes.difference(previous).copied().map(Notice::Stranger);
+        ended.chain(begun).collect()
+    }
+
+    /// Returns an `Imported` notice for each change that moves slots from a peer to this node.
+    fn imports_among(&self, changes: &[Notice]) -> Vec<Notice> {
+        let mut imports = Vec::new();
+        for change in changes {
+            if let Notice::Slots { first, last, from: Some(from), to } = *change
+                && to == Some(self.myself)
+            {
+                imports.push(Notice::Imported { from, first, last });
+            }
+        }
+        imports
     }
 
     /// Returns the notices that turn `view` into this table.
     fn changes(&self, view: &NodeView) -> Vec<Notice> {
         let mut notices = Vec::new();
-        for (&of, entry) in &self.entries {
-            let (role, epoch) = (entry.role, entry.epoch);
-            notices.extend((of != self.myself && !view.knows(of)).then_some(Notice::Known(of)));
-            notices.extend((view.role_of(of) != role).then_some(Notice::Role { of, role }));
-            let has_new_epoch = view.config_epoch_of(of) != epoch;
-            notices.extend(has_new_epoch.then_some(Notice::ConfigEpoch { of, epoch }));
-            notices.extend(flag_changes(view, of, entry.flags));
+        for (&peer, entry) in &self.entries {
+            if peer != self.myself && !view.knows(peer) {
+                notices.push(Notice::Known(peer));
+            }
+            if view.role_of(peer) != entry.role {
+                notices.push(Notice::Role { of: peer, role: entry.role });
+            }
+            if view.config_epoch_of(peer) != entry.epoch {
+                notices.push(Notice::ConfigEpoch { of: peer, epoch: entry.epoch });
+            }
+            push_flag_changes(&mut notices, view, peer, entry.flags);
         }
-        notices.extend(view.slots().changes(&self.slots).into_iter().map(|run| {
+
+        for run in view.slots().changes(&self.slots) {
             let (from, to) = run.owner;
-            Notice::Slots { first: run.first, last: run.last, from, to }
-        }));
-        let forgotten = view.known().filter(|name| !self.entries.contains_key(name));
+            notices.push(Notice::Slots { first: run.first, last: run.last, from, to });
+        }
+
+        let forgotten = view.known().filter(|peer| !self.entries.contains_key(peer));
         notices.extend(forgotten.map(Notice::Forgotten));
         notices
     }
@@ -87,87 +142,118 @@ impl ListedTable {
     /// Returns the condition in this table that accounts for the cluster state. `Served` for a
     /// state of `fail` means that there is no such condition.
     fn coverage(&self, is_ok: bool, needs_all_slots: bool) -> Coverage {
+        // Only masters that own slots count.
         let runs = self.slots.runs();
-        let has_slots = |name: NodeIx| runs.iter().any(|run| run.owner == name);
-        let owners =
-            self.entries.iter().filter(|(name, it)| it.flags.is_master() && has_slots(**name));
+        let owners = self.entries.iter().filter(|&(&name, peer)| {
+            peer.flags.is_master() && runs.iter().any(|run| run.owner == name)
+        });
         let masters = owners.clone().count() as u32;
-        let reachable = owners.clone().filter(|(_, it)| !it.flags.is_failing()).count() as u32;
-        let failed = owners.clone().find(|(_, it)| it.flags.any(Flags::FAIL));
-        let assigned: u16 = runs.iter().map(|run| run.last.number() - run.first.number() + 1).sum();
-        let lacks_slots = !is_ok && needs_all_slots;
-        match failed {
-            _ if !is_ok && reachable < majority(masters) => {
-                Coverage::Minority { reachable, masters }
-            }
-            Some((&owner, _)) if lacks_slots => Coverage::OwnerFailed(owner),
-            None if lacks_slots && assigned < SLOTS => Coverage::Unassigned(SLOTS - assigned),
-            _ => Coverage::Served { reachable, masters },
+        let reachable = owners.clone().filter(|(_, peer)| !peer.flags.is_failing()).count() as u32;
+
+        if !is_ok && reachable < majority(masters) {
+            return Coverage::Minority { reachable, masters };
         }
+
+        if !is_ok && needs_all_slots {
+            for (&owner, peer) in owners {
+                if peer.flags.any(Flags::FAIL) {
+                    return Coverage::OwnerFailed(owner);
+                }
+            }
+            let assigned: u16 =
+                runs.iter().map(|run| run.last.number() - run.first.number() + 1).sum();
+            if assigned < SLOTS {
+                return Coverage::Unassigned(SLOTS - assigned);
+            }
+        }
+
+        Coverage::Served { reachable, masters }
     }
 }
 
-/// Returns the changes to a peer's failure flags. `Inherited` stands for an unknown reason.
-fn flag_changes(view: &NodeView, about: NodeIx, flags: Flags) -> impl Iterator<Item = Notice> {
-    let is_failed = flags.any(Flags::FAIL);
-    let fail = match (view.marks_failed(about), is_failed) {
-        (false, true) => Some(Notice::Fail { about, by: FailEvidence::Inherited }),
-        (true, false) => Some(Notice::FailCleared(about)),
-        _ => None,
-    };
-    let pfail = match (view.suspects(about), flags.any(Flags::PFAIL)) {
-        _ if is_failed => None,
-        (false, true) => Some(Notice::Pfail { about, why: Suspicion::Inherited }),
-        (true, false) => Some(Notice::PfailCleared(about)),
-        _ => None,
-    };
-    fail.into_iter().chain(pfail)
+/// Appends the changes to a peer's failure flags. `Inherited` stands for an unknown reason.
+fn push_flag_changes(notices: &mut Vec<Notice>, view: &NodeView, about: NodeIx, flags: Flags) {
+    let was_failed = view.marks_failed(about);
+    if flags.any(Flags::FAIL) {
+        if !was_failed {
+            notices.push(Notice::Fail { about, by: FailEvidence::Inherited });
+        }
+        // FAIL supersedes PFAIL.
+        return;
+    }
+    if was_failed {
+        notices.push(Notice::FailCleared(about));
+    }
+
+    let was_suspected = view.suspects(about);
+    let is_suspected = flags.any(Flags::PFAIL);
+    if is_suspected && !was_suspected {
+        notices.push(Notice::Pfail { about, why: Suspicion::Inherited });
+    } else if was_suspected && !is_suspected {
+        notices.push(Notice::PfailCleared(about));
+    }
 }
 
 impl<S: EventSink> TraceReader<'_, S> {
+    /// Reports the differences between a node's snapshot and its previous state.
     pub(super) fn snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
         let Some(mut table) = ListedTable::of(snapshot, &mut self.ids) else { return };
         let Some(process) = self.processes.get_mut(&node) else { return };
-        for (about, &(logged_at, is_failed)) in &process.logged_flags {
-            if let Some(entry) = table.entries.get_mut(about)
-                && at.since(logged_at) < SNAPSHOT_LAG
-            {
-                entry.flags.clear(Flags::FAIL);
-                entry.flags.set(if is_failed { Flags::FAIL } else { Flags::NONE });
-            }
-        }
-        let is_first = !std::mem::replace(&mut process.has_snapshot, true);
-        let (logged, election_epoch) = (process.role_change.take(), process.election_epoch);
-        let has_imported = std::mem::take(&mut process.has_imported);
-        let handshakes = std::mem::replace(&mut process.handshakes, table.handshakes.clone());
+        table.apply_recently_logged(at, &process.logged_flags);
+
+        // The first snapshot shows the state with which the process has started.
+        let is_first = !process.has_snapshot;
+        process.has_snapshot = true;
         if is_first || self.view.node(node).name() != Some(table.myself) {
             self.push(Act::Notice(node, Notice::Myself(table.myself)), is_first);
         }
         if is_first {
-            let settings = (&self.plan.nodes[node.index()].config).into();
-            self.push(Act::Notice(node, Notice::Settings(settings)), true);
+            let config = &self.plan.nodes[node.index()].config;
+            self.push(Act::Notice(node, Notice::Settings(config.into())), is_first);
         }
-        // The reports expect a promotion before its effects on roles and slots.
-        let mut notices = Vec::from_iter(self.role_change(node, &table, logged, election_epoch));
+
+        // Finish comparing before reporting anything else, because each notice updates the view.
+        let mut notices = self.take_table_changes(node, &table);
         let view = self.view.node(node);
-        notices.extend(handshakes.difference(&table.handshakes).copied().map(Notice::Forgotten));
-        notices.extend(table.handshakes.difference(&handshakes).copied().map(Notice::Stranger));
-        let changes = table.changes(view);
-        notices.extend(changes.iter().filter_map(|change| match *change {
-            Notice::Slots { first, last, from: Some(from), to } if has_imported => {
-                (to == Some(table.myself)).then_some(Notice::Imported { from, first, last })
-            }
-            _ => None,
-        }));
+        if let Some(epoch) = snapshot.current_epoch().map(Epoch)
+            && epoch != view.current_epoch()
+        {
+            notices.push(Notice::CurrentEpoch(epoch));
+        }
+        let was_ok = view.state_ok();
+        let is_ok = snapshot.state_ok();
+        let coverage = table.coverage(is_ok, view.settings().require_full_coverage);
+
+        for notice in notices {
+            self.push(Act::Notice(node, notice), is_first);
+        }
+        if is_ok != was_ok {
+            self.notice(node, Notice::State { ok: is_ok, why: coverage });
+        }
+        self.listed_service(node, snapshot, coverage);
+    }
+
+    /// Returns the notices for a node's new table, and consumes the logged evidence for them.
+    fn take_table_changes(&mut self, node: NodeNo, table: &ListedTable) -> Vec<Notice> {
+        let Some(process) = self.processes.get_mut(&node) else { return Vec::new() };
+        let logged_role_change = process.role_change.take();
+        let election_epoch = process.election_epoch;
+        let has_imported = std::mem::take(&mut process.has_imported);
+        let old_handshakes = std::mem::replace(&mut process.handshakes, table.handshakes.clone());
+
+        // The reports expect a promotion before its effects on roles and slots.
+        let mut notices = Vec::new();
+        if let Some(notice) = self.role_change(node, table, logged_role_change, election_epoch) {
+            notices.push(notice);
+        }
+        notices.extend(table.handshake_changes(&old_handshakes));
+
+        let changes = table.changes(self.view.node(node));
+        if has_imported {
+            notices.extend(table.imports_among(&changes));
+        }
         notices.extend(changes);
-        let epoch = snapshot.current_epoch().map(Epoch).filter(|&it| it != view.current_epoch());
-        notices.extend(epoch.map(Notice::CurrentEpoch));
-        let ok = snapshot.state_ok();
-        let why = table.coverage(ok, view.settings().require_full_coverage);
-        let state = (ok != view.state_ok()).then_some(Notice::State { ok, why });
-        notices.into_iter().for_each(|notice| self.push(Act::Notice(node, notice), is_first));
-        state.into_iter().for_each(|notice| self.notice(node, notice));
-        self.listed_service(node, snapshot, why);
+        notices
     }
 
     /// Returns the notice for a replica that has replaced its master or migrated to another one.
@@ -179,29 +265,41 @@ impl<S: EventSink> TraceReader<'_, S> {
         election_epoch: Epoch,
     ) -> Option<Notice> {
         let view = self.view.node(node);
-        let NodeRole::Replica(Some(old)) = view.role() else { return None };
-        let own = table.entries.get(&table.myself)?;
-        if let Some(RoleChange::Migrated(to)) = logged
-            && own.role == NodeRole::Replica(Some(to))
+        let NodeRole::Replica(Some(old_master)) = view.role() else { return None };
+        let myself = table.entries.get(&table.myself)?;
+
+        if let Some(RoleChange::Migrated(new_master)) = logged
+            && myself.role == NodeRole::Replica(Some(new_master))
         {
-            return Some(Notice::Migrated { from: old, to });
+            return Some(Notice::Migrated { from: old_master, to: new_master });
         }
+        if myself.role != NodeRole::Master {
+            return None;
+        }
+        if logged == Some(RoleChange::TookOver) {
+            let by = PromotionBasis::Nobody;
+            return Some(Notice::Promoted { over: old_master, epoch: myself.epoch, by });
+        }
+
         // A replica also becomes a master through CLUSTER RESET or CLUSTER REPLICATE NO ONE, but
         // then it gets no slots and no new epoch.
+        let has_logged_win = logged == Some(RoleChange::Elected);
         let has_slots = table.slots.runs().iter().any(|run| run.owner == table.myself);
-        let has_new_epoch = own.epoch > view.config_epoch() && table.entries.contains_key(&old);
-        let voters = match logged {
-            _ if own.role != NodeRole::Master => return None,
-            Some(RoleChange::TookOver) => {
-                let by = PromotionBasis::Nobody;
-                return Some(Notice::Promoted { over: old, epoch: own.epoch, by });
-            }
-            Some(RoleChange::Elected) => self.votes.get(&(table.myself, election_epoch)),
-            _ if has_slots || has_new_epoch => None,
-            _ => return None,
+        let has_new_epoch =
+            myself.epoch > view.config_epoch() && table.entries.contains_key(&old_master);
+        if !has_logged_win && !has_slots && !has_new_epoch {
+            return None;
+        }
+
+        // The voters are only known from the logs.
+        let voters = match self.votes.get(&(table.myself, election_epoch)) {
+            Some(voters) if has_logged_win => voters.as_slice(),
+            _ => &[],
         };
-        let from = self.ids.intern_group(voters.map_or(&[], Vec::as_slice));
-        let by = PromotionBasis::Votes { from, needed: majority(view.voters().len() as u32) };
-        Some(Notice::Promoted { over: old, epoch: own.epoch, by })
+        let by = PromotionBasis::Votes {
+            from: self.ids.intern_group(voters),
+            needed: majority(view.voters().len() as u32),
+        };
+        Some(Notice::Promoted { over: old_master, epoch: myself.epoch, by })
     }
 }
