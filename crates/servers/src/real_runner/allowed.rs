@@ -44,17 +44,20 @@ pub(crate) fn not_allowed(
     addresses: &dyn Translation,
 ) -> Vec<Diagnostic> {
     let mut run = DryRun { plan, addresses, allowlist, names: BTreeMap::new(), found: Vec::new() };
-    run.config();
-    run.nodes_confs();
-    plan.steps.iter().for_each(|planned| run.step(planned));
+    run.check_configs();
+    run.check_nodes_confs();
+    for planned in &plan.steps {
+        run.check_step(planned);
+    }
     run.found
 }
 
 pub(crate) fn too_many_nodes(plan: &Plan) -> Option<Diagnostic> {
-    (plan.nodes.len() > NODES_MAX).then(|| {
-        let message = format!("too many nodes for real servers: {}", plan.nodes.len());
-        Diagnostic::new(message, 0..0, format!("expected at most {NODES_MAX} nodes"))
-    })
+    if plan.nodes.len() <= NODES_MAX {
+        return None;
+    }
+    let message = format!("too many nodes for real servers: {}", plan.nodes.len());
+    Some(Diagnostic::new(message, 0..0, format!("expected at most {NODES_MAX} nodes")))
 }
 
 pub(crate) fn refused(what: &str, span: ByteSpan, label: &str) -> Diagnostic {
@@ -86,25 +89,35 @@ struct DryRun<'a> {
 
 impl DryRun<'_> {
     fn report(&mut self, verdict: Result<(), NotAllowed>, span: &ByteSpan) {
-        self.found.extend(verdict.err().map(|refusal| refusal_at(refusal, span.clone())));
+        if let Err(refusal) = verdict {
+            self.found.push(refusal_at(refusal, span.clone()));
+        }
     }
 
-    fn config(&mut self) {
+    fn check_configs(&mut self) {
         for node in &self.plan.nodes {
             for line in node.config.lines.iter().filter(|line| !is_set_by_the_run(line)) {
-                let Err(refusal) = self.allowlist.config_line(line) else { continue };
-                let port = node.address.port().to_string();
-                let is_origin = |Directive { name, value }: &&Directive| {
-                    rewrite::lines(&name.value, &value.value.replace("{port}", &port))
-                        .contains(line)
-                };
-                let origin = self.plan.directives.iter().find(is_origin);
-                self.report(Err(refusal), &origin.map_or(0..0, |it| it.name.span.clone()));
+                if let Err(refusal) = self.allowlist.config_line(line) {
+                    let span = self.origin_of(line, node.address.port()).unwrap_or(0..0);
+                    self.found.push(refusal_at(refusal, span));
+                }
             }
         }
     }
 
-    fn nodes_confs(&mut self) {
+    /// Locates the directive that has produced a line in the redis.conf of the node on `port`.
+    fn origin_of(&self, line: &str, port: u16) -> Option<ByteSpan> {
+        let port = port.to_string();
+        for Directive { name, value } in &self.plan.directives {
+            let lines = rewrite::lines(&name.value, &value.value.replace("{port}", &port));
+            if lines.iter().any(|produced| produced == line) {
+                return Some(name.span.clone());
+            }
+        }
+        None
+    }
+
+    fn check_nodes_confs(&mut self) {
         for conf in &self.plan.nodes_confs {
             let text = self.addresses.translate_nodes_conf(&conf.value);
             let verdict = text.lines().try_for_each(|line| self.allowlist.nodes_conf_line(line));
@@ -112,14 +125,14 @@ impl DryRun<'_> {
         }
     }
 
-    fn step(&mut self, planned: &PlannedStep) {
-        let resolved = planned.has_names.then(|| self.with_examples(planned)).flatten();
+    fn check_step(&mut self, planned: &PlannedStep) {
+        let resolved = if planned.has_names { self.with_examples(planned) } else { None };
         match &resolved.as_ref().unwrap_or(planned).step {
-            Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, &planned.span),
-            Step::Send(inquiry)
-            | Step::ExpectReply(inquiry)
-            | Step::WaitReply(inquiry, _)
-            | Step::Listen(inquiry) => self.report(self.inquiry(inquiry), &planned.span),
+            Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, &planned.span),
+            Step::Send(query)
+            | Step::ExpectReply(query)
+            | Step::WaitReply(query, _)
+            | Step::Listen(query) => self.report(self.check_query(query), &planned.span),
             _ => {}
         }
         self.names.extend(defined_name(&planned.step));
@@ -128,34 +141,53 @@ impl DryRun<'_> {
     /// Replaces each `{name}` in a step and its input lines with an example value. The real value
     /// is checked when it is sent.
     fn with_examples(&self, planned: &PlannedStep) -> Option<PlannedStep> {
-        let example = |node| ("0".repeat(40).parse().ok(), self.plan.roster.address(node).port());
-        resolve(self.plan, planned, &self.names, &example).ok()
+        let example_id = "0".repeat(40).parse().ok();
+        let id_and_port = |node| (example_id, self.plan.roster.address(node).port());
+        resolve(self.plan, planned, &self.names, &id_and_port).ok()
     }
 
-    fn redis_cli(&mut self, cli: &RedisCli, span: &ByteSpan) {
-        // A bare Redis command is routed to a node at run time, so check it against an arbitrary
-        // node.
-        let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
-        let connected = is_direct.then(|| cli.connected_to(self.plan.roster.address(NodeNo(0))));
-        let cli = self.addresses.translate_cli(connected.as_ref().unwrap_or(cli));
-        let input = self.allowlist.cli_arguments(&cli.words).unwrap_or_else(|refusal| {
-            self.report(Err(refusal), span);
-            // Keep checking the input lines, so that all errors are reported at once.
-            if cli.is_session() { CliInput::Commands } else { CliInput::Data }
-        });
+    fn check_redis_cli(&mut self, cli: &RedisCli, span: &ByteSpan) {
+        let cli = if matches!(cli.manner, CliRunMode::Direct(_)) {
+            // A bare Redis command is routed at run time, so check it against an arbitrary node.
+            let address = self.plan.roster.address(NodeNo(0));
+            self.addresses.translate_cli(&cli.connected_to(address))
+        } else {
+            self.addresses.translate_cli(cli)
+        };
+
+        let input = match self.allowlist.cli_arguments(&cli.words) {
+            Ok(input) => input,
+            Err(refusal) => {
+                self.report(Err(refusal), span);
+                // Keep checking the input lines, so that all errors are reported at once.
+                if cli.is_session() { CliInput::Commands } else { CliInput::Data }
+            }
+        };
+
         for typed in &cli.typed {
             self.report(self.allowlist.cli_input(input, &typed.text), &typed.span);
         }
     }
 
-    fn inquiry(&self, inquiry: &ClientQuery) -> Result<(), NotAllowed> {
-        let command =
-            |n| self.addresses.translate_command(&inquiry.command_at(n).collect::<Vec<_>>());
-        let (first, second) = (command(0), command(1));
-        let is_unrestricted = first.first() == second.first()
+    fn check_query(&self, query: &ClientQuery) -> Result<(), NotAllowed> {
+        let first = self.translated_command(query, 0);
+        let second = self.translated_command(query, 1);
+        let has_fixed_name = first.first() == second.first();
+        let is_unrestricted = has_fixed_name
             && first.first().is_some_and(|name| Allowlist::is_unrestricted(name.as_bytes()));
+        if is_unrestricted || first == second {
+            return self.allowlist.command(&first);
+        }
+
         // Check every repetition, because `{n}` could expand to a port number.
-        let times = if is_unrestricted || first == second { 1 } else { inquiry.times };
-        (0..times).try_for_each(|n| self.allowlist.command(&command(n)))
+        for repetition in 0..query.times {
+            self.allowlist.command(&self.translated_command(query, repetition))?;
+        }
+        Ok(())
+    }
+
+    fn translated_command(&self, query: &ClientQuery, repetition: u64) -> Vec<String> {
+        let words: Vec<String> = query.command_at(repetition).collect();
+        self.addresses.translate_command(&words)
     }
 }

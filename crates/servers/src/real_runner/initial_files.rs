@@ -3,6 +3,7 @@
 use crate::real::allowlist::is_set_by_the_run;
 use sim_engine::world::{Setup, World};
 use sim_scenario::plan::{NodePlan, Plan};
+use sim_store::id::NodeId;
 
 /// The initial files of one node.
 #[derive(Debug)]
@@ -21,27 +22,36 @@ impl InitialFiles {
     /// nodes.conf of a pre-formed cluster.
     pub(crate) fn of(plan: &Plan, setup: Setup) -> Vec<InitialFiles> {
         let world: World = World::new(setup);
-        let of_node = |(node, NodePlan { config, id, .. }): (_, &NodePlan)| {
-            let lines = || config.lines.iter();
-            let terminated = |line| format!("{line}\n");
-            let nodes_conf = world.nodes_conf(node);
-            let stub = |id| {
-                format!(
-                    "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
-                )
-            };
-            InitialFiles {
-                config: lines().filter(|line| !is_set_by_the_run(line)).map(terminated).collect(),
-                scenario_config: lines().map(terminated).collect(),
-                has_id_only: nodes_conf.is_none(),
-                nodes_conf: nodes_conf.or_else(|| id.map(stub)),
+        let nodes = plan.roster.all().zip(&plan.nodes);
+        nodes.map(|(node, planned)| InitialFiles::new(planned, world.nodes_conf(node))).collect()
+    }
+
+    fn new(node: &NodePlan, nodes_conf: Option<String>) -> InitialFiles {
+        let mut config = String::new();
+        let mut scenario_config = String::new();
+        for line in node.config.lines.iter() {
+            let terminated = format!("{line}\n");
+            scenario_config.push_str(&terminated);
+            if !is_set_by_the_run(line) {
+                config.push_str(&terminated);
             }
-        };
-        plan.roster.all().zip(&plan.nodes).map(of_node).collect()
+        }
+
+        InitialFiles {
+            config,
+            scenario_config,
+            has_id_only: nodes_conf.is_none(),
+            nodes_conf: nodes_conf.or_else(|| node.id.map(stub_nodes_conf)),
+        }
     }
 
     /// Returns the scenario's version of redis.conf, unless CONFIG REWRITE has changed the file.
     pub(crate) fn unchanged_config(&self, on_disk: &str) -> Option<String> {
         (on_disk == self.config).then(|| self.scenario_config.clone())
     }
+}
+
+/// Returns a nodes.conf that only sets the node's ID.
+fn stub_nodes_conf(id: NodeId) -> String {
+    format!("{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n")
 }

@@ -12,7 +12,6 @@ use crate::real_runner::allowed::{
 use sim_engine::invariants::Invariant;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::file::Directive;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::Step;
@@ -23,21 +22,30 @@ use sim_store::rules::Version;
 /// # Errors
 /// Returns an error, in file order, for each part that is unsupported or not allowed.
 pub fn preflight(plan: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> {
-    let mut found: Vec<Diagnostic> = too_many_nodes(plan).into_iter().collect();
-    if found.is_empty() {
-        found = not_allowed(plan, &Allowlist::new(addresses(plan)), &Untranslated);
-        found.extend(plan.nodes.iter().flat_map(|node| of_node(plan, node, servers)));
+    let mut errors = Vec::new();
+    if let Some(error) = too_many_nodes(plan) {
+        errors.push(error);
+    } else {
+        errors.extend(not_allowed(plan, &Allowlist::new(addresses(plan)), &Untranslated));
+        for node in &plan.nodes {
+            errors.extend(missing_program(node, servers));
+            errors.extend(unsupported_address(plan, node));
+            errors.extend(foreign_announcements(plan, node));
+        }
     }
-    found.extend(plan.steps.iter().filter_map(|planned| of_step(planned, servers)));
-    found.extend(plan.model_keys.iter().map(|key| {
+
+    errors.extend(plan.steps.iter().filter_map(|planned| unsupported_step(planned, servers)));
+
+    for key in &plan.model_keys {
         let label = match key.value {
             "real" => "this key is for `sim serve`; with `--server`, all nodes are real",
             "recording" => "a recorded session can only be replayed on simulated nodes",
             _ => "this key changes the model; to change a real server, patch its source",
         };
-        refused(key.value, key.span.clone(), label)
-    }));
-    if found.is_empty() { Ok(()) } else { Err(in_file_order(found)) }
+        errors.push(refused(key.value, key.span.clone(), label));
+    }
+
+    if errors.is_empty() { Ok(()) } else { Err(in_file_order(errors)) }
 }
 
 /// Returns every address that a node has at some point in the run.
@@ -46,42 +54,62 @@ pub(super) fn addresses(plan: &Plan) -> impl Iterator<Item = SocketAddr> {
     plan.nodes.iter().map(|node| node.address).chain(later)
 }
 
-fn of_node(plan: &Plan, node: &NodePlan, servers: &Servers) -> Vec<Diagnostic> {
-    let mut found = Vec::new();
-    if let Some(choice) = node.server.as_ref().filter(|it| servers.chosen(&it.value).is_none()) {
-        found.push(match &choice.value {
-            ServerChoice::Version(version) => no_program_of(*version, &choice.span),
-            ServerChoice::Label(label) => {
-                let message = format!("no program has the label `{label}`");
-                Diagnostic::new(message, choice.span.clone(), "not on the command line")
-                    .hint(format!("add `--server {label}=PATH`"))
-            }
-        });
+/// Returns an error if a node selects a program that is not on the command line.
+fn missing_program(node: &NodePlan, servers: &Servers) -> Option<Diagnostic> {
+    let choice = node.server.as_ref()?;
+    if servers.chosen(&choice.value).is_some() {
+        return None;
     }
-    if node.address.is_ipv6() {
-        let message = format!("the address {} is not supported on real servers", node.address);
-        let at = plan.source.file().text.find(&node.address.ip().to_string()).unwrap_or(0);
-        found.push(Diagnostic::new(message, at..at, "expected an IPv4 address"));
+
+    Some(match &choice.value {
+        ServerChoice::Version(version) => no_program_of(*version, &choice.span),
+        ServerChoice::Label(label) => {
+            let message = format!("no program has the label `{label}`");
+            Diagnostic::new(message, choice.span.clone(), "not on the command line")
+                .hint(format!("add `--server {label}=PATH`"))
+        }
+    })
+}
+
+fn unsupported_address(plan: &Plan, node: &NodePlan) -> Option<Diagnostic> {
+    if node.address.is_ipv4() {
+        return None;
     }
-    // The run drops these directives, which is only harmless if they state the node's own address.
-    let (ip, port) = (node.address.ip().to_string(), node.address.port());
-    let bus_port = port.saturating_add(BUS_OFFSET).to_string();
+    let message = format!("the address {} is not supported on real servers", node.address);
+    let offset = plan.source.file().text.find(&node.address.ip().to_string()).unwrap_or(0);
+    Some(Diagnostic::new(message, offset..offset, "expected an IPv4 address"))
+}
+
+/// Returns an error for each directive that gives a node another IP or port. The run drops these
+/// directives, which is only harmless if they state the node's actual address.
+fn foreign_announcements(plan: &Plan, node: &NodePlan) -> Vec<Diagnostic> {
+    let port = node.address.port();
+    let bus_port = port.saturating_add(BUS_OFFSET);
+
+    let mut errors = Vec::new();
     for line in &node.config.lines {
         let (name, value) = line.split_once(' ').unwrap_or((line, ""));
-        let own = match name.to_ascii_lowercase().as_str() {
-            "cluster-announce-ip" => ip.clone(),
+        let actual = match name.to_ascii_lowercase().as_str() {
+            "cluster-announce-ip" => node.address.ip().to_string(),
             "cluster-announce-port" => port.to_string(),
-            "cluster-announce-bus-port" | "cluster-port" => bus_port.clone(),
+            "cluster-announce-bus-port" | "cluster-port" => bus_port.to_string(),
             _ => continue,
         };
-        if !["", "0", &own].contains(&value.trim_matches('"')) {
-            let is_origin = |it: &&Directive| it.name.value.eq_ignore_ascii_case(name);
-            let span =
-                plan.directives.iter().find(is_origin).map_or(0..0, |it| it.name.span.clone());
-            found.push(refused(name, span, "a real server uses and announces its own address"));
+
+        let value = value.trim_matches('"');
+        let is_unset = matches!(value, "" | "0");
+        if !is_unset && value != actual {
+            let span = directive_span(plan, name).unwrap_or(0..0);
+            errors.push(refused(name, span, "a real server uses and announces its own address"));
         }
     }
-    found
+    errors
+}
+
+fn directive_span(plan: &Plan, name: &str) -> Option<ByteSpan> {
+    let directive =
+        plan.directives.iter().find(|directive| directive.name.value.eq_ignore_ascii_case(name))?;
+    Some(directive.name.span.clone())
 }
 
 fn no_program_of(version: Version, span: &ByteSpan) -> Diagnostic {
@@ -91,26 +119,39 @@ fn no_program_of(version: Version, span: &ByteSpan) -> Diagnostic {
         .hint(format!("add `--server {name}=PATH`"))
 }
 
-fn of_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnostic> {
-    let refuse = |what: &str, label| Some(refused(what, planned.span.clone(), label));
+/// Returns an error if a step cannot run on these servers.
+fn unsupported_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnostic> {
+    let text = &planned.text;
+    let span = planned.span.clone();
+
     match &planned.step {
-        Step::ExpectInvariants(which) if which.iter().all(|it| it.property().is_none()) => {
-            let refusal =
-                refuse(&planned.text, "this needs the internal state of simulated nodes")?;
+        Step::ExpectInvariants(invariants)
+            if invariants.iter().all(|invariant| invariant.property().is_none()) =>
+        {
             let names = Invariant::PROPERTIES.map(Invariant::name).join(", ");
-            Some(refusal.hint(format!("real servers can be checked for {names}, and their views")))
+            let hint = format!("real servers can be checked for {names}, and their views");
+            Some(refused(text, span, "this needs the internal state of simulated nodes").hint(hint))
         }
-        Step::Upgrade(_, version) => {
-            servers.of_version(*version).is_none().then(|| no_program_of(*version, &planned.span))
-        }
+        Step::Upgrade(_, version) => match servers.of_version(*version) {
+            Some(_) => None,
+            None => Some(no_program_of(*version, &span)),
+        },
         Step::Pods(pods) if pods.options.loading.0 > 0 => {
-            refuse("loading", "a real server's loading time depends on its data")
+            Some(refused("loading", span, "a real server's loading time depends on its data"))
         }
         Step::Pods(pods) if pods.options.rewrites_addresses || !pods.options.keeps_data => {
-            refuse(&planned.text, "a real server's nodes.conf cannot be edited or kept separately")
+            let reason = "a real server's nodes.conf cannot be edited or kept separately";
+            Some(refused(text, span, reason))
         }
-        Step::RestartAt(node, to) => refuse(&planned.text, unsupported(&Fault::Move(*node, *to))?),
-        // The verb alone may be supported, as `power-off` is without a crash point.
-        step => refuse(&planned.text, step.faults().iter().find_map(unsupported)?),
+        Step::RestartAt(node, to) => {
+            let reason = unsupported(&Fault::Move(*node, *to))?;
+            Some(refused(text, span, reason))
+        }
+        step => {
+            let reason = step.faults().iter().find_map(unsupported)?;
+            // Quote the whole step, because the verb alone may be supported, as `power-off` is
+            // without a crash point.
+            Some(refused(text, span, reason))
+        }
     }
 }

@@ -41,23 +41,37 @@ pub(super) struct ObserverRecords<O> {
 
 impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
     pub(super) fn new(plan: &Plan, observer: O) -> Self {
-        let (wants, start) = (observer.wants(), plan.header.start);
-        ObserverRecords { observer, wants, start, now: Time::ZERO, crashed: BTreeSet::new() }
+        ObserverRecords {
+            wants: observer.wants(),
+            observer,
+            start: plan.header.start,
+            now: Time::ZERO,
+            crashed: BTreeSet::new(),
+        }
     }
 
-    fn record(&mut self, what: RecordPayload<'_>, ids: &Ids) {
-        let is_repeated = match what {
-            RecordPayload::Crashed { node } => !self.crashed.insert(node),
+    fn record(&mut self, payload: RecordPayload<'_>, ids: &Ids) {
+        // The fault, the bug report and the exit can all announce one crash. Only the first counts.
+        match payload {
+            RecordPayload::Crashed { node } if self.crashed.contains(&node) => return,
+            RecordPayload::Crashed { node } => {
+                self.crashed.insert(node);
+            }
             RecordPayload::Started { node, .. } => {
                 self.crashed.remove(&node);
-                false
             }
-            _ => false,
-        };
-        if !is_repeated && self.wants.covers(&what) {
-            let (at, wall) = (self.now, self.start + Span(self.now.0));
-            let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
-            self.observer.record(&Record { at, wall, event, cause, what }, ids);
+            _ => {}
+        }
+
+        if self.wants.covers(&payload) {
+            let record = Record {
+                at: self.now,
+                wall: self.start + Span(self.now.0),
+                event: EventId::OUTSIDE,
+                cause: EventId::OUTSIDE,
+                what: payload,
+            };
+            self.observer.record(&record, ids);
         }
     }
 }
@@ -109,6 +123,10 @@ impl EventSink for StoryEvents<'_, '_> {
     fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
         // A timeline begins with the first action, and setting up the cluster does not count.
         let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
+        if is_action && !self.is_in_script {
+            return;
+        }
+
         let is_for_checker = matches!(
             act,
             Act::Notice(
@@ -120,7 +138,7 @@ impl EventSink for StoryEvents<'_, '_> {
                     | Notice::Serving
             )
         );
-        if !is_for_checker && (self.is_in_script || !is_action) {
+        if !is_for_checker {
             self.story.push(act, is_found, ids);
         }
     }

@@ -82,10 +82,11 @@ impl Servers {
     pub fn builds(&self, plan: &Plan) -> String {
         let mut builds: Vec<String> = Vec::new();
         for program in self.used(plan) {
-            let id =
-                program.version_line().split_whitespace().find_map(|it| it.strip_prefix("build="));
-            let id = id.map(|id| format!(" (build {id})")).unwrap_or_default();
-            let build = format!("{}{id}", program.server());
+            let mut words = program.version_line().split_whitespace();
+            let build = match words.find_map(|word| word.strip_prefix("build=")) {
+                Some(id) => format!("{} (build {id})", program.server()),
+                None => program.server().to_string(),
+            };
             if !builds.contains(&build) {
                 builds.push(build);
             }
@@ -118,7 +119,7 @@ impl Servers {
 
     pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&ProbedProgram> {
         match choice {
-            ServerChoice::Label(label) => self.with_label(|other| other == label),
+            ServerChoice::Label(label) => self.with_label(label),
             ServerChoice::Version(version) => self.of_version(*version),
         }
     }
@@ -130,14 +131,22 @@ impl Servers {
             .or_else(|| self.with_version(|other| other.series_name() == version.series_name()))
     }
 
-    fn with_version(&self, is_same: impl Fn(Version) -> bool) -> Option<&ProbedProgram> {
-        let named = self.with_label(|it| Version::resolve(it).is_ok_and(|it| is_same(it.version)));
-        let mut all = std::iter::once(&self.default).chain(self.labelled.iter().map(|(_, it)| it));
-        named.or_else(|| all.find(|program| is_same(nearest_model(program).1)))
+    fn with_version(&self, is_wanted: impl Fn(Version) -> bool) -> Option<&ProbedProgram> {
+        for (label, program) in &self.labelled {
+            if Version::resolve(label).is_ok_and(|resolved| is_wanted(resolved.version)) {
+                return Some(program);
+            }
+        }
+
+        let labelled = self.labelled.iter().map(|(_, program)| program);
+        std::iter::once(&self.default).chain(labelled).find(|program| {
+            let (_name, version) = nearest_model(program);
+            is_wanted(version)
+        })
     }
 
-    fn with_label(&self, matches: impl Fn(&str) -> bool) -> Option<&ProbedProgram> {
-        self.labelled.iter().find(|(label, _)| matches(label)).map(|(_, program)| program)
+    fn with_label(&self, wanted: &str) -> Option<&ProbedProgram> {
+        self.labelled.iter().find(|(label, _)| label == wanted).map(|(_, program)| program)
     }
 }
 
@@ -145,11 +154,15 @@ impl Servers {
 /// cannot be read also counts as the highest.
 pub(super) fn release(program: &ProbedProgram) -> Release {
     let ServerProgram { brand, version, .. } = program.server();
-    let mut numbers = version.split(['.', '-']).map(str::parse);
-    let mut next = || numbers.next().and_then(Result::ok).unwrap_or(u8::MAX);
+    let mut numbers = [u8::MAX; 3];
+    for (number, text) in numbers.iter_mut().zip(version.split(['.', '-'])) {
+        *number = text.parse().unwrap_or(u8::MAX);
+    }
+
+    let [major, minor, patch] = numbers;
     match brand {
-        Brand::Redis => Release::Redis(next(), next(), next()),
-        Brand::Valkey => Release::Valkey(next(), next(), next()),
+        Brand::Redis => Release::Redis(major, minor, patch),
+        Brand::Valkey => Release::Valkey(major, minor, patch),
     }
 }
 

@@ -28,9 +28,12 @@ impl NodeSnapshot {
     /// Returns `None` if a reply is an error, as it is from a node that is not in cluster mode.
     #[must_use]
     pub fn from_replies(info: &Reply, nodes: &Reply) -> Option<NodeSnapshot> {
-        let text =
-            |reply: &Reply| reply.text().filter(|_| reply.error().is_none()).map(str::to_owned);
-        let (info, nodes) = (text(info)?, text(nodes)?);
+        if info.error().is_some() || nodes.error().is_some() {
+            return None;
+        }
+
+        let info = info.text()?.to_owned();
+        let nodes = nodes.text()?.to_owned();
         let lines = nodes.lines().filter_map(NodeLine::parse).collect();
         Some(NodeSnapshot { info, nodes, lines })
     }

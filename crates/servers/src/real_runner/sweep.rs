@@ -33,10 +33,15 @@ pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
         }
         Quantity::Count(_) => None,
         Quantity::Time(interval) => {
-            let is_election = |event| matches!(event, Event::Turn(NodeChange::Election, _));
+            let needs_elections = [interval.from, interval.to]
+                .iter()
+                .any(|event| matches!(event, Event::Turn(NodeChange::Election, _)));
             let is_quiet = plan.nodes.iter().any(|node| node.config.loglevel > Level::Notice);
-            (is_quiet && (is_election(interval.from) || is_election(interval.to)))
-                .then_some("elections are read from the log, which needs `loglevel notice`")
+            if needs_elections && is_quiet {
+                Some("elections are read from the log, which needs `loglevel notice`")
+            } else {
+                None
+            }
         }
     }
 }
@@ -52,30 +57,44 @@ pub fn sweep(
     should_continue: &(dyn Fn() -> bool + Sync),
     done: &(dyn Fn() + Sync),
 ) -> Result<Results, SweepError> {
-    let Sweep { plan, measures, seeds } = *sweep;
-    let run_at = |index| {
-        let seed = seeds.at(index);
-        if !should_continue() {
-            return Ok(None);
+    let runs = in_parallel(sweep.seeds.count(), threads, &|index| {
+        let run = measure_seed(sweep, servers, sweep.seeds.at(index), should_continue)?;
+        if run.is_some() {
+            done();
         }
-        let mut sink = Cancellable { writes: WriteCounts::default(), should_continue };
-        let options = Options { seed: Some(seed), ..Options::default() };
-        let finished = run(plan, servers, &options, &mut sink)
-            .map_err(|error| SweepError::Run { seed, error })?;
-        let summary = &finished.summary;
-        if summary.ending == Ending::Unheard {
-            return Ok(None);
-        }
-        let mut instruments = Instruments::new(measures);
-        finished.trace.replay(plan, &mut instruments);
-        instruments.data = finished.trace.data_record();
-        let values = instruments.read(measures, &sink.writes, &summary.stats);
-        let failure = summary.failure.clone().map(Box::new);
-        done();
-        Ok::<_, SweepError>(Some(Run { seed, ending: summary.ending, failure, values }))
-    };
-    let runs = in_parallel(seeds.count(), threads, &run_at)?;
-    Ok(Results { measures: measures.to_vec(), runs })
+        Ok::<_, SweepError>(run)
+    })?;
+    Ok(Results { measures: sweep.measures.to_vec(), runs })
+}
+
+/// Runs one seed and takes its measures. Returns `None` if the sweep is cancelled.
+fn measure_seed(
+    sweep: &Sweep<'_>,
+    servers: &Servers,
+    seed: Seed,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<Option<Run>, SweepError> {
+    if !should_continue() {
+        return Ok(None);
+    }
+
+    let mut sink = Cancellable { writes: WriteCounts::default(), should_continue };
+    let options = Options { seed: Some(seed), ..Options::default() };
+    let finished = run(sweep.plan, servers, &options, &mut sink)
+        .map_err(|error| SweepError::Run { seed, error })?;
+    let summary = &finished.summary;
+    let was_cancelled = summary.ending == Ending::Unheard;
+    if was_cancelled {
+        return Ok(None);
+    }
+
+    let mut instruments = Instruments::new(sweep.measures);
+    finished.trace.replay(sweep.plan, &mut instruments);
+    instruments.data = finished.trace.data_record();
+    let values = instruments.read(sweep.measures, &sink.writes, &summary.stats);
+
+    let failure = summary.failure.clone().map(Box::new);
+    Ok(Some(Run { seed, ending: summary.ending, failure, values }))
 }
 
 /// A sink that collects the workloads' summaries, and cancels the run on request.

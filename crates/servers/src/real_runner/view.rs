@@ -51,14 +51,20 @@ pub(crate) trait NodeSource {
     /// a node that considers the cluster to be down.
     fn read_last(&self, node: NodeNo, batch: &[Args], count: usize) -> Option<Vec<Reply>> {
         let mut replies = self.call(node, batch)?;
-        if replies.iter().any(|it| it.error() == Some("CLUSTERDOWN The cluster is down")) {
+
+        if replies.iter().any(|reply| reply.error() == Some("CLUSTERDOWN The cluster is down")) {
             // On virtual time, no other client sees the setting. On the wall clock, a concurrent read
             // may succeed, but no write can.
-            let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
-            replies = self.call(node, &[&allow("yes")[..], batch, &allow("no")].concat())?;
+            let mut retry = vec![args(["CONFIG", "SET", "cluster-allow-reads-when-down", "yes"])];
+            retry.extend_from_slice(batch);
+            retry.push(args(["CONFIG", "SET", "cluster-allow-reads-when-down", "no"]));
+            replies = self.call(node, &retry)?;
+            // Drop the reply to the last CONFIG SET.
             replies.pop();
         }
-        Some(replies.split_off(replies.len().checked_sub(count)?))
+
+        let first_read = replies.len().checked_sub(count)?;
+        Some(replies.split_off(first_read))
     }
 
     /// Executes a read-only command on a node's own data.
@@ -102,7 +108,8 @@ impl<'c> RealView<'c> {
 
     fn has_info(&self, node: NodeNo, field: &str, value: &str) -> bool {
         let replies = self.source.call(node, &[args(["INFO"])]).unwrap_or_default();
-        replies.first().and_then(Reply::text).and_then(|it| info_field(it, field)) == Some(value)
+        let Some(info) = replies.first().and_then(Reply::text) else { return false };
+        info_field(info, field) == Some(value)
     }
 
     fn lines(&self, node: NodeNo) -> &[NodeLine] {
@@ -130,7 +137,9 @@ impl ClusterView for RealView<'_> {
     fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue> {
         Some(match self.source.read(node, args(["GET", key]))? {
             Reply::Bulk(value) => KeyValue::String(value),
-            reply if reply.error().is_some_and(|it| it.starts_with("WRONGTYPE")) => KeyValue::Other,
+            reply if reply.error().is_some_and(|error| error.starts_with("WRONGTYPE")) => {
+                KeyValue::Other
+            }
             Reply::Nil => KeyValue::Missing,
             reply => KeyValue::Unreadable(reply.error().unwrap_or("unexpected reply").to_owned()),
         })

@@ -56,7 +56,9 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             ScriptEvent::Reached(index) => {
                 self.net.nodes.refresh();
                 self.net.nodes.record(TraceEvent::Step(index));
-                self.properties.iter_mut().for_each(|it| it.reach(&self.plan.steps[index..]));
+                if let Some(checks) = &mut self.properties {
+                    checks.note_step(&self.plan.steps[index..]);
+                }
             }
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             _ => {}
@@ -92,22 +94,30 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
         let horizon = self.script.horizon;
-        let mut evaluated = None;
+        let mut evaluated_version = None;
         loop {
             self.net.nodes.watch_closely();
+
+            // The goal only needs another look if the state of the nodes may have changed.
             let version = Some(self.net.nodes.version());
-            if evaluated != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
+            if evaluated_version != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
                 return Ok(true);
             }
-            evaluated = version;
-            if !self.next_event(deadline.min(horizon))? {
-                self.net.nodes.refresh();
-                return match goal.is_reached(&RealView::new(&self.net.nodes)) {
-                    false if deadline > horizon => Err(Halt::TimeUp),
-                    is_reached => Ok(is_reached),
-                };
+            evaluated_version = version;
+
+            let had_event = self.next_event(deadline.min(horizon))?;
+            if !had_event {
+                break;
             }
         }
+
+        // The time is up, but the goal may have been reached since the last poll.
+        self.net.nodes.refresh();
+        let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
+        if !is_reached && deadline > horizon {
+            return Err(Halt::TimeUp);
+        }
+        Ok(is_reached)
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
@@ -141,7 +151,8 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     fn inject(&mut self, faults: &[Fault]) -> RunResult {
         for fault in faults {
             if let Fault::ClockJump(node, by) = *fault {
-                self.script.check_clock_jump(self.net.nodes.with(|it| it.wall(node)), by)?;
+                let wall = self.net.nodes.with(|cluster| cluster.wall(node));
+                self.script.check_clock_jump(wall, by)?;
             }
             let result = self.apply(fault);
             self.script.accept(self.plan, fault.nodes().first().copied(), result)?;
@@ -176,7 +187,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn server_version(&self) -> String {
-        self.net.nodes.with(|it| format!("{}\n", it.program(NodeNo(0)).version_line()))
+        self.net.nodes.with(|cluster| format!("{}\n", cluster.program(NodeNo(0)).version_line()))
     }
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
@@ -228,7 +239,8 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.net.nodes.refresh();
         self.workloads.record_divergences(&mut self.net.nodes);
         let summary = self.workloads.audit(name, &self.net.nodes);
-        self.check().map(|()| summary)
+        self.check()?;
+        Ok(summary)
     }
 }
 

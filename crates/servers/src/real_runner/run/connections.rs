@@ -8,7 +8,7 @@ use crate::real::allowlist::Allowlist;
 use crate::real::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Stepped};
 use crate::real_runner::run::crashes::Requested;
 use crate::real_runner::run::nodes::RealNodes;
-use crate::real_runner::run::written_keys::WrittenKeys;
+use crate::real_runner::run::written_keys::{WrittenKeys, has_word_at};
 use crate::real_runner::servers::release;
 use crate::real_runner::view::NodeSource as _;
 use crate::real_runner::{ClientNetwork, TraceEvent};
@@ -49,6 +49,23 @@ struct StreamClient {
     owner: Option<ClientOwner>,
     is_connected: bool,
     replies: Replies,
+}
+
+impl StreamClient {
+    fn take_reply(&mut self) -> Result<Option<resp3::Reply>, LockstepError> {
+        self.replies.take_typed().map_err(|_| LockstepError::InvalidReply(self.to))
+    }
+
+    fn event_for(&self, reply: resp3::Reply) -> ClientEvent {
+        match self.owner {
+            // redis-cli shows RESP3 types.
+            Some(ClientOwner::Tool(_)) => {
+                let ends_command = !matches!(reply, resp3::Reply::Push(_));
+                ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
+            }
+            _ => ClientEvent::Reply(reply.into_resp2()),
+        }
+    }
 }
 
 /// The events that clients have not read yet.
@@ -106,47 +123,53 @@ impl Connections {
     /// Records the commands that have just succeeded. They are inserted at `position`, so that they
     /// precede their effects.
     fn record_executions(&mut self, position: usize) {
-        let Connections { nodes, open, unanswered, .. } = self;
-        unanswered.retain(|it| {
-            let Some(stream) = open.get(&it.client) else { return false };
-            let writes = nodes.with(|cluster| cluster.server_writes(it.node, &stream.id));
-            if writes.count > it.earlier_writes && !writes.is_error {
-                let event = (nodes.now(), TraceEvent::Executed(it.node, Arc::clone(&it.command)));
-                nodes.trace.events.insert(position, event);
-                nodes.refresh_node(it.node);
+        let mut index = 0;
+        while let Some(sent) = self.unanswered.get(index) {
+            let Some(stream) = self.open.get(&sent.client) else {
+                self.unanswered.remove(index);
+                continue;
+            };
+
+            let writes = self.nodes.with(|cluster| cluster.server_writes(sent.node, &stream.id));
+            let has_replied = writes.count > sent.earlier_writes;
+            if !has_replied {
+                index += 1;
+                continue;
             }
-            writes.count <= it.earlier_writes
-        });
+
+            let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
+            if !writes.is_error {
+                let event = (self.nodes.now(), TraceEvent::Executed(node, command));
+                self.nodes.trace.events.insert(position, event);
+                self.nodes.refresh_node(node);
+            }
+        }
     }
 
     pub(super) fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
         self.inbox.notifications.pop_front()
     }
 
+    /// Converts the new state and the new bytes of a connection into events for its client.
     fn receive(&mut self, client: ClientNo) {
         let Some(stream) = self.open.get_mut(&client) else { return };
-        let (state, owner) = (self.nodes.cluster().client_state(&stream.id), stream.owner);
-        let mut report = |event| self.inbox.deliver(client, owner, event);
-        if state == ClientState::Open && !std::mem::replace(&mut stream.is_connected, true) {
-            report(ClientEvent::Connected);
+        let state = self.nodes.cluster().client_state(&stream.id);
+
+        if state == ClientState::Open && !stream.is_connected {
+            stream.is_connected = true;
+            self.inbox.deliver(client, stream.owner, ClientEvent::Connected);
         }
+
         stream.replies.push(&self.nodes.cluster().read(&stream.id));
-        let invalid = |_| LockstepError::InvalidReply(stream.to);
-        while let Some(reply) =
-            self.nodes.checked(stream.replies.take_typed().map_err(invalid)).flatten()
-        {
+        while let Some(reply) = self.nodes.checked(stream.take_reply()).flatten() {
             self.written.answered(client, &reply);
-            report(match owner {
-                // redis-cli shows RESP3 types.
-                Some(ClientOwner::Tool(_)) => {
-                    let ends_command = !matches!(reply, resp3::Reply::Push(_));
-                    ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
-                }
-                _ => ClientEvent::Reply(reply.into_resp2()),
-            });
+            self.inbox.deliver(client, stream.owner, stream.event_for(reply));
         }
+
         if matches!(state, ClientState::Failed | ClientState::Closed) {
-            report(if stream.is_connected { ClientEvent::Closed } else { ClientEvent::Refused });
+            let event =
+                if stream.is_connected { ClientEvent::Closed } else { ClientEvent::Refused };
+            self.inbox.deliver(client, stream.owner, event);
             self.disconnect(client);
         }
     }
@@ -165,32 +188,33 @@ impl Connections {
         client
     }
 
+    /// Sends a command, and adds it to the trace unless it comes from a workload.
     fn transmit(&mut self, client: ClientNo, command: Arc<Args>) {
         let Some(stream) = self.open.get(&client) else { return };
         self.commands += 1;
-        let result = self.nodes.cluster().send(&stream.id, &command);
-        self.nodes.checked(result);
-        let server_slots = || self.nodes.claimed_slots(self.nodes.node_at(stream.to)?);
-        self.written.sent(client, &command, server_slots);
+        if let Err(error) = self.nodes.cluster().send(&stream.id, &command) {
+            self.nodes.keep_error(error);
+        }
+        self.written.sent(client, &command, || {
+            let node = self.nodes.node_at(stream.to)?;
+            self.nodes.claimed_slots(node)
+        });
+
         if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
             return;
         }
         let Some(node) = self.nodes.node_at(stream.to) else { return };
-        let now = self.nodes.now();
-        self.nodes.states[node.index()].service.note_command(now, &command);
-        let requested = &mut self.nodes.states[node.index()].requested;
-        *requested = Requested::by(&command).max(*requested);
-        if command.first().is_some_and(|name| !Allowlist::is_unrestricted(name)) {
-            self.nodes.note_activity();
-        }
-        let is = |name: &[u8]| command.first().is_some_and(|it| it.eq_ignore_ascii_case(name));
-        if is(b"flushall") || is(b"flushdb") {
-            self.nodes.data_changes.push(Cause::Flush(node));
-        }
-        if is(b"cluster") {
-            let earlier_writes = self.nodes.with(|it| it.server_writes(node, &stream.id)).count;
-            let command = Arc::clone(&command);
-            self.unanswered.push(UnansweredCommand { client, node, command, earlier_writes });
+        self.nodes.expect_effects_of(node, &command);
+
+        // The server's next write to this connection will show whether the command has succeeded.
+        if has_word_at(&command, 0, "cluster") {
+            let writes = self.nodes.with(|cluster| cluster.server_writes(node, &stream.id));
+            self.unanswered.push(UnansweredCommand {
+                client,
+                node,
+                command: Arc::clone(&command),
+                earlier_writes: writes.count,
+            });
         }
         self.nodes.record(TraceEvent::Command(node, command));
     }
@@ -200,6 +224,25 @@ impl Connections {
             self.numbers.remove(&id.key());
             self.written.closed(client);
             self.nodes.cluster().disconnect(id);
+        }
+    }
+}
+
+impl RealNodes {
+    /// Prepares for the pause, exit, change of state or flush that a command may cause.
+    fn expect_effects_of(&mut self, node: NodeNo, command: &Args) {
+        let now = self.now();
+        let state = &mut self.states[node.index()];
+        state.service.note_command(now, command);
+        state.requested = state.requested.max(Requested::by(command));
+
+        let is_admin_command =
+            command.first().is_some_and(|name| !Allowlist::is_unrestricted(name));
+        if is_admin_command {
+            self.note_activity();
+        }
+        if has_word_at(command, 0, "flushall") || has_word_at(command, 0, "flushdb") {
+            self.data_changes.push(Cause::Flush(node));
         }
     }
 }
@@ -268,8 +311,8 @@ impl ToolTransport for Connections {
     }
 
     fn probe(&self, client: ClientNo) -> Probe {
-        let probe = |stream: &StreamClient| self.nodes.with(|it| it.probe(&stream.id));
-        self.open.get(&client).map_or(Probe::Answered, probe)
+        let Some(stream) = self.open.get(&client) else { return Probe::Answered };
+        self.nodes.with(|cluster| cluster.probe(&stream.id))
     }
 
     fn close(&mut self, client: ClientNo) {

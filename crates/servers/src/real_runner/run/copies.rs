@@ -22,23 +22,40 @@ const BATCH_SIZE: usize = 64;
 
 pub(super) struct ReplicaCopies {
     nodes: Vec<NodeData>,
-    /// The master and the start of each term.
-    terms: Vec<(NodeNo, Time)>,
+    /// All terms, oldest first. A term is identified by its index.
+    terms: Vec<MasterTerm>,
     /// The slots that each node has ever claimed or imported.
     claimed: Vec<SlotSet>,
     /// The times at which masters began to claim slots, oldest first.
-    gains: Vec<(Time, NodeNo, SlotSet)>,
+    gains: Vec<SlotGain>,
     yielded: Vec<YieldedSlots>,
     copies: Vec<KeyCopy>,
     /// The length of the trace at the last update.
     seen: usize,
 }
 
+struct MasterTerm {
+    master: NodeNo,
+    began: Time,
+}
+
+struct SlotGain {
+    at: Time,
+    master: NodeNo,
+    slots: SlotSet,
+}
+
+#[derive(Clone, Copy)]
+struct LiveProcess {
+    /// The node's number of starts.
+    number: u32,
+    started: Time,
+}
+
 /// The last known state of a node.
 #[derive(Clone, Default)]
 struct NodeData {
-    /// The number and the start of the running process.
-    process: Option<(u32, Time)>,
+    process: Option<LiveProcess>,
     /// The term that the node's data stems from. It outlives the process, as files do.
     term: Option<usize>,
     /// The node's slots if it is a master.
@@ -58,8 +75,39 @@ struct KeyCopy {
 enum CopyPurpose {
     /// A master began this term with the keys, or imported them during it.
     Inherited(usize),
-    /// A replica had the keys. Its process began at `from`, and at `until` it died or resynced.
-    Held { from: Time, until: Option<Time>, has_died: bool },
+    /// A replica had the keys.
+    Held(HoldingPeriod),
+}
+
+/// The period from the start of a replica's process until it died or resynced.
+struct HoldingPeriod {
+    from: Time,
+    until: Option<Time>,
+    has_died: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DiscardReason {
+    /// The process has ended, or CLUSTER RESET has deleted its keys.
+    Died,
+    Resynced,
+}
+
+impl HoldingPeriod {
+    /// Returns true if the replica still had its keys when `event` lost a write.
+    fn covers(&self, event: &Event) -> bool {
+        match event.cause {
+            // The writes of a stale side are only lost when it resyncs.
+            Cause::Merge { .. } => !self.has_died,
+            _ => self.from <= event.at && self.until.is_none_or(|until| until >= event.at),
+        }
+    }
+}
+
+impl KeyCopy {
+    fn has_write(&self, workload: usize, loss: &Loss) -> bool {
+        self.values[workload].get(&loss.key).is_some_and(|&value| value >= loss.value)
+    }
 }
 
 impl ReplicaCopies {
@@ -90,9 +138,18 @@ impl ReplicaCopies {
             return;
         }
         self.seen = nodes.trace.events.len();
-        nodes.all().for_each(|node| self.update_process(nodes, node));
-        nodes.all().for_each(|node| self.update_master(nodes, workloads, node));
-        nodes.all().for_each(|node| self.update_link(nodes, workloads, node));
+
+        // Links come last, because a replica adopts the current term of its master.
+        for node in nodes.all() {
+            self.update_process(nodes, node);
+        }
+        for node in nodes.all() {
+            self.update_master(nodes, workloads, node);
+        }
+        for node in nodes.all() {
+            self.update_link(nodes, workloads, node);
+        }
+
         for cause in &nodes.data_changes {
             match *cause {
                 Cause::Flush(node) => self.begin_term(node, nodes.now()),
@@ -101,23 +158,30 @@ impl ReplicaCopies {
         }
     }
 
+    /// Resets the state of a node whose process has started, ended or been replaced.
     fn update_process(&mut self, nodes: &RealNodes, node: NodeNo) {
-        let is_alive = !matches!(nodes.status(node), ProcessStatus::Down | ProcessStatus::Crashing);
-        let number = is_alive.then_some(nodes.states[node.index()].starts);
+        let number = match nodes.status(node) {
+            ProcessStatus::Down | ProcessStatus::Crashing => None,
+            _ => Some(nodes.states[node.index()].starts),
+        };
         let data = &mut self.nodes[node.index()];
-        if data.process.map(|(number, _)| number) != number {
-            let process = number.map(|number| (number, nodes.now()));
-            *data = NodeData { process, term: data.term, ..NodeData::default() };
-            self.discard(node, nodes.now(), true);
-            for yielded in &mut self.yielded {
-                yielded.holders.retain(|&holder| holder != node);
-            }
+        if data.process.map(|process| process.number) == number {
+            return;
+        }
+
+        let process = number.map(|number| LiveProcess { number, started: nodes.now() });
+        *data = NodeData { process, term: data.term, ..NodeData::default() };
+        self.discard(node, nodes.now(), DiscardReason::Died);
+        for yielded in &mut self.yielded {
+            yielded.holders.retain(|&holder| holder != node);
         }
     }
 
+    /// Follows the slots that a node has gained or lost as a master.
     fn update_master(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
         let state = &nodes.states[node.index()];
-        let Some(myself) = state.snapshot.as_ref().and_then(|it| it.myself()) else { return };
+        let Some(snapshot) = &state.snapshot else { return };
+        let Some(myself) = snapshot.myself() else { return };
         if state.is_loading || self.nodes[node.index()].process.is_none() {
             return;
         }
@@ -125,38 +189,73 @@ impl ReplicaCopies {
             self.nodes[node.index()].slots = None;
             return;
         }
+
         let slots = served_slots(nodes, node);
         self.note_yielded_slots(nodes, node, &slots);
-        let gained = match &self.nodes[node.index()].slots {
-            Some(before) => slots.clone().without(before),
-            None => slots.clone(),
-        };
-        if !gained.is_empty() {
-            self.gains.push((nodes.now(), node, gained));
+
+        let ever_claimed = &mut self.claimed[node.index()];
+        ever_claimed.union_with(&slots);
+        for slot in snapshot.importing() {
+            ever_claimed.insert(slot);
         }
-        let claimed = &mut self.claimed[node.index()];
-        claimed.union_with(&slots);
-        state.snapshot.iter().flat_map(|it| it.importing()).for_each(|slot| claimed.insert(slot));
-        let mut sources = Vec::new();
-        match self.nodes[node.index()].slots.replace(slots.clone()) {
-            None => {
-                // A promoted replica counts as a holder, but CLUSTER RESET deletes its keys.
-                self.update_link(nodes, workloads, node);
-                if slots.is_empty() {
-                    self.discard(node, nodes.now(), true);
-                }
-                sources.extend(self.nodes[node.index()].term);
-                self.begin_term(node, nodes.now());
+
+        let previous_slots = self.nodes[node.index()].slots.replace(slots.clone());
+        match previous_slots {
+            None => self.note_new_master(nodes, workloads, node, slots),
+            Some(previous) => {
+                self.note_moved_slots(nodes, workloads, node, slots.without(&previous))
             }
-            // The keys of a slot that has moved here come from one of the other masters.
-            Some(before) if !slots.without(&before).is_empty() => {
-                let others = nodes.all().filter(|&it| it != node).map(|it| &self.nodes[it.index()]);
-                sources.extend(others.filter(|it| it.slots.is_some()).filter_map(|it| it.term));
-                return self.inherit(nodes, workloads, node, &slots.without(&before), &sources);
-            }
-            Some(_) => {}
         }
-        self.inherit(nodes, workloads, node, &slots, &sources);
+    }
+
+    /// Begins the term of a node that has been promoted, or has started as a master.
+    fn note_new_master(
+        &mut self,
+        nodes: &RealNodes,
+        workloads: &[Workload],
+        master: NodeNo,
+        slots: SlotSet,
+    ) {
+        // A promoted replica counts as a holder, but CLUSTER RESET deletes its keys.
+        self.update_link(nodes, workloads, master);
+        if slots.is_empty() {
+            self.discard(master, nodes.now(), DiscardReason::Died);
+        }
+
+        let previous_term = self.nodes[master.index()].term;
+        self.begin_term(master, nodes.now());
+        if let Some(term) = previous_term {
+            self.inherit(nodes, workloads, master, &slots, &[term]);
+        }
+
+        if !slots.is_empty() {
+            self.gains.push(SlotGain { at: nodes.now(), master, slots });
+        }
+    }
+
+    /// Records the slots that have moved to an existing master.
+    fn note_moved_slots(
+        &mut self,
+        nodes: &RealNodes,
+        workloads: &[Workload],
+        master: NodeNo,
+        slots: SlotSet,
+    ) {
+        if slots.is_empty() {
+            return;
+        }
+
+        // The keys may come from the current term of any other master.
+        let mut source_terms = Vec::new();
+        for (other, data) in nodes.all().zip(&self.nodes) {
+            let is_other_master = other != master && data.slots.is_some();
+            if is_other_master && let Some(term) = data.term {
+                source_terms.push(term);
+            }
+        }
+
+        self.inherit(nodes, workloads, master, &slots, &source_terms);
+        self.gains.push(SlotGain { at: nodes.now(), master, slots });
     }
 
     fn note_yielded_slots(&mut self, nodes: &RealNodes, master: NodeNo, remaining: &SlotSet) {
@@ -170,49 +269,58 @@ impl ReplicaCopies {
         }
     }
 
+    /// Reads a master's keys in `slots`, and records that its term has them from `source_terms`.
     fn inherit(
         &mut self,
         nodes: &RealNodes,
         workloads: &[Workload],
         node: NodeNo,
         slots: &SlotSet,
-        sources: &[usize],
+        source_terms: &[usize],
     ) {
-        let Some(own) = self.nodes[node.index()].term.filter(|_| !sources.is_empty()) else {
+        let Some(current_term) = self.nodes[node.index()].term else { return };
+        if source_terms.is_empty() {
             return;
-        };
+        }
+
         let values = read_keys(nodes, workloads, node, slots);
-        for &term in sources {
-            let (values, purpose) = (values.clone(), CopyPurpose::Inherited(own));
-            self.copies.push(KeyCopy { node, term, values, purpose });
+        for &term in source_terms {
+            let purpose = CopyPurpose::Inherited(current_term);
+            self.copies.push(KeyCopy { node, term, values: values.clone(), purpose });
         }
     }
 
     fn update_link(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
-        let (data, link) = (&mut self.nodes[node.index()], nodes.states[node.index()].master_link);
+        let data = &mut self.nodes[node.index()];
+        let link = nodes.states[node.index()].master_link;
         if data.process.is_none() || data.master_link == link {
             return;
         }
+
         data.master_link = link;
         match link {
+            // The link has gone down. Read the keys before a resync can replace them.
             None => self.read_replica(nodes, workloads, node),
             Some(master) => {
                 self.nodes[node.index()].term = self.nodes[master.index()].term;
-                self.discard(node, nodes.now(), false);
+                self.discard(node, nodes.now(), DiscardReason::Resynced);
             }
         }
     }
 
     fn begin_term(&mut self, master: NodeNo, now: Time) {
         self.nodes[master.index()].term = Some(self.terms.len());
-        self.terms.push((master, now));
+        self.terms.push(MasterTerm { master, began: now });
     }
 
     /// Notes that a node may no longer have the keys that were read from it.
-    fn discard(&mut self, node: NodeNo, now: Time, is_dead: bool) {
+    fn discard(&mut self, node: NodeNo, now: Time, reason: DiscardReason) {
         for copy in self.copies.iter_mut().filter(|copy| copy.node == node) {
-            if let CopyPurpose::Held { until: until @ None, has_died, .. } = &mut copy.purpose {
-                (*until, *has_died) = (Some(now), is_dead);
+            if let CopyPurpose::Held(period) = &mut copy.purpose
+                && period.until.is_none()
+            {
+                period.until = Some(now);
+                period.has_died = reason == DiscardReason::Died;
             }
         }
     }
@@ -227,60 +335,65 @@ impl ReplicaCopies {
     }
 
     fn read_replica(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
-        let NodeData { process: Some((_, from)), term: Some(term), .. } = self.nodes[node.index()]
-        else {
-            return;
-        };
+        let data = &self.nodes[node.index()];
+        let Some(process) = data.process else { return };
+        let Some(term) = data.term else { return };
+
         let values = read_keys(nodes, workloads, node, &served_slots(nodes, node));
-        let purpose = CopyPurpose::Held { from, until: None, has_died: false };
-        self.copies.push(KeyCopy { node, term, values, purpose });
+        let period = HoldingPeriod { from: process.started, until: None, has_died: false };
+        self.copies.push(KeyCopy { node, term, values, purpose: CopyPurpose::Held(period) });
     }
 
     /// Returns the last time at which one of two masters began to claim a slot.
     pub(super) fn contested_at(&self, slot: Slot, masters: [NodeNo; 2]) -> Option<Time> {
-        let mut gains = self.gains.iter();
-        let last = gains.rfind(|(_, node, slots)| masters.contains(node) && slots.contains(slot));
-        last.map(|(at, ..)| *at)
+        self.gains
+            .iter()
+            .rfind(|gain| masters.contains(&gain.master) && gain.slots.contains(slot))
+            .map(|gain| gain.at)
     }
 
     /// Returns another node that has accepted writes for a slot at some time.
     pub(super) fn rival(&self, slot: Slot, node: NodeNo) -> Option<NodeNo> {
-        let claims = (0..).map(NodeNo).zip(&self.claimed);
-        claims.filter(|&(other, slots)| other != node && slots.contains(slot)).map(|it| it.0).next()
+        let mut claims = (0..).map(NodeNo).zip(&self.claimed);
+        let (rival, _) = claims.find(|&(other, slots)| other != node && slots.contains(slot))?;
+        Some(rival)
     }
 
     /// Returns a replica that had a write when `event` lost it.
     pub(super) fn holder(&self, workload: usize, loss: &Loss, event: &Event) -> Option<NodeNo> {
-        let (acked_at, by) = loss.acknowledged?;
-        let origin = self.terms.iter().rposition(|&(master, at)| master == by && at <= acked_at)?;
-        let is_merge = match event.cause {
-            // Two masters returned the same value, and the write that is lost is the other one's.
-            Cause::Merge { heir, .. } if heir == by => return None,
-            cause => matches!(cause, Cause::Merge { .. }),
-        };
-        let mut terms = vec![origin];
-        for copy in &self.copies {
-            let has_value =
-                copy.values[workload].get(&loss.key).is_some_and(|&it| it >= loss.value);
-            match copy.purpose {
-                _ if !has_value || !terms.contains(&copy.term) => {}
-                CopyPurpose::Inherited(term) => terms.push(term),
-                // The writes of a stale side are only lost when it resyncs.
-                CopyPurpose::Held { has_died: false, .. } if is_merge => return Some(copy.node),
-                CopyPurpose::Held { from, until, .. } => {
-                    if !is_merge && from <= event.at && until.is_none_or(|it| it >= event.at) {
-                        return Some(copy.node);
-                    }
-                }
-            }
-        }
-        if !is_merge {
+        let (acked_at, acked_by) = loss.acknowledged?;
+        if matches!(event.cause, Cause::Merge { heir, .. } if heir == acked_by) {
+            // Two masters returned the same value, and the lost write is that of the other master.
             return None;
         }
 
+        // Follow the write from the term that acknowledged it to the terms that inherited it.
+        let origin = self
+            .terms
+            .iter()
+            .rposition(|term| term.master == acked_by && term.began <= acked_at)?;
+        let mut terms_with_write = vec![origin];
+        for copy in &self.copies {
+            if !copy.has_write(workload, loss) || !terms_with_write.contains(&copy.term) {
+                continue;
+            }
+            match &copy.purpose {
+                CopyPurpose::Inherited(term) => terms_with_write.push(*term),
+                CopyPurpose::Held(period) if period.covers(event) => return Some(copy.node),
+                CopyPurpose::Held(_) => {}
+            }
+        }
+
+        // If a stale master gave up the slot, its replicas could not be read. Their replication
+        // offsets show which of them had the write.
+        if !matches!(event.cause, Cause::Merge { .. }) {
+            return None;
+        }
         let slot = Slot::of_key(loss.key.as_bytes());
         let yielded = self.yielded.iter().find(|yielded| {
-            yielded.at >= acked_at && terms.contains(&yielded.term) && yielded.slots.contains(slot)
+            yielded.at >= acked_at
+                && terms_with_write.contains(&yielded.term)
+                && yielded.slots.contains(slot)
         })?;
         yielded.holders.first().copied()
     }
@@ -290,11 +403,14 @@ impl ReplicaCopies {
 fn served_slots(nodes: &RealNodes, node: NodeNo) -> SlotSet {
     let mut slots = SlotSet::default();
     let Some(snapshot) = &nodes.states[node.index()].snapshot else { return slots };
-    let owner = snapshot.myself().map(|myself| myself.master.unwrap_or(myself.id));
-    let lines = snapshot.lines.iter().filter(|line| Some(line.id) == owner);
-    lines
-        .flat_map(|line| line.slots.runs())
-        .for_each(|(first, last)| slots.insert_run(first, last));
+    let Some(myself) = snapshot.myself() else { return slots };
+
+    let owner = myself.master.unwrap_or(myself.id);
+    for line in snapshot.lines.iter().filter(|line| line.id == owner) {
+        for (first, last) in line.slots.runs() {
+            slots.insert_run(first, last);
+        }
+    }
     slots
 }
 
@@ -305,18 +421,29 @@ fn read_keys(
     node: NodeNo,
     slots: &SlotSet,
 ) -> Vec<BTreeMap<String, u32>> {
-    let read = |workload: &Workload| {
-        let is_wanted = |key: &&str| slots.contains(Slot::of_key(key.as_bytes()));
-        let keys: Vec<&str> = workload.acks().keys().filter(is_wanted).collect();
-        let mut values = BTreeMap::new();
-        for keys in keys.chunks(BATCH_SIZE) {
-            let mut batch = vec![args(["READONLY"])];
-            batch.extend(keys.iter().map(|key| count_command(workload.settings().command, key)));
-            let replies = nodes.read_last(node, &batch, keys.len()).unwrap_or_default();
-            let value = |(&key, reply): (&&str, _)| Some((key.to_owned(), parse_count(reply)?));
-            values.extend(keys.iter().zip(&replies).filter_map(value));
+    workloads.iter().map(|workload| read_workload_keys(nodes, workload, node, slots)).collect()
+}
+
+fn read_workload_keys(
+    nodes: &RealNodes,
+    workload: &Workload,
+    node: NodeNo,
+    slots: &SlotSet,
+) -> BTreeMap<String, u32> {
+    let keys: Vec<&str> =
+        workload.acks().keys().filter(|key| slots.contains(Slot::of_key(key.as_bytes()))).collect();
+
+    let mut values = BTreeMap::new();
+    for batch in keys.chunks(BATCH_SIZE) {
+        let mut commands = vec![args(["READONLY"])];
+        commands.extend(batch.iter().map(|key| count_command(workload.settings().command, key)));
+        let Some(replies) = nodes.read_last(node, &commands, batch.len()) else { continue };
+
+        for (&key, reply) in batch.iter().zip(&replies) {
+            if let Some(count) = parse_count(reply) {
+                values.insert(key.to_owned(), count);
+            }
         }
-        values
-    };
-    workloads.iter().map(read).collect()
+    }
+    values
 }

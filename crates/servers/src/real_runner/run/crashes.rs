@@ -1,11 +1,11 @@
 //! Recognises and describes exits that the scenario did not ask for.
 
-use std::mem::replace;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 
 use crate::real::lockstep::ServerExit;
 use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::run::written_keys::has_word_at;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_runner::runner::record::Ending;
@@ -34,13 +34,12 @@ pub(super) enum Requested {
 
 impl Requested {
     pub(super) fn by(command: &Args) -> Requested {
-        let is = |index: usize, name: &str| {
-            command.get(index).is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
-        };
-        if is(0, "shutdown") && !is(1, "abort") {
+        const FATAL_SUBCOMMANDS: [&str; 4] = ["assert", "oom", "panic", "segfault"];
+
+        if has_word_at(command, 0, "shutdown") && !has_word_at(command, 1, "abort") {
             Requested::Shutdown
-        } else if is(0, "debug")
-            && ["assert", "oom", "panic", "segfault"].iter().any(|it| is(1, it))
+        } else if has_word_at(command, 0, "debug")
+            && FATAL_SUBCOMMANDS.iter().any(|name| has_word_at(command, 1, name))
         {
             Requested::Crash
         } else {
@@ -73,14 +72,22 @@ impl Crash {
     /// Returns the failed assertion, the panic message or the signal, without times or process IDs.
     pub(super) fn site(&self) -> String {
         let report = self.log.rfind(REPORT_START).map_or("", |start| &self.log[start..]);
-        let after = |marker| Some(report.split_once(marker)?.1.lines().next()?.trim());
-        let assertion = report.lines().find(|line| line.ends_with(" is not true"));
-        let assertion = assertion.and_then(|line| Some(line.split_once("==> ")?.1));
-        let signal = after(" crashed by signal: ").and_then(|rest| rest.split(',').next());
-        match (assertion.or(after("Guru Meditation: ")), signal, self.end) {
-            (Some(message), ..) => message.to_owned(),
-            (_, Some(signal), _) => format!("signal {signal}"),
-            (.., CrashEnd::Exited(status)) => status.to_string(),
+
+        if let Some(line) = report.lines().find(|line| line.ends_with(" is not true"))
+            && let Some((_, assertion)) = line.split_once("==> ")
+        {
+            return assertion.to_owned();
+        }
+        if let Some(panic_message) = rest_of_line(report, "Guru Meditation: ") {
+            return panic_message.to_owned();
+        }
+        if let Some(details) = rest_of_line(report, " crashed by signal: ") {
+            let signal = details.split(',').next().unwrap_or_default();
+            return format!("signal {signal}");
+        }
+
+        match self.end {
+            CrashEnd::Exited(status) => status.to_string(),
             _ => "no crash report".to_owned(),
         }
     }
@@ -103,7 +110,18 @@ fn crashing_role(line: &str) -> Option<&str> {
     let is_crash = text.contains(" crashed by signal: ")
         || text.starts_with("Guru Meditation: ")
         || text == "=== ASSERTION FAILED ===";
-    Some(prefix.split(' ').next().filter(|_| is_crash)?.split_once(':')?.1)
+    if !is_crash {
+        return None;
+    }
+
+    let (_pid, role) = prefix.split(' ').next()?.split_once(':')?;
+    Some(role)
+}
+
+/// Returns the text between the first `marker` and the end of its line.
+fn rest_of_line<'t>(text: &'t str, marker: &str) -> Option<&'t str> {
+    let (_, after_marker) = text.split_once(marker)?;
+    after_marker.lines().next().map(str::trim)
 }
 
 impl RealNodes {
@@ -111,52 +129,74 @@ impl RealNodes {
     /// that crashes itself can deadlock.
     pub(super) fn check_log_line(&mut self, node: NodeNo, line: &str) {
         let Some(role) = crashing_role(line) else { return };
-        let (at, state) = (self.now(), &mut self.states[node.index()]);
+        let now = self.now();
+        let state = &mut self.states[node.index()];
+
         // A server that is starting also logs as a child.
-        let (end, is_new) = if role == "C" && state.phase != ProcessStatus::Starting {
-            (CrashEnd::Child, !self.crashes.iter().any(|it| it.node == node && it.at == at))
-        } else {
-            state.phase = ProcessStatus::Crashing;
-            state.kill_at.get_or_insert(at + REPORT_TIMEOUT);
-            (CrashEnd::Pending, replace(&mut state.requested, Requested::Crash) != Requested::Crash)
-        };
-        if is_new {
-            self.crashes.push(Crash { node, at, end, log: self.with(|it| it.log(node)) });
+        let is_child = role == "C" && state.phase != ProcessStatus::Starting;
+        if is_child {
+            let is_known = self.crashes.iter().any(|crash| crash.node == node && crash.at == now);
+            if !is_known {
+                self.add_logged_crash(node, CrashEnd::Child);
+            }
+            return;
+        }
+
+        state.phase = ProcessStatus::Crashing;
+        state.kill_at.get_or_insert(now + REPORT_TIMEOUT);
+        if state.requested != Requested::Crash {
+            // This keeps later lines and the exit from counting as further crashes.
+            state.requested = Requested::Crash;
+            self.add_logged_crash(node, CrashEnd::Pending);
         }
     }
 
+    fn add_logged_crash(&mut self, node: NodeNo, end: CrashEnd) {
+        let log = self.with(|cluster| cluster.log(node));
+        self.crashes.push(Crash { node, at: self.now(), end, log });
+    }
+
     pub(super) fn check_exit(&mut self, exit: ServerExit) {
-        let (at, state) = (self.now(), &mut self.states[exit.node.index()]);
+        let state = &mut self.states[exit.node.index()];
         state.kill_at = None;
+
         let end = CrashEnd::Exited(exit.status);
-        match state.requested.is_violated_by(&exit, state.phase) {
-            true => self.crashes.push(Crash { node: exit.node, at, end, log: exit.log }),
-            false => self.complete_crash(exit.node, end, exit.log),
+        if state.requested.is_violated_by(&exit, state.phase) {
+            self.crashes.push(Crash { node: exit.node, at: self.now(), end, log: exit.log });
+        } else {
+            self.complete_crash(exit.node, end, exit.log);
         }
     }
 
     /// Kills a server whose crash handler has not finished in time.
     pub(super) fn kill_if_overdue(&mut self, node: NodeNo) {
-        let now = self.now();
-        if self.states[node.index()].kill_at.take_if(|at| *at <= now).is_some() {
-            self.complete_crash(node, CrashEnd::Killed, self.with(|it| it.log(node)));
-            // The script may have killed it already.
-            let _ = self.apply(&Fault::Kill(node));
+        let Some(deadline) = self.states[node.index()].kill_at else { return };
+        if self.now() < deadline {
+            return;
         }
+
+        self.states[node.index()].kill_at = None;
+        let log = self.with(|cluster| cluster.log(node));
+        self.complete_crash(node, CrashEnd::Killed, log);
+        // The script may have killed it already.
+        let _ = self.apply(&Fault::Kill(node));
     }
 
     fn complete_crash(&mut self, node: NodeNo, end: CrashEnd, log: String) {
-        let mut crashes = self.crashes.iter_mut();
-        if let Some(crash) = crashes.rfind(|it| it.node == node && it.end == CrashEnd::Pending) {
-            (crash.end, crash.log) = (end, log);
+        let pending = self
+            .crashes
+            .iter_mut()
+            .rfind(|crash| crash.node == node && crash.end == CrashEnd::Pending);
+        if let Some(crash) = pending {
+            crash.end = end;
+            crash.log = log;
         }
     }
 }
 
 /// Describes a crash that began during the step at `span`.
 pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -> Diagnostic {
-    let (name, at) = (plan.name(crash.node), human(Span(crash.at.0)));
-    let what = match crash.end {
+    let failure = match crash.end {
         CrashEnd::Child => "had a child process crash".to_owned(),
         CrashEnd::Killed => "crashed and hung in its crash handler".to_owned(),
         _ if crash.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
@@ -166,7 +206,10 @@ pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -
             None => format!("exited unexpectedly with code {}", status.code().unwrap_or_default()),
         },
     };
-    let message = format!("node {name} {what} at +{at} (seed {})", seed.0);
+
+    let name = plan.name(crash.node);
+    let time = human(Span(crash.at.0));
+    let message = format!("node {name} {failure} at +{time} (seed {})", seed.0);
     let label = if span.is_empty() { "before the first step" } else { "during this step" };
     let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{}", excerpt(&crash.log));
     Diagnostic::new(message, span, label).hint(hint)
@@ -179,9 +222,14 @@ fn excerpt(log: &str) -> String {
         Some(report) => report.saturating_sub(CONTEXT_LINES),
         None => lines.len().saturating_sub(EXCERPT_LINES),
     };
-    let is_dump = |line: &&str| line.contains("- REGISTERS -") || line.contains("- INFO OUTPUT -");
-    let lines = lines.into_iter().skip(first).take(EXCERPT_LINES);
-    lines.take_while(|line| !is_dump(line)).collect::<Vec<_>>().join("\n")
+
+    let quoted: Vec<&str> = lines
+        .into_iter()
+        .skip(first)
+        .take(EXCERPT_LINES)
+        .take_while(|line| !line.contains("- REGISTERS -") && !line.contains("- INFO OUTPUT -"))
+        .collect();
+    quoted.join("\n")
 }
 
 /// Returns how a run ended. A crash takes precedence, because it explains any later failure.
@@ -211,6 +259,20 @@ mod tests {
         assert_eq!(crashing_role(&segfault), Some("C"));
         assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some("M"));
         assert_eq!(crashing_role(&line('C', "Configuration loaded")), None);
+    }
+
+    #[test]
+    fn the_site_is_the_most_specific_part_of_the_report() {
+        for (report, site) in [
+            ("# ==> db.c:5 'x' is not true\n# crashed by signal: 6", "db.c:5 'x' is not true"),
+            ("# Guru Meditation: bad type\n# crashed by signal: 6", "bad type"),
+            ("# Redis crashed by signal: 11, si_code: 2", "signal 11"),
+            ("", "no crash report"),
+        ] {
+            let log = format!("{REPORT_START}\n{report}");
+            let crash = Crash { node: NodeNo(0), at: Time::ZERO, end: CrashEnd::Pending, log };
+            assert_eq!(crash.site(), site);
+        }
     }
 
     #[test]

@@ -66,19 +66,29 @@ impl VirtualRun<'_> {
     }
 
     fn show(&mut self, lines: Vec<LogLine>, is_interleaved: bool) -> RunResult {
-        lines.into_iter().try_for_each(|line| {
+        for line in lines {
             let node = is_interleaved.then(|| self.plan.name(line.node));
-            self.emit(RecordEvent::Log { line, node })
-        })
+            self.emit(RecordEvent::Log { line, node })?;
+        }
+        Ok(())
     }
 }
 
 /// Parses a log line. A line in any other format is kept as it is, and dated `written`.
 fn parse(node: NodeNo, text: &str, written: Wall) -> LogLine {
-    parse_prefixed(node, text).filter(|line| line.to_string() == text).unwrap_or_else(|| {
-        let (role, level) = (Role::Nobody, Level::Warning);
-        LogLine { node, pid: 0, role, wall: written, level, text: text.to_owned() }
-    })
+    if let Some(line) = parse_prefixed(node, text)
+        && line.to_string() == text
+    {
+        return line;
+    }
+    LogLine {
+        node,
+        pid: 0,
+        role: Role::Nobody,
+        wall: written,
+        level: Level::Warning,
+        text: text.to_owned(),
+    }
 }
 
 /// Parses a line such as `1234:M 27 May 2021 04:44:38.997 * Ready`.

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use crate::real_runner::run::nodes::RealNodes;
-use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Ack, Cause};
 use sim_engine::world::claims::ClaimPriority;
+use sim_scenario::listing::NodeLine;
+use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Time;
 
@@ -24,6 +25,12 @@ pub(super) struct DataDivergence {
     pub(super) values: BTreeMap<String, u32>,
 }
 
+impl DataDivergence {
+    pub(super) fn is_failover(&self) -> bool {
+        matches!(self.cause, Cause::Failover { .. })
+    }
+}
+
 /// Returns the time and the cause of the loss of a write. `events` are in time order.
 pub(super) fn explain(
     events: &[DataDivergence],
@@ -32,48 +39,74 @@ pub(super) fn explain(
     has_resynced: impl Fn(NodeNo) -> bool,
 ) -> Option<(Time, Cause)> {
     let slot = Slot::of_key(key.as_bytes());
-    let (earlier, later) = events.split_at(events.partition_point(|event| event.at < ack.at));
-    let promotions = earlier.iter().filter(|event| event.slots.contains(slot));
-    let last_promotion = promotions.rev().find_map(|event| match event.cause {
-        Cause::Failover { heir, master, epoch } => Some((event.at, heir, master, epoch)),
-        _ => None,
-    });
-    if let Some((at, heir, Some(master), epoch)) = last_promotion
+    let (before_ack, after_ack) =
+        events.split_at(events.partition_point(|event| event.at < ack.at));
+
+    // The master may already have been replaced when it acknowledged the write.
+    let last_failover =
+        before_ack.iter().rfind(|event| event.slots.contains(slot) && event.is_failover());
+    if let Some(failover) = last_failover
+        && let Cause::Failover { heir, master: Some(master), epoch } = failover.cause
         && master == ack.by
     {
-        return Some((at, Cause::Merge { master, heir, epoch, over: has_resynced(master) }));
+        let cause = Cause::Merge { master, heir, epoch, over: has_resynced(master) };
+        return Some((failover.at, cause));
     }
-    let lacks_write =
-        |event: &&DataDivergence| event.values.get(key).is_some_and(|&it| it < ack.value);
-    later.iter().find(lacks_write).map(|event| (event.at, event.cause))
+
+    // Otherwise, blame the first event that left the key with a lower value.
+    let event = after_ack
+        .iter()
+        .find(|event| event.values.get(key).is_some_and(|&value| value < ack.value))?;
+    Some((event.at, event.cause))
 }
 
 impl RealNodes {
     /// Returns the live node that claims a slot with the highest config epoch. Returns `None` if
     /// the other nodes know of a higher claim by a node that is down.
     pub(super) fn owner(&self, slot: Slot) -> Option<NodeNo> {
-        let snapshots =
-            || self.all().filter_map(|it| Some((it, self.states[it.index()].snapshot.as_ref()?)));
-        let is_live = |id| snapshots().any(|(_, it)| it.myself().is_some_and(|it| it.id == id));
-        let claims = snapshots().filter_map(|(node, snapshot)| {
-            let line = snapshot.lines.iter().find(|line| line.slots.contains(slot))?;
-            let priority = ClaimPriority::new(line.config_epoch, line.id);
-            match snapshot.myself()?.id == line.id {
-                true => Some((priority, Some(node))),
-                false => (!is_live(line.id)).then_some((priority, None)),
-            }
-        });
-        claims.max()?.1
+        let claims = self.all().filter_map(|node| self.listed_claim(node, slot));
+        let (_priority, claimant) = claims.max()?;
+        claimant
+    }
+
+    /// Returns the priority and the claimant of a slot in a node's table. The claimant is `None` if
+    /// it is down. The claim of a live peer is left out, because that peer's own table counts.
+    fn listed_claim(&self, node: NodeNo, slot: Slot) -> Option<(ClaimPriority, Option<NodeNo>)> {
+        let snapshot = self.states[node.index()].snapshot.as_ref()?;
+        let owner = snapshot.lines.iter().find(|line| line.slots.contains(slot))?;
+        let priority = ClaimPriority::new(owner.config_epoch, owner.id);
+
+        if owner.id == snapshot.myself()?.id {
+            Some((priority, Some(node)))
+        } else if self.is_live(owner.id) {
+            None
+        } else {
+            Some((priority, None))
+        }
+    }
+
+    fn is_live(&self, id: NodeId) -> bool {
+        self.all().filter_map(|node| self.myself(node)).any(|myself| myself.id == id)
+    }
+
+    /// Returns a node's line for itself in its last snapshot.
+    pub(super) fn myself(&self, node: NodeNo) -> Option<&NodeLine> {
+        self.states[node.index()].snapshot.as_ref()?.myself()
+    }
+
+    pub(super) fn is_replica(&self, node: NodeNo) -> bool {
+        self.myself(node).is_some_and(|myself| myself.flags.is_replica())
     }
 
     /// Returns the slots that a node claims, unless another node has taken them over.
     pub(super) fn owned_slots(&self, node: NodeNo) -> SlotSet {
         let mut slots = SlotSet::default();
-        let snapshot = self.snapshot(node);
-        let claimed = snapshot.as_ref().and_then(|it| it.myself()).map(|it| it.slots.runs());
-        let owned =
-            claimed.into_iter().flatten().filter(|&(first, _)| self.owner(first) == Some(node));
-        owned.for_each(|(first, last)| slots.insert_run(first, last));
+        let Some(myself) = self.myself(node) else { return slots };
+        for (first, last) in myself.slots.runs() {
+            if self.owner(first) == Some(node) {
+                slots.insert_run(first, last);
+            }
+        }
         slots
     }
 }

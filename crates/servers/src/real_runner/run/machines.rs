@@ -51,30 +51,43 @@ impl MachineActions {
     pub(super) fn apply_due(&mut self, nodes: &mut RealNodes) {
         while let Some((_, fault)) = self.schedule.take_due(nodes.now()) {
             let _ = match fault {
-                Fault::PowerOff(node) => nodes.apply_with(&fault, |it| it.switch_off(node)),
+                Fault::PowerOff(node) => {
+                    nodes.apply_with(&fault, |cluster| cluster.switch_off(node))
+                }
                 _ => nodes.apply(&fault),
             };
         }
     }
 
+    /// Runs the actions that have waited for a process that is now down.
     pub(super) fn handle_exits(&mut self, nodes: &mut RealNodes) {
-        self.after_exits.retain(|&(node, action)| {
-            if nodes.status(node) != ProcessStatus::Down {
-                return true;
+        let mut index = 0;
+        while let Some(&(node, action)) = self.after_exits.get(index) {
+            if nodes.status(node) == ProcessStatus::Down {
+                self.after_exits.remove(index);
+                self.run_after_exit(nodes, node, action);
+            } else {
+                index += 1;
             }
-            match action {
-                AfterExit::SwitchOff => {
-                    self.schedule.add(nodes.now() + SHUTDOWN_DELAY, Fault::PowerOff(node));
-                }
-                AfterExit::Move { to, .. } => drop(nodes.apply(&Fault::Move(node, to))),
-                AfterExit::Start => {}
-            }
-            if matches!(action, AfterExit::Start | AfterExit::Move { starts: true, .. }) {
-                // If another node has taken the address, the node stays down.
+        }
+    }
+
+    fn run_after_exit(&mut self, nodes: &mut RealNodes, node: NodeNo, action: AfterExit) {
+        // Errors are ignored. If another node has taken the address, the node stays down.
+        match action {
+            AfterExit::Start => {
                 let _ = nodes.apply(&Fault::Start(node));
             }
-            false
-        });
+            AfterExit::SwitchOff => {
+                self.schedule.add(nodes.now() + SHUTDOWN_DELAY, Fault::PowerOff(node));
+            }
+            AfterExit::Move { to, starts } => {
+                let _ = nodes.apply(&Fault::Move(node, to));
+                if starts {
+                    let _ = nodes.apply(&Fault::Start(node));
+                }
+            }
+        }
     }
 
     /// Stops a node's process with SIGTERM, and resumes it if it is paused.
@@ -100,36 +113,54 @@ impl MachineActions {
 impl VirtualRun<'_> {
     /// Begins a `reboot`, `restart … at` or `upgrade` step.
     pub(super) fn begin_machine_step(&mut self, step: &Step, stays_down: bool) -> RunResult {
-        let VirtualRun { plan, script, actions, servers, .. } = self;
-        let nodes = &mut self.net.nodes;
-        match *step {
-            Step::Process(_, ref targets) => {
-                let on: Vec<NodeNo> =
-                    targets.iter().copied().filter(|&it| nodes.has_power(it)).collect();
-                if on.is_empty() {
-                    return script.accept(plan, targets.first().copied(), Err(FaultError::NoPower));
+        match step {
+            Step::Process(_, targets) => self.begin_reboot(targets),
+            Step::RestartAt(node, to) => self.begin_move(*node, *to, stays_down),
+            Step::Upgrade(targets, version) => {
+                let program =
+                    self.servers.of_version(*version).expect("preflight has found a program");
+                for &node in targets {
+                    self.net.nodes.cluster().set_program(node, program.clone());
                 }
-                on.into_iter().try_for_each(|node| {
-                    script.accept(plan, Some(node), actions.stop(nodes, node, AfterExit::SwitchOff))
-                })
-            }
-            Step::RestartAt(node, to) if nodes.address(node) == to => {
-                script.impossible("this step has no effect", "the node already has this address")
-            }
-            Step::RestartAt(node, to) => {
-                let holds = |it| nodes.address(it) == to && nodes.status(it) != ProcessStatus::Down;
-                let result = match nodes.all().any(holds) {
-                    true => Err(FaultError::AddressInUse),
-                    false => actions.stop(nodes, node, AfterExit::Move { to, starts: !stays_down }),
-                };
-                script.accept(plan, Some(node), result)
-            }
-            Step::Upgrade(ref targets, version) => {
-                let program = servers.of_version(version).expect("preflight has found a program");
-                targets.iter().for_each(|&it| nodes.cluster().set_program(it, program.clone()));
                 Ok(())
             }
             _ => Ok(()),
         }
+    }
+
+    /// Shuts down those machines of `targets` that have power.
+    fn begin_reboot(&mut self, targets: &[NodeNo]) -> RunResult {
+        let nodes = &mut self.net.nodes;
+        let powered: Vec<NodeNo> =
+            targets.iter().copied().filter(|&node| nodes.has_power(node)).collect();
+        if powered.is_empty() {
+            let first = targets.first().copied();
+            return self.script.accept(self.plan, first, Err(FaultError::NoPower));
+        }
+
+        for node in powered {
+            let result = self.actions.stop(nodes, node, AfterExit::SwitchOff);
+            self.script.accept(self.plan, Some(node), result)?;
+        }
+        Ok(())
+    }
+
+    /// Stops a node, which gets the address `to` once it has exited.
+    fn begin_move(&mut self, node: NodeNo, to: SocketAddr, stays_down: bool) -> RunResult {
+        let nodes = &mut self.net.nodes;
+        if nodes.address(node) == to {
+            let label = "the node already has this address";
+            return self.script.impossible("this step has no effect", label);
+        }
+
+        let is_in_use = nodes
+            .all()
+            .any(|other| nodes.address(other) == to && nodes.status(other) != ProcessStatus::Down);
+        let result = if is_in_use {
+            Err(FaultError::AddressInUse)
+        } else {
+            self.actions.stop(nodes, node, AfterExit::Move { to, starts: !stays_down })
+        };
+        self.script.accept(self.plan, Some(node), result)
     }
 }

@@ -21,7 +21,7 @@ mod yielded_slots;
 
 pub use recording::TurnRecording;
 
-use crate::real::lockstep::{Breakpoint, LockstepError};
+use crate::real::lockstep::{Breakpoint, Cluster, LockstepError};
 use crate::real_runner::allowed::refusal_at;
 use crate::real_runner::{
     DebuggerStop, ExtraClients, RealFinished, RunError, Servers, TraceEvent, preflight,
@@ -34,8 +34,9 @@ use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use sim_runner::runner::record::{Record, RecordEvent, Sink, Summary};
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{Halt, Options, RunResult};
+use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
 use sim_store::time::{Span, Time};
@@ -121,6 +122,7 @@ pub fn run_with_clients(
     run_adjusted(plan, servers, options, sink, Some(clients), |nodes| nodes.poll_as_needed_by(plan))
 }
 
+/// Runs a plan. `adjust` can change the polling or set a breakpoint before any node starts.
 fn run_adjusted(
     plan: &Plan,
     servers: &Servers,
@@ -130,9 +132,11 @@ fn run_adjusted(
     adjust: impl FnOnce(&mut RealNodes),
 ) -> Result<RealFinished, RunError> {
     preflight(plan, servers).map_err(RunError::Refused)?;
+
     let seed = options.seed.unwrap_or(plan.header.seed);
     let mut nodes = startup::prepare(plan, servers, seed)?;
     adjust(&mut nodes);
+
     let paths = nodes.with(|cluster| cluster.paths().clone());
     let run = VirtualRun {
         plan,
@@ -153,7 +157,7 @@ fn run_adjusted(
         next_progress: Time::ZERO,
         error: None,
     };
-    run.finish()
+    run.execute()
 }
 
 struct VirtualRun<'a> {
@@ -187,31 +191,54 @@ impl<'a> VirtualRun<'a> {
         self
     }
 
-    fn finish(mut self) -> Result<RealFinished, RunError> {
+    /// Runs the script to its end, and collects the results.
+    fn execute(mut self) -> Result<RealFinished, RunError> {
         let result = self.run_script();
+
         // The final view must be current however the script ended.
         self.net.nodes.refresh();
         let result = self.check().and(result);
         if let Some(error) = self.error.take() {
             return Err(error);
         }
+
+        // From here on, ignore cancellation by the sink, since the run is over anyway.
         if !matches!(result, Err(Halt::Cancelled)) {
             let _ = self.show_live_logs();
             self.terminal_host().show_rest_of_background();
         }
         let (script_ending, failure) = self.script.ending(self.plan, result);
-        let crash = self.crash_step.take().zip(self.net.nodes.crashes.first());
-        let crash =
-            crash.map(|(span, it)| crashes::describe(self.plan, self.script.seed, span, it));
-        let (ending, failure) = crashes::outcome(crash, script_ending, failure);
-        let (ended, (dialled, commands)) = (self.now(), self.net.counts());
-        let (events, fingerprint) = self.net.nodes.with(|it| (it.turns(), it.fingerprint()));
-        let stats = Stats { time: ended, events, dialled, commands, ..Stats::default() };
-        let summary = Summary { ending, failure, stats, fingerprint };
-        // Ignore cancellation by the sink, since the run is over anyway.
+        let summary = self.summary(script_ending, failure);
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
-        // This queries the nodes, so it must not count towards the fingerprint or the recording.
+
+        self.into_finished(summary, script_ending)
+    }
+
+    fn summary(&self, script_ending: Ending, script_failure: Option<Diagnostic>) -> Summary {
+        let (ending, failure) =
+            crashes::outcome(self.describe_first_crash(), script_ending, script_failure);
+
+        let (dialled, commands) = self.net.counts();
+        let events = self.net.nodes.with(Cluster::turns);
+        let stats = Stats { time: self.now(), events, dialled, commands, ..Stats::default() };
+        Summary { ending, failure, stats, fingerprint: self.net.nodes.with(Cluster::fingerprint) }
+    }
+
+    fn describe_first_crash(&self) -> Option<Diagnostic> {
+        let step = self.crash_step.clone()?;
+        let crash = self.net.nodes.crashes.first()?;
+        Some(crashes::describe(self.plan, self.script.seed, step, crash))
+    }
+
+    /// Checks the properties and reads the keys back, after the script has ended.
+    fn into_finished(
+        mut self,
+        summary: Summary,
+        script_ending: Ending,
+    ) -> Result<RealFinished, RunError> {
+        // Take the recording first, because the queries below must not count towards it.
         let recording = TurnRecording::of(&self.net.nodes);
+
         let mut report = self.property_report();
         let data = read_back::data_record(&self.net.nodes, &self.net.written);
         if let Some(report) = &mut report {
@@ -221,17 +248,15 @@ impl<'a> VirtualRun<'a> {
         if let Some(error) = self.net.nodes.take_error() {
             return Err(error.into());
         }
+
         let mut nodes = Box::new(self.net.nodes);
-        let trace = std::mem::take(&mut nodes.trace);
-        let crashed = nodes.crashes.iter().map(|exit| exit.node).collect();
-        let crash_site = nodes.crashes.first().map(crashes::Crash::site);
         Ok(RealFinished {
-            summary,
             began: self.began,
-            ended,
-            trace,
-            crashed,
-            crash_site,
+            ended: summary.stats.time,
+            summary,
+            trace: std::mem::take(&mut nodes.trace),
+            crashed: nodes.crashes.iter().map(|crash| crash.node).collect(),
+            crash_site: nodes.crashes.first().map(crashes::Crash::site),
             report,
             script_ending,
             recording,
@@ -247,8 +272,11 @@ impl<'a> VirtualRun<'a> {
             nodes: self.plan.nodes.len(),
         })?;
         self.start_cluster()?;
+
         self.began = self.now();
-        self.extra_clients_due = self.extra_clients.is_some().then_some(self.began);
+        if self.extra_clients.is_some() {
+            self.extra_clients_due = Some(self.began);
+        }
         self.interpreter().run_script()?;
         self.interpreter().end_script()
     }
@@ -257,6 +285,34 @@ impl<'a> VirtualRun<'a> {
     fn next_event(&mut self, end: Time) -> RunResult<bool> {
         // Check first, so that an error is attributed to the current step and not to a timer.
         self.check()?;
+
+        // An alarm only fires once the servers and the network have nothing left to do by its time.
+        let alarm = self.next_alarm();
+        let has_stepped = self.net.step(end.min(alarm));
+        let is_alarm_due = !has_stepped && alarm <= end;
+
+        if is_alarm_due {
+            self.net.nodes.poll_due();
+            self.actions.apply_due(&mut self.net.nodes);
+        }
+        self.actions.handle_exits(&mut self.net.nodes);
+        self.advance_clients();
+        self.check()?;
+
+        self.interpreter().start_timers_of_dead_nodes();
+        if is_alarm_due {
+            self.interpreter().run_due_timers()?;
+        }
+
+        self.show_live_logs()?;
+        self.terminal_host().show_background()?;
+        self.terminal_host().show_detached()?;
+        self.report_progress()?;
+        Ok(has_stepped || is_alarm_due)
+    }
+
+    /// Returns the earliest time at which a client, a fault, a poll or a script timer is due.
+    fn next_alarm(&self) -> Time {
         let alarms = [
             self.tools.next_wake(),
             self.workloads.next_alarm(),
@@ -264,31 +320,19 @@ impl<'a> VirtualRun<'a> {
             self.net.nodes.next_poll(),
             self.extra_clients_due,
         ];
-        let due = alarms.into_iter().flatten().fold(self.script.next_timer(), Time::min);
-        let has_stepped = self.net.step(end.min(due));
-        let is_due = !has_stepped && due <= end;
-        if is_due {
-            self.net.nodes.poll_due();
-            self.actions.apply_due(&mut self.net.nodes);
+        alarms.into_iter().flatten().fold(self.script.next_timer(), Time::min)
+    }
+
+    /// Reports the time to the sink at regular intervals, and lets the sink cancel the run.
+    fn report_progress(&mut self) -> RunResult {
+        let now = self.now();
+        if now < self.next_progress {
+            return Ok(());
         }
-        self.actions.handle_exits(&mut self.net.nodes);
-        self.advance_clients();
-        self.check()?;
-        self.interpreter().start_timers_of_dead_nodes();
-        if is_due {
-            self.interpreter().run_due_timers()?;
-        }
-        self.show_live_logs()?;
-        self.terminal_host().show_background()?;
-        self.terminal_host().show_detached()?;
-        if self.now() >= self.next_progress {
-            self.next_progress = self.now() + PROGRESS;
-            self.sink.progress(self.net.nodes.now());
-            if self.sink.is_cancelled() {
-                return Err(Halt::Cancelled);
-            }
-        }
-        Ok(has_stepped || is_due)
+
+        self.next_progress = now + PROGRESS;
+        self.sink.progress(now);
+        if self.sink.is_cancelled() { Err(Halt::Cancelled) } else { Ok(()) }
     }
 
     fn advance_clients(&mut self) {
@@ -301,6 +345,7 @@ impl<'a> VirtualRun<'a> {
                 ClientOwner::External(_) => {}
             }
         }
+
         self.tools.advance(&mut self.net);
         self.workloads.advance(&mut self.net);
         if self.extra_clients_due.is_some_and(|due| due <= self.now())

@@ -17,6 +17,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::workload::Cause;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_node::config::Config;
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
@@ -63,19 +64,14 @@ pub(super) struct NodeState {
     pub(super) starts: u32,
 }
 
-impl RealNodes {
-    pub(super) fn new(
-        cluster: Cluster,
-        plan: &Plan,
-        files: Vec<InitialFiles>,
-        warm_up: Span,
-    ) -> RealNodes {
-        let states = files.into_iter().zip(&plan.nodes).map(|(files, node)| NodeState {
+impl NodeState {
+    fn new(files: InitialFiles, config: &Config) -> NodeState {
+        NodeState {
             files,
-            node_timeout: cluster_node_timeout(&node.config),
+            node_timeout: cluster_node_timeout(config),
             phase: ProcessStatus::Down,
             snapshot: None,
-            service: ServiceWatch::new(&node.config),
+            service: ServiceWatch::new(config),
             requested: Requested::Nothing,
             id: None,
             is_loading: false,
@@ -83,8 +79,44 @@ impl RealNodes {
             master_link: None,
             replication_offset: None,
             starts: 0,
-        });
-        let states: Vec<NodeState> = states.collect();
+        }
+    }
+
+    /// Updates the state after a fault has hit the node.
+    fn apply(&mut self, fault: &Fault) {
+        match fault {
+            Fault::Start(_) => {
+                self.phase = ProcessStatus::Starting;
+                self.requested = Requested::Nothing;
+                self.master_link = None;
+                self.is_loading = true;
+                self.kill_at = None;
+                self.starts += 1;
+            }
+            Fault::Kill(_) | Fault::PowerOff(_) => self.snapshot = None,
+            Fault::Terminate(_) => self.requested = self.requested.max(Requested::Shutdown),
+            Fault::Crash(_) => {
+                self.phase = ProcessStatus::Crashing;
+                self.requested = Requested::Crash;
+            }
+            _ => {}
+        }
+    }
+}
+
+impl RealNodes {
+    pub(super) fn new(
+        cluster: Cluster,
+        plan: &Plan,
+        files: Vec<InitialFiles>,
+        warm_up: Span,
+    ) -> RealNodes {
+        let states: Vec<NodeState> = files
+            .into_iter()
+            .zip(&plan.nodes)
+            .map(|(files, node)| NodeState::new(files, &node.config))
+            .collect();
+
         RealNodes {
             cluster: RefCell::new(cluster),
             error: RefCell::new(None),
@@ -139,13 +171,21 @@ impl RealNodes {
 
     /// Returns the value of a result, or keeps its error for [`RealNodes::take_error`].
     pub(super) fn checked<T>(&self, result: Result<T, LockstepError>) -> Option<T> {
-        let keep = |mut error| {
-            if let LockstepError::Hung { at, .. } = &mut error {
-                *at = self.scenario_time(*at);
+        match result {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.keep_error(error);
+                None
             }
-            self.error.borrow_mut().get_or_insert(error);
-        };
-        result.map_err(keep).ok()
+        }
+    }
+
+    /// Keeps an error for [`RealNodes::take_error`], unless there is an earlier one.
+    pub(super) fn keep_error(&self, mut error: LockstepError) {
+        if let LockstepError::Hung { at, .. } = &mut error {
+            *at = self.scenario_time(*at);
+        }
+        self.error.borrow_mut().get_or_insert(error);
     }
 
     pub(super) fn take_error(&mut self) -> Option<LockstepError> {
@@ -160,7 +200,9 @@ impl RealNodes {
         if let Stepped::Turn(node) = stepped {
             let has_logged = self.collect();
             self.after_turn(node, has_logged);
-            self.all().for_each(|node| self.observe_service(node));
+            for observed in self.all() {
+                self.observe_service(observed);
+            }
         }
         Some(stepped)
     }
@@ -202,26 +244,18 @@ impl RealNodes {
             // The previous process may have exited during a query, and its exit must come first.
             self.collect();
         }
+
         match change(self.cluster()) {
+            Ok(()) => {}
             Err(LockstepError::Fault(error)) => return Err(error),
-            other => self.checked(other),
-        };
+            // An error of the driver cancels the whole run at its next check.
+            Err(error) => self.keep_error(error),
+        }
+
         self.record(TraceEvent::Fault(fault.clone()));
         self.note_fault();
-        let Some(&node) = fault.nodes().first() else { return Ok(()) };
-        let state = &mut self.states[node.index()];
-        match fault {
-            Fault::Start(_) => {
-                (state.phase, state.requested) = (ProcessStatus::Starting, Requested::Nothing);
-                (state.master_link, state.is_loading, state.kill_at) = (None, true, None);
-                state.starts += 1;
-            }
-            Fault::Kill(_) | Fault::PowerOff(_) => state.snapshot = None,
-            Fault::Terminate(_) => state.requested = state.requested.max(Requested::Shutdown),
-            Fault::Crash(_) => {
-                (state.phase, state.requested) = (ProcessStatus::Crashing, Requested::Crash);
-            }
-            _ => {}
+        if let Some(node) = fault.nodes().first() {
+            self.states[node.index()].apply(fault);
         }
         Ok(())
     }
@@ -243,7 +277,8 @@ impl RealNodes {
     }
 
     fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {
-        Some(String::from_utf8_lossy(&self.with(|it| it.read_file(node, name))?).into_owned())
+        let bytes = self.with(|cluster| cluster.read_file(node, name))?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
     }
 }
 

@@ -14,7 +14,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::info_field;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::listing::NodeLine;
+use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::text::log::Level;
@@ -69,14 +70,20 @@ impl Polling {
         }
     }
 
+    /// Returns the time of a node's next query, or `None` if its snapshot is current.
     fn due(&self, node: &NodePolling) -> Option<Time> {
-        let is_active = self.has_erratic_paths || node.last_query < self.active_until;
-        let interval = match is_active {
-            _ if node.last_query < self.watched_until => ACTIVE_INTERVAL,
-            true => self.active_interval,
-            false => QUIET_INTERVAL,
+        if !node.is_stale {
+            return None;
+        }
+
+        let interval = if node.last_query < self.watched_until {
+            ACTIVE_INTERVAL
+        } else if self.has_erratic_paths || node.last_query < self.active_until {
+            self.active_interval
+        } else {
+            QUIET_INTERVAL
         };
-        node.is_stale.then_some(node.last_query + interval)
+        Some(node.last_query + interval)
     }
 }
 
@@ -93,10 +100,10 @@ impl RealNodes {
     /// Queries only as often as the property checks need, if the plan has a step for them. Nodes
     /// that do not log their resyncs still have to be polled closely.
     pub(super) fn poll_as_needed_by(&mut self, plan: &Plan) {
-        let is_check = |it: &PlannedStep| matches!(it.step, Step::ExpectInvariants(_));
-        if plan.steps.iter().any(is_check)
-            && plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice)
-        {
+        let checks_properties =
+            plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
+        let logs_resyncs = plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice);
+        if checks_properties && logs_resyncs {
             self.polling.active_interval = RELAXED_INTERVAL;
         }
     }
@@ -114,7 +121,7 @@ impl RealNodes {
 
     pub(super) fn note_fault(&mut self) {
         self.polling.has_erratic_paths =
-            self.with(|it| it.paths().impaired().any(|(.., path)| !path.cut));
+            self.with(|cluster| cluster.paths().impaired().any(|(.., path)| !path.cut));
         self.note_activity();
     }
 
@@ -145,107 +152,130 @@ impl RealNodes {
 
     /// Brings all snapshots up to date.
     pub(super) fn refresh(&mut self) {
-        self.all().for_each(|node| self.refresh_node(node));
+        for node in self.all() {
+            self.refresh_node(node);
+        }
     }
 
+    /// Queries a node if it has had a turn since its last query.
     pub(super) fn refresh_node(&mut self, node: NodeNo) {
         use ProcessStatus::{Blocked, Running, Starting};
-        let (now, status) = (self.now(), self.status(node));
-        let polling = &mut self.polling.nodes[node.index()];
-        if !std::mem::take(&mut polling.is_stale) || !matches!(status, Starting | Running | Blocked)
-        {
+
+        if !self.polling.nodes[node.index()].is_stale {
             return;
         }
-        polling.last_query = now;
+        self.polling.nodes[node.index()].is_stale = false;
+        let status = self.status(node);
+        if !matches!(status, Starting | Running | Blocked) {
+            return;
+        }
+
+        self.polling.nodes[node.index()].last_query = self.now();
         self.polling.version += 1;
         let replies = self.call(node, &self.polling.commands);
-        let phase = &mut self.states[node.index()].phase;
-        match replies.as_deref() {
-            Some([info, nodes, role]) => {
-                *phase = Running;
-                let last = std::mem::replace(&mut self.polling.nodes[node.index()].last_reply, now);
-                if status == Blocked {
-                    self.record(TraceEvent::Stalled(node, now.since(last)));
-                }
-                // A link that is up must never appear to belong to another master.
-                let master = synced_master(role).and_then(|address| self.node_at(address));
-                if master != self.states[node.index()].master_link {
-                    self.set_master_link(node, None);
-                }
-                self.update_snapshot(node, info, nodes);
-                self.set_master_link(node, master);
-                self.states[node.index()].replication_offset = replication_offset(role);
-                if self.states[node.index()].is_loading {
-                    self.check_loaded(node);
-                }
-            }
-            _ if status == Running => *phase = Blocked,
-            _ => {}
+        if let Some([info, nodes, role]) = replies.as_deref() {
+            self.mark_responsive(node, status);
+            self.update_from_replies(node, info, nodes, role);
+        } else if status == Running {
+            self.states[node.index()].phase = Blocked;
         }
+
+        // The query has given the node turns, in which it may have logged something or exited.
         self.collect();
         self.observe_service(node);
     }
 
+    fn mark_responsive(&mut self, node: NodeNo, previous_status: ProcessStatus) {
+        let now = self.now();
+        if previous_status == ProcessStatus::Blocked {
+            let silence = now.since(self.polling.nodes[node.index()].last_reply);
+            self.record(TraceEvent::Stalled(node, silence));
+        }
+        self.polling.nodes[node.index()].last_reply = now;
+        self.states[node.index()].phase = ProcessStatus::Running;
+    }
+
+    /// Handles a node's replies to CLUSTER INFO, CLUSTER NODES and ROLE.
+    fn update_from_replies(&mut self, node: NodeNo, info: &Reply, nodes: &Reply, role: &Reply) {
+        // A link that is up must never appear to belong to another master. The old link therefore
+        // goes down before the snapshot, and the new one comes up after it.
+        let master = synced_master(role).and_then(|address| self.node_at(address));
+        if master != self.states[node.index()].master_link {
+            self.set_master_link(node, None);
+        }
+        self.update_snapshot(node, info, nodes);
+        self.set_master_link(node, master);
+
+        self.states[node.index()].replication_offset = replication_offset(role);
+        if self.states[node.index()].is_loading {
+            self.check_loaded(node);
+        }
+    }
+
     fn set_master_link(&mut self, node: NodeNo, master: Option<NodeNo>) {
-        if std::mem::replace(&mut self.states[node.index()].master_link, master) != master {
+        let state = &mut self.states[node.index()];
+        if state.master_link != master {
+            state.master_link = master;
             self.record(TraceEvent::MasterLink { node, up: master.is_some() });
         }
     }
 
+    /// Stores the replies to CLUSTER INFO and CLUSTER NODES, and traces them if they show a change.
     fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
-        let current = &mut self.states[node.index()].snapshot;
+        let state = &mut self.states[node.index()];
         if let Some(error) = info.error().or(nodes.error()) {
             // A server that is loading or running a script keeps its view of the cluster.
-            current.take_if(|_| !error.starts_with("LOADING") && !error.starts_with("BUSY"));
-            return;
-        }
-        let (Some(info_text), Some(nodes_text)) = (info.text(), nodes.text()) else { return };
-        let is_same = |before: &&mut Arc<NodeSnapshot>| {
-            let is_same_field =
-                |name| info_field(&before.info, name) == info_field(info_text, name);
-            ["cluster_state", "cluster_current_epoch"].into_iter().all(is_same_field)
-                && is_same_table(&before.nodes, nodes_text)
-        };
-        if let Some(before) = current.as_mut().filter(is_same) {
-            // Most queries end here, so avoid parsing the table.
-            let snapshot = Arc::make_mut(before);
-            info_text.clone_into(&mut snapshot.info);
-            nodes_text.clone_into(&mut snapshot.nodes);
-            for (line, text) in snapshot.lines.iter_mut().zip(nodes_text.lines()) {
-                if line.flags.is_failing() {
-                    line.is_connected = !text.contains(" disconnected");
-                }
+            if !error.starts_with("LOADING") && !error.starts_with("BUSY") {
+                state.snapshot = None;
             }
             return;
         }
+
+        // Most queries find no change, so avoid parsing the table for those.
+        let Some(info_text) = info.text() else { return };
+        let Some(nodes_text) = nodes.text() else { return };
+        if let Some(current) = &mut state.snapshot
+            && is_same_info(&current.info, info_text)
+            && is_same_table(&current.nodes, nodes_text)
+        {
+            update_volatile_parts(Arc::make_mut(current), info_text, nodes_text);
+            return;
+        }
+
         let Some(snapshot) = NodeSnapshot::from_replies(info, nodes).map(Arc::new) else { return };
-        let before = current.replace(Arc::clone(&snapshot));
+        let previous = state.snapshot.replace(Arc::clone(&snapshot));
         if let Some(myself) = snapshot.myself() {
-            self.states[node.index()].id = Some(myself.id);
-            let was_replica =
-                before.as_ref().and_then(|it| it.myself()).filter(|it| it.flags.is_replica());
-            if let Some(was) =
-                was_replica.filter(|_| myself.flags.is_master() && !myself.slots.is_empty())
-            {
-                let master = self.all().find(|it| self.states[it.index()].id == was.master);
-                let epoch = myself.config_epoch;
-                self.data_changes.push(Cause::Failover { heir: node, master, epoch });
+            state.id = Some(myself.id);
+            if let Some(before) = previous.as_deref().and_then(NodeSnapshot::myself) {
+                self.detect_failover(node, before, myself);
             }
         }
+
         self.note_snapshot(node, &snapshot);
         self.record(TraceEvent::Snapshot(node, snapshot));
         self.note_activity();
     }
 
+    /// Notes a failover if a node's line for itself has changed from a replica to a slot owner.
+    fn detect_failover(&mut self, node: NodeNo, before: &NodeLine, after: &NodeLine) {
+        if before.flags.is_replica() && after.flags.is_master() && !after.slots.is_empty() {
+            let master = self.all().find(|other| self.states[other.index()].id == before.master);
+            let epoch = after.config_epoch;
+            self.data_changes.push(Cause::Failover { heir: node, master, epoch });
+        }
+    }
+
     /// Notes a restart once the process has loaded its data.
     fn check_loaded(&mut self, node: NodeNo) {
         let replies = self.call(node, &[args(["DBSIZE"])]).unwrap_or_default();
-        if replies.first().is_some_and(|it| it.error().is_none_or(|it| !it.starts_with("LOADING")))
-        {
-            self.states[node.index()].is_loading = false;
-            self.record(TraceEvent::Loaded(node));
-            self.data_changes.push(Cause::Restart(node));
+        let Some(reply) = replies.first() else { return };
+        if reply.error().is_some_and(|error| error.starts_with("LOADING")) {
+            return;
         }
+
+        self.states[node.index()].is_loading = false;
+        self.record(TraceEvent::Loaded(node));
+        self.data_changes.push(Cause::Restart(node));
     }
 }
 
@@ -268,12 +298,33 @@ fn replication_offset(role: &Reply) -> Option<i64> {
 
 /// Compares two replies to CLUSTER NODES, except for the times of the last ping and pong. It also
 /// ignores links to failing peers, because a node reconnects to those in every cron tick.
-fn is_same_table(one: &str, other: &str) -> bool {
-    let is_same_line =
-        |one: &str, other: &str| one == other || stable_parts(one) == stable_parts(other);
-    let mut others = other.lines();
-    one.lines().all(|one| others.next().is_some_and(|other| is_same_line(one, other)))
-        && others.next().is_none()
+fn is_same_table(old: &str, new: &str) -> bool {
+    let mut new_lines = new.lines();
+    for old_line in old.lines() {
+        let Some(new_line) = new_lines.next() else { return false };
+        if old_line != new_line && stable_parts(old_line) != stable_parts(new_line) {
+            return false;
+        }
+    }
+    new_lines.next().is_none()
+}
+
+/// Compares the cluster state and the current epoch in two replies to CLUSTER INFO.
+fn is_same_info(old: &str, new: &str) -> bool {
+    ["cluster_state", "cluster_current_epoch"]
+        .into_iter()
+        .all(|name| info_field(old, name) == info_field(new, name))
+}
+
+/// Updates the parts of a snapshot that [`is_same_info`] and [`is_same_table`] ignore.
+fn update_volatile_parts(snapshot: &mut NodeSnapshot, info: &str, nodes: &str) {
+    info.clone_into(&mut snapshot.info);
+    nodes.clone_into(&mut snapshot.nodes);
+    for (line, text) in snapshot.lines.iter_mut().zip(nodes.lines()) {
+        if line.flags.is_failing() {
+            line.is_connected = !text.contains(" disconnected");
+        }
+    }
 }
 
 /// Returns the ID, address, flags, master, epoch, link state and slots of a line.

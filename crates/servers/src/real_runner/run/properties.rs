@@ -47,60 +47,79 @@ impl Observer for CheckerFeed {
 impl<'p> PropertyChecks<'p> {
     /// Returns `None` unless the options or a step ask for the checks.
     pub(super) fn new(plan: &'p Plan, options: &Options, paths: Paths) -> Option<Self> {
-        let is_check = |planned: &PlannedStep| matches!(planned.step, Step::ExpectInvariants(_));
-        (options.judged || plan.steps.iter().any(is_check)).then(|| {
-            let configs = plan.nodes.iter().map(|node| &node.config);
-            let feed = CheckerFeed(PropertyChecker::new(Time::ZERO, paths, configs));
-            let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
-            let timeout = timeouts.max().unwrap_or_default();
-            PropertyChecks {
-                quiet_time: (timeout.times(4) + Span::secs(1)).max(Span::secs(6)),
-                reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
-                position: 0,
-                may_end_early: options.ends_at_rest,
-                is_in_last_wait: false,
-                next_settle_check: Time::ZERO,
-            }
+        let has_check_step =
+            plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
+        if !options.judged && !has_check_step {
+            return None;
+        }
+
+        let configs = plan.nodes.iter().map(|node| &node.config);
+        let feed = CheckerFeed(PropertyChecker::new(Time::ZERO, paths, configs));
+        let node_timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
+        let longest_timeout = node_timeouts.max().unwrap_or_default();
+
+        Some(PropertyChecks {
+            quiet_time: (longest_timeout.times(4) + Span::secs(1)).max(Span::secs(6)),
+            reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
+            position: 0,
+            may_end_early: options.ends_at_rest,
+            is_in_last_wait: false,
+            next_settle_check: Time::ZERO,
         })
     }
 
     /// Notes that the script has reached the first of the `remaining` steps.
-    pub(super) fn reach(&mut self, remaining: &[PlannedStep]) {
-        let is_expectation =
-            |it: &PlannedStep| it.step.is_assertion() && it.at.is_none() && it.lasts.is_none();
-        self.is_in_last_wait = remaining.split_first().is_some_and(|(first, later)| {
-            matches!(first.step, Step::Wait(_)) && later.iter().all(is_expectation)
+    pub(super) fn note_step(&mut self, remaining: &[PlannedStep]) {
+        self.is_in_last_wait = remaining.split_first().is_some_and(|(current, later)| {
+            matches!(current.step, Step::Wait(_)) && later.iter().all(is_instant_expectation)
         });
     }
 
     /// Sends the new events of the trace to the checker, and returns the checker.
     fn catch_up(&mut self, trace: &Trace) -> &mut PropertyChecker {
-        let is_same_batch = |one: &(Time, TraceEvent), other: &(Time, TraceEvent)| {
-            (one.0, one.1.node()) == (other.0, other.1.node())
-        };
-        for batch in trace.events[self.position..].chunk_by(is_same_batch) {
-            for (at, event) in batch {
-                // The checker expects a command in the same batch as its effects.
-                if let TraceEvent::Executed(node, args) = event {
-                    self.reader.read(*at, &TraceEvent::Command(*node, args.clone()));
-                }
-                self.reader.read(*at, event);
-            }
-            let has_notices =
-                batch.iter().any(|(_, event)| !matches!(event, TraceEvent::Service(..)));
-            if has_notices && let Some(node) = batch[0].1.node() {
-                let end_of_batch = RecordPayload::Notice { node, notice: Notice::AllTold };
-                self.reader.sink.observer.0.record(batch[0].0, &end_of_batch);
-            }
+        let new_events = &trace.events[self.position..];
+        let batches = new_events.chunk_by(|(time, event), (next_time, next_event)| {
+            time == next_time && event.node() == next_event.node()
+        });
+        for batch in batches {
+            self.send_batch(batch);
         }
+
         self.position = trace.events.len();
+        self.checker()
+    }
+
+    /// Sends the checker the events of one node at one time.
+    fn send_batch(&mut self, batch: &[(Time, TraceEvent)]) {
+        for (at, event) in batch {
+            // The checker expects a command in the same batch as its effects.
+            if let TraceEvent::Executed(node, args) = event {
+                self.reader.read(*at, &TraceEvent::Command(*node, args.clone()));
+            }
+            self.reader.read(*at, event);
+        }
+
+        let (at, first_event) = &batch[0];
+        let has_notices = batch.iter().any(|(_, event)| !matches!(event, TraceEvent::Service(..)));
+        if has_notices && let Some(node) = first_event.node() {
+            let end_of_batch = RecordPayload::Notice { node, notice: Notice::AllTold };
+            self.checker().record(*at, &end_of_batch);
+        }
+    }
+
+    fn checker(&mut self) -> &mut PropertyChecker {
         &mut self.reader.sink.observer.0
     }
 }
 
+fn is_instant_expectation(planned: &PlannedStep) -> bool {
+    planned.step.is_assertion() && planned.at.is_none() && planned.lasts.is_none()
+}
+
 impl VirtualRun<'_> {
     pub(super) fn property_report(&mut self) -> Option<Report> {
-        let (checks, nodes) = (self.properties.as_mut()?, &mut self.net.nodes);
+        let checks = self.properties.as_mut()?;
+        let nodes = &mut self.net.nodes;
         let audits = self.workloads.audit_all(nodes);
         let checker = checks.catch_up(&nodes.trace);
         let mut report = checker.report(nodes.now(), &audits);
@@ -121,11 +140,16 @@ impl VirtualRun<'_> {
             return Err(Halt::Failed(Ending::Unexpected, failure));
         }
         self.emit(RecordEvent::Met(text.to_owned()))?;
-        let untested = which.iter().filter(|&&it| report.count(it) == 0).map(|it| it.name());
-        match untested.collect::<Vec<_>>().join(", ").as_str() {
-            "" => Ok(()),
-            names => self.emit(RecordEvent::Note(format!("not tested: {names}"))),
+
+        let untested: Vec<&str> = which
+            .iter()
+            .filter(|&&invariant| report.count(invariant) == 0)
+            .map(|invariant| invariant.name())
+            .collect();
+        if !untested.is_empty() {
+            self.emit(RecordEvent::Note(format!("not tested: {}", untested.join(", "))))?;
         }
+        Ok(())
     }
 
     /// Returns true if the rest of the script's last `wait` cannot change the results.
@@ -136,14 +160,17 @@ impl VirtualRun<'_> {
             return false;
         }
         checks.next_settle_check = now + SETTLE_CHECK_INTERVAL;
-        self.script.next_timer() == NEVER
+
+        let is_idle = self.script.next_timer() == NEVER
             && self.actions.is_idle()
             && !self.tools.any_running()
-            && !self.workloads.any_running()
-            && {
-                let quiet_time = checks.quiet_time;
-                let checker = checks.catch_up(&self.net.nodes.trace);
-                checker.last_activity() + quiet_time <= now && checker.is_settled(now)
-            }
+            && !self.workloads.any_running();
+        if !is_idle {
+            return false;
+        }
+
+        let quiet_time = checks.quiet_time;
+        let checker = checks.catch_up(&self.net.nodes.trace);
+        checker.last_activity() + quiet_time <= now && checker.is_settled(now)
     }
 }

@@ -11,12 +11,13 @@ use sim_engine::world::ProcessStatus;
 use sim_engine::world::claims::ClaimPriority;
 use sim_engine::world::data::{DataEvidence, DataRecord, KeyLoss, KeyName};
 use sim_scenario::listing::NodeLine;
-use sim_store::resp::{Reply, args};
+use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 /// The number of keys per DEBUG DIGEST-VALUE. A longer command would make the node look blocked.
 const BATCH_SIZE: usize = 256;
 
+/// Looks for every written key on every node, and records the lost, stranded and unknown ones.
 pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecord {
     let mut record = DataRecord::default();
     if written.expected.is_empty() {
@@ -25,30 +26,30 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
     }
     record.evidence = DataEvidence::ReadBack;
 
-    let databases = written.databases();
-    let copies: Vec<_> =
-        nodes.all().map(|node| nodes.stored_keys(node, &databases, written)).collect();
-    let is_unreadable = |node: NodeNo| copies[node.index()].is_none();
-
+    let stored = StoredKeys::read(nodes, written);
     let mut readers_by_slot = BTreeMap::new();
     let mut lost = BTreeSet::new();
     for (key, &expectation) in &written.expected {
         if expectation == KeyExpectation::Deleted {
             continue;
         }
-        let has_key =
-            |node: &NodeNo| copies[node.index()].as_ref().is_some_and(|keys| keys.contains(key));
+
         let readers = readers_by_slot.entry(key.slot).or_insert_with(|| nodes.readers_of(key.slot));
-        if readers.iter().any(has_key) {
+        let is_served = readers.iter().any(|&node| stored.has_key(node, key));
+        if is_served {
+            // A counter that has restarted at 1 may have been lost and then created again.
             if written.restarted.contains(key) {
                 record.unknown.insert(key.clone());
             }
             continue;
         }
 
-        let holders: Vec<NodeNo> = nodes.all().filter(has_key).collect();
-        let may_be_served = readers.iter().copied().any(is_unreadable);
-        let may_have_copy = holders.is_empty() && nodes.all().any(is_unreadable);
+        // The key is stranded if another node has it, and lost otherwise. Neither is certain if a
+        // client may have deleted it, or if a node that could not be read may have it.
+        let holders: Vec<NodeNo> = nodes.all().filter(|&node| stored.has_key(node, key)).collect();
+        let may_be_served = readers.iter().any(|&node| stored.is_unreadable(node));
+        let may_have_copy =
+            holders.is_empty() && nodes.all().any(|node| stored.is_unreadable(node));
         if expectation == KeyExpectation::Either || may_be_served || may_have_copy {
             record.unknown.insert(key.clone());
         } else if holders.is_empty() {
@@ -59,10 +60,33 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
             }
         }
     }
+
     if !lost.is_empty() {
         record.losses.push(KeyLoss::unexplained(lost));
     }
     record
+}
+
+struct StoredKeys {
+    /// The keys of each node, or `None` if they could not be read.
+    by_node: Vec<Option<BTreeSet<KeyName>>>,
+}
+
+impl StoredKeys {
+    fn read(nodes: &RealNodes, written: &WrittenKeys) -> StoredKeys {
+        let databases = written.databases();
+        let by_node =
+            nodes.all().map(|node| nodes.stored_keys(node, &databases, written)).collect();
+        StoredKeys { by_node }
+    }
+
+    fn has_key(&self, node: NodeNo, key: &KeyName) -> bool {
+        self.by_node[node.index()].as_ref().is_some_and(|keys| keys.contains(key))
+    }
+
+    fn is_unreadable(&self, node: NodeNo) -> bool {
+        self.by_node[node.index()].is_none()
+    }
 }
 
 impl RealNodes {
@@ -113,20 +137,28 @@ impl RealNodes {
     ) -> Option<Vec<KeyName>> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().map(|key| key.bytes.to_vec()));
-        let batch = [args(["SELECT", &database.to_string()]), command, args(["SELECT", "0"])];
-        let replies = self.call(node, &batch)?;
-        let [selected, Reply::Array(digests), _] = &replies[..] else { return None };
-        if selected.error().is_some() && database != 0 {
-            return Some(Vec::new());
-        }
+        let digests = self.read_array(node, database, command)?;
 
         let mut found = Vec::new();
-        for (&key, digest) in keys.iter().zip(digests) {
+        for (&key, digest) in keys.iter().zip(&digests) {
+            // The digest of a missing key is all zeros.
             if digest.text()?.bytes().any(|digit| digit != b'0') {
                 found.push(key.clone());
             }
         }
         Some(found)
+    }
+
+    /// Executes a command in a database, and returns the elements of its reply. There are none if
+    /// the node does not have that database.
+    fn read_array(&self, node: NodeNo, database: u32, command: Args) -> Option<Vec<Reply>> {
+        let batch = [args(["SELECT", &database.to_string()]), command, args(["SELECT", "0"])];
+        let replies: [Reply; 3] = self.call(node, &batch)?.try_into().ok()?;
+        let [selected, Reply::Array(elements), _] = replies else { return None };
+        if selected.error().is_some() && database != 0 {
+            return Some(Vec::new());
+        }
+        Some(elements)
     }
 
     /// Returns the keys of a node, or `None` if it does not reply or is down and has data files.
@@ -135,24 +167,16 @@ impl RealNodes {
         node: NodeNo,
         databases: &BTreeSet<u32>,
     ) -> Option<BTreeSet<KeyName>> {
-        let mut found = BTreeSet::new();
         if self.status(node) == ProcessStatus::Down {
-            return (!self.with(|cluster| cluster.may_have_data_files(node))).then_some(found);
+            let may_have_data = self.with(|cluster| cluster.may_have_data_files(node));
+            return if may_have_data { None } else { Some(BTreeSet::new()) };
         }
+
+        let mut found = BTreeSet::new();
         for &database in databases {
-            let batch = [
-                args(["SELECT", &database.to_string()]),
-                args(["KEYS", "*"]),
-                args(["SELECT", "0"]),
-            ];
-            let replies = self.call(node, &batch)?;
-            let [selected, Reply::Array(keys), _] = &replies[..] else { return None };
-            if selected.error().is_some() && database != 0 {
-                continue;
-            }
-            for key in keys {
+            for key in self.read_array(node, database, args(["KEYS", "*"]))? {
                 let Reply::Bulk(key) = key else { return None };
-                found.insert(KeyName::new(database, key));
+                found.insert(KeyName::new(database, &key));
             }
         }
         Some(found)
@@ -172,7 +196,9 @@ impl RealNodes {
         let mut readers = Vec::new();
         let mut masters = Vec::new();
         for (node, state) in self.all().zip(&self.states) {
-            if state.node_timeout.is_none() {
+            let is_standalone = state.node_timeout.is_none();
+            if is_standalone {
+                // A standalone master serves every slot.
                 if self.status(node) != ProcessStatus::Down && state.master_link.is_none() {
                     readers.push(node);
                 }
@@ -189,6 +215,7 @@ impl RealNodes {
             }
             readers.push(master.node);
 
+            // During a migration, clients also follow ASK to a target that accepts the slot.
             let Some(id) = master.view.migration_target(slot) else { continue };
             let Some(target) = masters.iter().find(|target| target.myself.id == id) else {
                 continue;

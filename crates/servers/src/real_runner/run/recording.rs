@@ -18,8 +18,11 @@ pub struct TurnRecording {
 
 impl TurnRecording {
     pub(super) fn of(nodes: &RealNodes) -> TurnRecording {
-        let (history, missed_stop) = nodes.with(|it| (it.history().clone(), it.has_breakpoint()));
-        TurnRecording { history, warm_up: nodes.warm_up, missed_stop }
+        nodes.with(|cluster| TurnRecording {
+            history: cluster.history().clone(),
+            warm_up: nodes.warm_up,
+            missed_stop: cluster.has_breakpoint(),
+        })
     }
 
     /// Returns true if the run ended before its [`DebuggerStop`](crate::real_runner::DebuggerStop).
@@ -39,8 +42,10 @@ impl TurnRecording {
         options: &Options,
     ) -> Result<Repetition, RunError> {
         let second = run(plan, servers, options, &mut Silence)?.recording;
-        Ok(self.history.divergence(&second.history).map_or(Repetition::Identical, |it| {
-            Repetition::Differs(it.node, Time(it.at.0.saturating_sub(self.warm_up.0)))
-        }))
+        let Some(turn) = self.history.divergence(&second.history) else {
+            return Ok(Repetition::Identical);
+        };
+        let scenario_time = Time(turn.at.0.saturating_sub(self.warm_up.0));
+        Ok(Repetition::Differs(turn.node, scenario_time))
     }
 }

@@ -1,6 +1,7 @@
 //! Compares a real replica with its master. DEBUG DIGEST is often disabled, so the keys are read.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
@@ -25,33 +26,34 @@ impl RealNodes {
             return ReplicaState::InSync;
         }
 
-        let (Some(follower), Some(leader)) = (self.info(replica), self.info(master)) else {
+        // The data is only comparable if the replica follows this master and has caught up.
+        let Some((replica_info, master_info)) = self.info(replica).zip(self.info(master)) else {
             return ReplicaState::Undecided;
         };
-        if ["loading", "async_loading"].iter().any(|name| info_field(&follower, name) == Some("1"))
-        {
+        if is_loading(&replica_info) {
             return ReplicaState::Undecided;
         }
-        let address = self.address(master);
-        if info_field(&follower, "master_host") != Some(&address.ip().to_string())
-            || info_field(&follower, "master_port") != Some(&address.port().to_string())
-        {
+        if !replicates_from(&replica_info, self.address(master)) {
             return ReplicaState::WrongAddress;
         }
-        if info_field(&follower, "master_link_status") != Some("up") {
-            let config = |node: NodeNo| &plan.nodes[node.index()].config;
-            return ReplicaState::without_link(config(replica), config(master));
+        if info_field(&replica_info, "master_link_status") != Some("up") {
+            let replica_config = &plan.nodes[replica.index()].config;
+            let master_config = &plan.nodes[master.index()].config;
+            return ReplicaState::without_link(replica_config, master_config);
         }
-        if position(&follower) != position(&leader) {
+        let master_position = stream_position(&master_info);
+        if stream_position(&replica_info) != master_position {
             return ReplicaState::Streaming;
         }
 
-        let is_same = self.has_same_data(databases, replica, master);
-        // A query also lets the master execute the commands that have already reached it.
-        if self.info(master).is_some_and(|after| position(&after) != position(&leader)) {
+        let has_same_data = self.has_same_data(databases, replica, master);
+
+        // A query also lets the master execute the commands that have already reached it, so it may
+        // have moved on during the comparison.
+        if self.info(master).is_some_and(|info| stream_position(&info) != master_position) {
             return ReplicaState::Streaming;
         }
-        match is_same {
+        match has_same_data {
             Some(true) => ReplicaState::InSync,
             Some(false) => ReplicaState::Diverged,
             None => ReplicaState::Undecided,
@@ -60,9 +62,13 @@ impl RealNodes {
 
     pub(super) fn info(&self, node: NodeNo) -> Option<String> {
         let reply = self.call(node, &[args(["INFO"])])?.pop()?;
-        reply.text().filter(|_| reply.error().is_none()).map(str::to_owned)
+        if reply.error().is_some() {
+            return None;
+        }
+        reply.text().map(str::to_owned)
     }
 
+    /// Compares the keys in the master's slots. Returns `None` if a node cannot be read.
     fn has_same_data(
         &self,
         databases: &BTreeSet<u32>,
@@ -80,9 +86,12 @@ impl RealNodes {
                 }
                 continue;
             }
-            // Each node hides the keys that have expired on its own clock.
+
+            // Each node hides the keys that have expired on its own clock, so a missing key only
+            // counts if it has no TTL.
             let holder = if on_master.contains(key) { master } else { replica };
-            if self.read_key(holder, key, "PTTL", &[])? == Reply::Int(-1) {
+            let is_persistent = self.read_key(holder, key, "PTTL", &[])? == Reply::Int(-1);
+            if is_persistent {
                 return Some(false);
             }
         }
@@ -94,6 +103,7 @@ impl RealNodes {
         if let Some(string) = self.read_key(node, key, "GET", &[]) {
             return Some(vec![string]);
         }
+
         let kind = self.read_key(node, key, "TYPE", &[])?;
         let reply = match kind.text()? {
             "list" => self.read_key(node, key, "LRANGE", &["0", "-1"]),
@@ -106,7 +116,7 @@ impl RealNodes {
         let Reply::Array(mut elements) = reply? else { return None };
 
         match kind.text()? {
-            "set" => elements.sort_by(|one, other| bytes(one).cmp(bytes(other))),
+            "set" => elements.sort_by(|a, b| bytes(a).cmp(bytes(b))),
             "hash" => {
                 let mut pairs: Vec<&[Reply]> = elements.chunks(2).collect();
                 pairs.sort_by_key(|pair| bytes(&pair[0]));
@@ -115,12 +125,14 @@ impl RealNodes {
             // Releases print the same score with different numbers of digits.
             "zset" => {
                 for score in elements.iter_mut().skip(1).step_by(2) {
-                    *score =
-                        Reply::Bulk(score.text()?.parse::<f64>().ok()?.to_string().into_bytes());
+                    let number: f64 = score.text()?.parse().ok()?;
+                    *score = Reply::Bulk(number.to_string().into_bytes());
                 }
             }
             _ => {}
         }
+
+        // Values of different types must differ even if their elements are the same.
         elements.push(kind);
         Some(elements)
     }
@@ -129,14 +141,26 @@ impl RealNodes {
     fn read_key(&self, node: NodeNo, key: &KeyName, verb: &str, options: &[&str]) -> Option<Reply> {
         let mut command: Args = args([verb.as_bytes(), &key.bytes]);
         command.extend(args(options));
-        let select = |database: u32| args(["SELECT", &database.to_string()]);
-        let batch = [args(["READONLY"]), select(key.database), command, select(0)];
+        let select = args(["SELECT", &key.database.to_string()]);
+        let batch = [args(["READONLY"]), select, command, args(["SELECT", "0"])];
+
+        // The command's reply is the last but one.
         let reply = self.read_last(node, &batch, 2)?.swap_remove(0);
         reply.error().is_none().then_some(reply)
     }
 }
 
-fn position(info: &str) -> [Option<&str>; 2] {
+fn is_loading(info: &str) -> bool {
+    info_field(info, "loading") == Some("1") || info_field(info, "async_loading") == Some("1")
+}
+
+fn replicates_from(info: &str, master: SocketAddr) -> bool {
+    info_field(info, "master_host") == Some(&master.ip().to_string())
+        && info_field(info, "master_port") == Some(&master.port().to_string())
+}
+
+/// Returns a node's replication ID and offset.
+fn stream_position(info: &str) -> [Option<&str>; 2] {
     ["master_replid", "master_repl_offset"].map(|name| info_field(info, name))
 }
 

@@ -71,17 +71,7 @@ impl ServiceWatch {
     }
 
     pub(super) fn note_command(&mut self, now: Time, command: &Args) {
-        let [name, subcommand, arguments @ ..] = &command[..] else { return };
-        let is_relevant_directive = |word: &Vec<u8>| {
-            DIRECTIVES.iter().any(|it| word.to_ascii_lowercase().starts_with(it.as_bytes()))
-        };
-        let is_relevant =
-            match (&name.to_ascii_lowercase()[..], &subcommand.to_ascii_lowercase()[..]) {
-                (b"client", b"pause" | b"unpause") => true,
-                (b"config", b"set") => arguments.iter().any(is_relevant_directive),
-                _ => false,
-            };
-        if is_relevant {
+        if can_change_admission(command) {
             // The network or a transaction can delay the command for any length of time.
             self.is_volatile = true;
             self.eager_until = now + COMMAND_WINDOW;
@@ -109,15 +99,31 @@ impl ServiceWatch {
     }
 }
 
+fn can_change_admission(command: &Args) -> bool {
+    let [name, subcommand, arguments @ ..] = &command[..] else { return false };
+    match (&name.to_ascii_lowercase()[..], &subcommand.to_ascii_lowercase()[..]) {
+        (b"client", b"pause" | b"unpause") => true,
+        (b"config", b"set") => arguments.iter().any(|word| is_admission_directive(word)),
+        _ => false,
+    }
+}
+
+fn is_admission_directive(word: &[u8]) -> bool {
+    let word = word.to_ascii_lowercase();
+    DIRECTIVES.iter().any(|prefix| word.starts_with(prefix.as_bytes()))
+}
+
 impl WatchedProcess {
     fn holds_writes(&self) -> bool {
         matches!(self.last, Some(ObservedService::Tested { holds_writes: true, .. }))
     }
 
+    /// Chooses the slot to test. A dry run becomes due if that slot or the cluster state changes.
     fn note_snapshot(&mut self, snapshot: &NodeSnapshot) {
         self.is_due |= self.is_state_ok != snapshot.state_ok();
         self.is_state_ok = snapshot.state_ok();
 
+        // Keep the slot for as long as the node owns it and is not migrating it.
         let Some(myself) = snapshot.myself() else { return };
         let mut stable = myself.slots.clone();
         for (slot, _) in snapshot.migrating() {
@@ -159,15 +165,8 @@ impl RealNodes {
             return;
         }
 
-        let blocked_in = (!event_loop.is_waiting).then_some(event_loop.polls);
-        let was_blocked_in =
-            std::mem::replace(&mut self.watched_process(node).blocked_in, blocked_in);
-        if was_blocked_in.is_some() && was_blocked_in != blocked_in {
-            self.record(TraceEvent::Service(node, ObservedService::Unblocked));
-        }
-        if blocked_in.is_some() && was_blocked_in != blocked_in {
-            self.record(TraceEvent::Service(node, ObservedService::Blocked));
-        }
+        let blocked_iteration = if event_loop.is_waiting { None } else { Some(event_loop.polls) };
+        self.update_blocked(node, blocked_iteration);
 
         let now = self.now();
         let state = &self.states[node.index()];
@@ -182,6 +181,7 @@ impl RealNodes {
 
         let is_loading = state.is_loading;
         let process = self.watched_process(node);
+        // A loading node must be tested as soon as it has finished.
         process.is_due = is_loading;
         process.sampled_at = now;
         process.sampled_in = event_loop.polls;
@@ -191,6 +191,22 @@ impl RealNodes {
         }
     }
 
+    /// Records that a node is blocked in another iteration of its event loop, or in none.
+    fn update_blocked(&mut self, node: NodeNo, iteration: Option<u64>) {
+        let previous = std::mem::replace(&mut self.watched_process(node).blocked_in, iteration);
+        if previous == iteration {
+            return;
+        }
+
+        if previous.is_some() {
+            self.record(TraceEvent::Service(node, ObservedService::Unblocked));
+        }
+        if iteration.is_some() {
+            self.record(TraceEvent::Service(node, ObservedService::Blocked));
+        }
+    }
+
+    /// Finds out by a dry run how a node would treat a read and a write.
     fn test_admission(&self, node: NodeNo) -> ObservedService {
         let process = &self.states[node.index()].service.process;
         let Some(key) = &process.key else { return ObservedService::Redirects };
@@ -204,8 +220,12 @@ impl RealNodes {
             args(["PUBLISH", key, ""]),
         ];
         let Some(replies) = self.dry_run(node, &commands) else { return ObservedService::Unknown };
+
+        // The replies end before the first command that the server holds.
         let holds_writes = replies.len() < commands.len();
-        match access(replies.get(1), replies.get(3), holds_writes) {
+        let get_reply = replies.get(1);
+        let set_reply = replies.get(3);
+        match access(get_reply, set_reply, holds_writes) {
             Ok(access) => ObservedService::Tested { access, holds_writes },
             Err(UnknownError) => ObservedService::Unknown,
         }

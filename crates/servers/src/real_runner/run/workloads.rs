@@ -1,5 +1,7 @@
 //! Runs the scenario's workloads, and audits their writes by reading the keys back.
 
+use std::collections::BTreeMap;
+
 use crate::real::audit::read_count;
 use crate::real_runner::run::connections::Connections;
 use crate::real_runner::run::copies::ReplicaCopies;
@@ -7,7 +9,7 @@ use crate::real_runner::run::losses::{DataDivergence, explain};
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, AuditedWrites, Cause, Loss, Summary, Workload};
+use sim_engine::workload::{Ack, AuditedWrites, Cause, Summary, Workload};
 use sim_engine::world::{ClientNotification, WorkloadClient};
 use sim_runner::runner::setup;
 use sim_scenario::plan::Plan;
@@ -60,29 +62,20 @@ impl WorkloadRuns {
 
     pub(super) fn advance(&mut self, net: &mut Connections) {
         self.record_divergences(&mut net.nodes);
-        self.all.iter_mut().for_each(|workload| workload.advance(net));
+        for workload in &mut self.all {
+            workload.advance(net);
+        }
     }
 
     /// Reads the keys that recent promotions, restarts and flushes may have affected.
     pub(super) fn record_divergences(&mut self, nodes: &mut RealNodes) {
         self.copies.update(nodes, &self.all);
+
         for cause in std::mem::take(&mut nodes.data_changes) {
-            let (Cause::Failover { heir: node, .. }
-            | Cause::Merge { heir: node, .. }
-            | Cause::Restart(node)
-            | Cause::Flush(node)
-            | Cause::Unseen(node)) = cause;
             for (workload, events) in self.all.iter().zip(&mut self.divergences) {
-                let Some(events) = events else { continue };
-                let slots = nodes.owned_slots(node);
-                let is_affected = |key: &&str| slots.contains(Slot::of_key(key.as_bytes()));
-                let value = |key: &str| match cause {
-                    // The command has only just been sent.
-                    Cause::Flush(_) => Some((key.to_owned(), 0)),
-                    _ => Some((key.to_owned(), count(nodes, node, workload, key)?)),
-                };
-                let values = workload.acks().keys().filter(is_affected).filter_map(value).collect();
-                events.push(DataDivergence { at: nodes.now(), cause, slots, values });
+                if let Some(events) = events {
+                    events.push(read_divergence(nodes, workload, cause));
+                }
             }
         }
     }
@@ -95,53 +88,101 @@ impl WorkloadRuns {
     pub(super) fn audit_all(&mut self, nodes: &mut RealNodes) -> Vec<AuditedWrites> {
         self.record_divergences(nodes);
         self.copies.read_linked_replicas(nodes, &self.all);
-        let audit = |(index, workload): (usize, &Workload)| {
-            let summary = self.audit(&workload.settings().name, nodes)?;
-            let holder = |loss: &Loss| self.copies.holder(index, loss, &summary.events[loss.event]);
-            Some(AuditedWrites { holders: summary.losses.iter().map(holder).collect(), summary })
-        };
-        self.all.iter().enumerate().filter_map(audit).collect()
+
+        let mut audits = Vec::new();
+        for (index, workload) in self.all.iter().enumerate() {
+            let Some(summary) = self.audit(&workload.settings().name, nodes) else { continue };
+            let holders = summary
+                .losses
+                .iter()
+                .map(|loss| self.copies.holder(index, loss, &summary.events[loss.event]))
+                .collect();
+            audits.push(AuditedWrites { holders, summary });
+        }
+        audits
     }
 
     /// Compares the acknowledged writes with the data of each slot's owner. This takes no time.
     pub(super) fn audit(&self, name: &str, nodes: &RealNodes) -> Option<Summary> {
         let index = self.position(name)?;
-        let (workload, events) =
-            (&self.all[index], self.divergences[index].as_deref().unwrap_or(&[]));
+        let workload = &self.all[index];
+        let events = self.divergences[index].as_deref().unwrap_or(&[]);
+
         let (mut summary, acks) = workload.unaudited(nodes.now());
-        let is_failover = |event: &&DataDivergence| matches!(event.cause, Cause::Failover { .. });
-        summary.failovers = events.iter().filter(is_failover).count() as u64;
-        let is_replica = |node| {
-            nodes
-                .snapshot(node)
-                .is_some_and(|it| it.myself().is_some_and(|it| it.flags.is_replica()))
-        };
-        // A slot can also change hands without a promotion, through a command or a higher epoch.
-        let conflict = |key: &str, ack: Ack| {
-            let slot = Slot::of_key(key.as_bytes());
-            let rival = self.copies.rival(slot, ack.by)?;
-            let heir = nodes.owner(slot).unwrap_or(rival);
-            let master = if heir == ack.by { rival } else { ack.by };
-            let epoch = nodes.snapshot(heir).and_then(|it| Some(it.myself()?.config_epoch));
-            let epoch = epoch.unwrap_or_default();
-            let has_yielded =
-                nodes.snapshot(master).is_some() && !nodes.owned_slots(master).contains(slot);
-            let over = is_replica(master) || has_yielded;
-            let at = self.copies.contested_at(slot, [master, heir]).unwrap_or(nodes.now());
-            Some((at.max(ack.at), Cause::Merge { master, heir, epoch, over }))
-        };
+        summary.failovers = events.iter().filter(|event| event.is_failover()).count() as u64;
         acks.audit_with_causes(
             &mut summary,
-            |key| count(nodes, nodes.owner(Slot::of_key(key.as_bytes()))?, workload, key),
-            |key, ack| {
-                explain(events, key, ack, is_replica)
-                    .or_else(|| conflict(key, ack))
-                    // An unexplained loss is only known to have happened by now.
-                    .or(Some((nodes.now(), Cause::Unseen(ack.by))))
+            |key| {
+                let owner = nodes.owner(Slot::of_key(key.as_bytes()))?;
+                count(nodes, owner, workload, key)
             },
+            |key, ack| Some(self.explain_loss(nodes, events, key, ack)),
         );
         Some(summary)
     }
+
+    /// Returns the time and the cause of the loss of a write.
+    fn explain_loss(
+        &self,
+        nodes: &RealNodes,
+        events: &[DataDivergence],
+        key: &str,
+        ack: Ack,
+    ) -> (Time, Cause) {
+        explain(events, key, ack, |node| nodes.is_replica(node))
+            .or_else(|| self.explain_by_slot_conflict(nodes, key, ack))
+            // An unexplained loss is only known to have happened by now.
+            .unwrap_or((nodes.now(), Cause::Unseen(ack.by)))
+    }
+
+    /// Blames a loss on two masters that have both claimed the key's slot. A slot can change hands
+    /// without a promotion, through a command or a higher epoch.
+    fn explain_by_slot_conflict(
+        &self,
+        nodes: &RealNodes,
+        key: &str,
+        ack: Ack,
+    ) -> Option<(Time, Cause)> {
+        let slot = Slot::of_key(key.as_bytes());
+        let rival = self.copies.rival(slot, ack.by)?;
+        let winner = nodes.owner(slot).unwrap_or(rival);
+        let loser = if winner == ack.by { rival } else { ack.by };
+
+        let has_yielded_slot =
+            nodes.snapshot(loser).is_some() && !nodes.owned_slots(loser).contains(slot);
+        let cause = Cause::Merge {
+            master: loser,
+            heir: winner,
+            epoch: nodes.myself(winner).map_or(0, |myself| myself.config_epoch),
+            over: nodes.is_replica(loser) || has_yielded_slot,
+        };
+
+        let contested_at = self.copies.contested_at(slot, [loser, winner]).unwrap_or(nodes.now());
+        Some((contested_at.max(ack.at), cause))
+    }
+}
+
+/// Reads a workload's keys from the node that has just been promoted, restarted or flushed.
+fn read_divergence(nodes: &RealNodes, workload: &Workload, cause: Cause) -> DataDivergence {
+    let node = match cause {
+        Cause::Failover { heir, .. } | Cause::Merge { heir, .. } => heir,
+        Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node,
+    };
+    let slots = nodes.owned_slots(node);
+
+    let mut values = BTreeMap::new();
+    for key in workload.acks().keys() {
+        if !slots.contains(Slot::of_key(key.as_bytes())) {
+            continue;
+        }
+        if matches!(cause, Cause::Flush(_)) {
+            // The command has only just been sent, so a read would still find the old value.
+            values.insert(key.to_owned(), 0);
+        } else if let Some(value) = count(nodes, node, workload, key) {
+            values.insert(key.to_owned(), value);
+        }
+    }
+    DataDivergence { at: nodes.now(), cause, slots, values }
 }
 
 /// Returns a key's counter value or list length on a node, or on the target of its migration.

@@ -32,6 +32,19 @@ enum WriteEffect {
     Unknown,
 }
 
+impl WriteEffect {
+    fn applied_to(self, before: Option<KeyExpectation>) -> KeyExpectation {
+        match self {
+            WriteEffect::Extends if before == Some(KeyExpectation::Either) => {
+                KeyExpectation::Either
+            }
+            WriteEffect::Sets | WriteEffect::Extends => KeyExpectation::Present,
+            WriteEffect::Deletes => KeyExpectation::Deleted,
+            WriteEffect::Unknown => KeyExpectation::Either,
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct WrittenKeys {
     pub(super) expected: BTreeMap<KeyName, KeyExpectation>,
@@ -65,25 +78,26 @@ impl WrittenKeys {
         let name = word(command, 0);
         let session = self.sessions.entry(client).or_default();
         let database = session.database;
-        session.is_unordered |= name.ends_with("subscribe")
-            || name == "monitor"
-            || (name == "client" && word(command, 1) == "reply");
+        session.is_unordered |= breaks_reply_order(&name, command);
         let is_unordered = session.is_unordered;
 
         let mut effect = effect_of(&name, command);
         let keys: Vec<KeyName> = match name.as_str() {
             "flushall" | "flushdb" => {
                 let slots = server_slots();
+                // Only the slots of a cluster node show which keys it certainly deletes.
                 if slots.is_some() {
                     effect = WriteEffect::Deletes;
                 }
-                let is_flushed = |key: &&KeyName| {
-                    (name == "flushall" || key.database == database)
-                        && slots.as_ref().is_none_or(|slots| slots.contains(key.slot))
-                };
-                self.expected.keys().filter(is_flushed).cloned().collect()
+                self.expected
+                    .keys()
+                    .filter(|key| name == "flushall" || key.database == database)
+                    .filter(|key| slots.as_ref().is_none_or(|slots| slots.contains(key.slot)))
+                    .cloned()
+                    .collect()
             }
             "swapdb" => self.expected.keys().cloned().collect(),
+            // With the same destination database, MIGRATE only moves keys to another node.
             "migrate" if integer(command, 4) == Some(database) => Vec::new(),
             _ => {
                 keys_of_write(command).into_iter().map(|key| KeyName::new(database, key)).collect()
@@ -92,7 +106,7 @@ impl WrittenKeys {
 
         // The server may execute the command even if no reply arrives.
         if is_unordered || matches!(effect, WriteEffect::Deletes | WriteEffect::Unknown) {
-            self.doubt(&keys);
+            self.mark_uncertain(&keys);
         }
         if !is_unordered {
             let sent = SentCommand { command: Arc::clone(command), effect, keys };
@@ -101,7 +115,7 @@ impl WrittenKeys {
     }
 
     /// Notes that `keys` may be removed, possibly after a write that is still unanswered.
-    fn doubt(&mut self, keys: &[KeyName]) {
+    fn mark_uncertain(&mut self, keys: &[KeyName]) {
         if keys.is_empty() {
             return;
         }
@@ -118,49 +132,42 @@ impl WrittenKeys {
         }
     }
 
+    /// Matches a reply with the client's oldest unanswered command, and applies its effect.
     pub(super) fn answered(&mut self, client: ClientNo, reply: &Reply) {
         let Some(session) = self.sessions.get_mut(&client) else { return };
         if matches!(reply, Reply::Push(_)) {
             return;
         }
-        let Some(SentCommand { command, mut effect, mut keys }) = session.unanswered.pop_front()
-        else {
-            return;
-        };
+        let Some(mut sent) = session.unanswered.pop_front() else { return };
         if reply.error().is_some() {
             return;
         }
 
-        let name = word(&command, 0);
+        let name = word(&sent.command, 0);
         match name.as_str() {
-            "select" => session.database = integer(&command, 1).unwrap_or(session.database),
+            "select" => session.database = integer(&sent.command, 1).unwrap_or(session.database),
             "reset" => session.database = 0,
-            "debug" if word(&command, 1) == "populate" => {
-                keys = populated_keys(&command, session.database);
-                effect = WriteEffect::Extends;
+            "debug" if has_word_at(&sent.command, 1, "populate") => {
+                sent.keys = populated_keys(&sent.command, session.database);
+                sent.effect = WriteEffect::Extends;
             }
             _ => {}
         }
+
+        // A command in a transaction may never be executed.
         if matches!(reply, Reply::Status(status) if status == "QUEUED") {
-            effect = WriteEffect::Unknown;
+            sent.effect = WriteEffect::Unknown;
         }
 
-        let is_first =
+        // If a counter or a list that should exist starts again at 1, it was probably lost.
+        let starts_at_one =
             matches!(name.as_str(), "incr" | "lpush" | "rpush") && *reply == Reply::Int(1);
-        for key in keys {
+        for key in sent.keys {
             let before = self.expected.get(&key).copied();
-            if is_first && before == Some(KeyExpectation::Present) {
+            if starts_at_one && before == Some(KeyExpectation::Present) {
                 self.restarted.insert(key.clone());
             }
-            let after = match effect {
-                WriteEffect::Extends if before == Some(KeyExpectation::Either) => {
-                    KeyExpectation::Either
-                }
-                WriteEffect::Sets | WriteEffect::Extends => KeyExpectation::Present,
-                WriteEffect::Deletes => KeyExpectation::Deleted,
-                WriteEffect::Unknown => KeyExpectation::Either,
-            };
-            self.expected.insert(key, after);
+            self.expected.insert(key, sent.effect.applied_to(before));
         }
     }
 
@@ -172,6 +179,13 @@ impl WrittenKeys {
     pub(super) fn closed(&mut self, client: ClientNo) {
         self.sessions.remove(&client);
     }
+}
+
+/// Returns true if the connection no longer gets exactly one reply per command after this one.
+fn breaks_reply_order(name: &str, command: &Args) -> bool {
+    name.ends_with("subscribe")
+        || name == "monitor"
+        || (name == "client" && has_word_at(command, 1, "reply"))
 }
 
 fn effect_of(name: &str, command: &Args) -> WriteEffect {
@@ -199,6 +213,10 @@ fn word(command: &Args, index: usize) -> String {
     command
         .get(index)
         .map_or_else(String::new, |word| String::from_utf8_lossy(word).to_ascii_lowercase())
+}
+
+pub(super) fn has_word_at(command: &Args, index: usize, wanted: &str) -> bool {
+    command.get(index).is_some_and(|word| word.eq_ignore_ascii_case(wanted.as_bytes()))
 }
 
 fn has_word(command: &Args, wanted: &str) -> bool {
