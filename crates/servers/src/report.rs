@@ -16,6 +16,9 @@ use sim_store::time::Span;
 
 /// The maximum number of differing lines to show per topic.
 const LINES_MAX: usize = 12;
+/// The width of a column of times.
+const TIMES_WIDTH: usize = 22;
+const COLUMN_GAP: usize = 2;
 
 /// Formats a comparison between real and simulated runs.
 #[derive(Debug, Clone, Copy)]
@@ -31,67 +34,20 @@ pub struct VerifyReport<'a> {
 
 impl Display for VerifyReport<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Comparison { backend, reference, runs, took, seeds, ended, times, texts } =
-            self.comparison;
-        if !self.title.is_empty() {
-            writeln!(f, "{}", Visible(self.title))?;
-        }
-        let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
-        let against = match reference {
-            BackendKind::Model => format!("simulated runs of {}", self.rules),
-            other => format!("runs on {}", backend_name(*other)),
-        };
-        writeln!(
-            f,
-            "{} on {}: {run_count} of up to {} s, against {seeds} {against}\n",
-            self.server,
-            backend_name(*backend),
-            took.as_secs().max(1)
-        )?;
-        let [real_side, simulated_side] = self.sides();
-        let mut rows = vec![["", real_side, simulated_side, ""].map(str::to_owned)];
-        rows.extend(times.iter().map(|row| {
-            [
-                row.name.clone(),
-                format_times(&row.real),
-                format_times(&row.simulated),
-                self.verdict(row),
-            ]
-        }));
-        let done = |done: usize, of: usize| format!("{done} of {of}");
-        let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
-        rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
-        f.write_str(&table(&[0, 22, 22, 0].map(Column::left), &rows))?;
+        self.write_heading(f)?;
 
-        // These labels extend over the two columns of times.
-        let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
-        let columns = [Column::left(width + 48), Column::left(0)];
-        for (name, is_kind) in KINDS {
-            let of_kind: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
-            let differing = of_kind.iter().filter(|row| !row.differences.is_empty()).count();
-            let verdict = match (of_kind.len(), differing) {
-                (0, _) => continue,
-                (_, 0) => "same".to_owned(),
-                (of, _) => format!("DIFFERS in {differing} of {of}"),
-            };
-            writeln!(f, "{}", padded_row(&columns, &[name, &verdict]))?;
-        }
+        let rows = self.table_rows();
+        f.write_str(&table(&[0, TIMES_WIDTH, TIMES_WIDTH, 0].map(Column::left), &rows))?;
+        let name_width = rows.iter().map(|[name, ..]| name.len()).max().unwrap_or(0);
+        self.write_text_verdicts(f, name_width)?;
 
-        let real_side = match ended.real_failure_seed {
-            Some(seed) => format!("real servers, seed {}", seed.0),
-            None => "real servers".to_owned(),
-        };
-        let failures =
-            [(&*real_side, &ended.real_failure), (simulated_side, &ended.simulated_failure)];
-        for (side, failure) in failures {
-            if let Some(failure) = failure {
-                writeln!(f, "\n{side}: {}", Visible(failure))?;
+        self.write_failures(f)?;
+        for row in &self.comparison.texts {
+            if !row.differences.is_empty() {
+                self.write_differences(f, row)?;
             }
         }
-        texts
-            .iter()
-            .filter(|row| !row.differences.is_empty())
-            .try_for_each(|row| self.differences(f, row))
+        Ok(())
     }
 }
 
@@ -126,31 +82,120 @@ impl VerifyReport<'_> {
         }
     }
 
-    fn differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
+    fn write_heading(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Comparison { backend, reference, runs, took, seeds, .. } = self.comparison;
+        if !self.title.is_empty() {
+            writeln!(f, "{}", Visible(self.title))?;
+        }
+
+        let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
+        let against = match reference {
+            BackendKind::Model => format!("simulated runs of {}", self.rules),
+            other => format!("runs on {}", backend_name(*other)),
+        };
+        writeln!(
+            f,
+            "{} on {}: {run_count} of up to {} s, against {seeds} {against}\n",
+            self.server,
+            backend_name(*backend),
+            took.as_secs().max(1)
+        )
+    }
+
+    /// Returns a header, a row for each timing, and a row for the number of completed runs.
+    fn table_rows(&self) -> Vec<[String; 4]> {
+        let Comparison { runs, seeds, ended, times, .. } = self.comparison;
+        let [real_side, simulated_side] = self.sides();
+
+        let mut rows = vec![["", real_side, simulated_side, ""].map(str::to_owned)];
+        for row in times {
+            rows.push([
+                row.name.clone(),
+                format_times(&row.real),
+                format_times(&row.simulated),
+                self.verdict(row),
+            ]);
+        }
+        rows.push([
+            "completed".to_owned(),
+            format!("{} of {runs}", ended.real),
+            format!("{} of {seeds}", ended.simulated),
+            word(ended.likeness).to_owned(),
+        ]);
+        rows
+    }
+
+    /// Continues the table with a verdict for each kind of output.
+    fn write_text_verdicts(&self, f: &mut Formatter<'_>, name_width: usize) -> fmt::Result {
+        // These labels extend over the two columns of times.
+        let label_width = name_width + 2 * (TIMES_WIDTH + COLUMN_GAP);
+        let columns = [Column::left(label_width), Column::left(0)];
+
+        for (label, is_kind) in KINDS {
+            let rows: Vec<&TextRow> =
+                self.comparison.texts.iter().filter(|row| is_kind(&row.topic)).collect();
+            if rows.is_empty() {
+                continue;
+            }
+
+            let verdict = match rows.iter().filter(|row| !row.differences.is_empty()).count() {
+                0 => "same".to_owned(),
+                differing => format!("DIFFERS in {differing} of {}", rows.len()),
+            };
+            writeln!(f, "{}", padded_row(&columns, &[label, &verdict]))?;
+        }
+        Ok(())
+    }
+
+    /// Writes the first failure of each sample.
+    fn write_failures(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let ended = &self.comparison.ended;
+        if let Some(failure) = &ended.real_failure {
+            match ended.real_failure_seed {
+                Some(seed) => writeln!(f, "\nreal servers, seed {}: {}", seed.0, Visible(failure))?,
+                None => writeln!(f, "\nreal servers: {}", Visible(failure))?,
+            }
+        }
+        if let Some(failure) = &ended.simulated_failure {
+            let [_, simulated_side] = self.sides();
+            writeln!(f, "\n{simulated_side}: {}", Visible(failure))?;
+        }
+        Ok(())
+    }
+
+    fn write_differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
         let topic = match &row.topic {
             Topic::Output(_, command) => format!("$ {command}"),
             Topic::Nodes(node) => format!("final state of {node}"),
             Topic::Log(node) => format!("log of {node}"),
         };
         writeln!(f, "\n{}", Visible(&topic))?;
+
+        for difference in row.differences.iter().take(LINES_MAX) {
+            self.write_line(f, difference)?;
+        }
+        if row.differences.len() > LINES_MAX {
+            writeln!(f, "  and {} more lines", row.differences.len() - LINES_MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Writes a differing line, labelled with the sample in which it is more frequent.
+    fn write_line(&self, f: &mut Formatter<'_>, difference: &LineDifference) -> fmt::Result {
+        let LineDifference { real, simulated, .. } = *difference;
+        let Comparison { runs, seeds, .. } = *self.comparison;
         let [left, right] = self.sides();
+
+        // This compares `real / runs` with `simulated / seeds`.
+        let side = if real * seeds > simulated * runs { left } else { right };
         let width = left.len().max(right.len());
-        for LineDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
-            let Comparison { runs, seeds, .. } = self.comparison;
-            let sign = if real * seeds > simulated * runs { left } else { right };
-            let share =
-                match (*real == 0 || real == runs) && (*simulated == 0 || simulated == seeds) {
-                    true => String::new(),
-                    false => {
-                        format!("  ({real} of {runs} {left} runs, {simulated} of {seeds} {right})")
-                    }
-                };
-            writeln!(f, "  {sign:<width$} | {}{share}", Visible(line))?;
+        write!(f, "  {side:<width$} | {}", Visible(&difference.line))?;
+
+        let are_unanimous = (real == 0 || real == runs) && (simulated == 0 || simulated == seeds);
+        if !are_unanimous {
+            write!(f, "  ({real} of {runs} {left} runs, {simulated} of {seeds} {right})")?;
         }
-        match row.differences.len().saturating_sub(LINES_MAX) {
-            0 => Ok(()),
-            more => writeln!(f, "  and {more} more lines"),
-        }
+        writeln!(f)
     }
 
     /// Writes the report as one line of JSON.
@@ -160,28 +205,7 @@ impl VerifyReport<'_> {
     pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let Comparison { backend, reference, runs, seeds, ended, times, texts, .. } =
             self.comparison;
-        let micros =
-            |times: &Distribution| -> Vec<u64> { times.values().iter().map(|it| it.0).collect() };
-        let time = |row: &TimeRow| {
-            json!({
-                "measure": row.name, "verdict": json_word(row.likeness),
-                "real_us": micros(&row.real), "simulated_us": micros(&row.simulated),
-            })
-        };
-        let text = |row: &TextRow| {
-            let (kind, name) = match &row.topic {
-                Topic::Output(_, command) => ("output", command),
-                Topic::Nodes(node) => ("nodes", node),
-                Topic::Log(node) => ("log", node),
-            };
-            let lines = row.differences.iter().map(|line| {
-                json!({
-                    "line": line.line, "real": line.real, "simulated": line.simulated,
-                })
-            });
-            json!({ "kind": kind, "of": name, "differences": lines.collect::<Vec<Value>>() })
-        };
-        let whole = json!({
+        let report = json!({
             "v": 1,
             "server": self.server,
             "rules": self.rules,
@@ -191,15 +215,45 @@ impl VerifyReport<'_> {
             "runs": runs,
             "seeds": seeds,
             "done": {
-                "real": ended.real, "simulated": ended.simulated, "verdict": json_word(ended.likeness),
-                "real_failure": ended.real_failure, "simulated_failure": ended.simulated_failure,
+                "real": ended.real,
+                "simulated": ended.simulated,
+                "verdict": json_word(ended.likeness),
+                "real_failure": ended.real_failure,
+                "simulated_failure": ended.simulated_failure,
                 "real_failure_seed": ended.real_failure_seed.map(|seed| seed.0.to_string()),
             },
-            "times": times.iter().map(time).collect::<Vec<Value>>(),
-            "texts": texts.iter().map(text).collect::<Vec<Value>>(),
+            "times": times.iter().map(time_row_json).collect::<Vec<Value>>(),
+            "texts": texts.iter().map(text_row_json).collect::<Vec<Value>>(),
         });
-        writeln!(out, "{whole}")
+        writeln!(out, "{report}")
     }
+}
+
+fn time_row_json(row: &TimeRow) -> Value {
+    json!({
+        "measure": row.name,
+        "verdict": json_word(row.likeness),
+        "real_us": micros(&row.real),
+        "simulated_us": micros(&row.simulated),
+    })
+}
+
+fn micros(times: &Distribution) -> Vec<u64> {
+    times.values().iter().map(|span| span.0).collect()
+}
+
+fn text_row_json(row: &TextRow) -> Value {
+    let (kind, name) = match &row.topic {
+        Topic::Output(_, command) => ("output", command),
+        Topic::Nodes(node) => ("nodes", node),
+        Topic::Log(node) => ("log", node),
+    };
+
+    let mut differences = Vec::new();
+    for LineDifference { line, real, simulated } in &row.differences {
+        differences.push(json!({ "line": line, "real": real, "simulated": simulated }));
+    }
+    json!({ "kind": kind, "of": name, "differences": differences })
 }
 
 /// Formats the minimum, median and maximum in seconds.

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::real::ports::BUS_OFFSET;
+use crate::verify::evidence::split_token;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::{DEFAULT_IP, Roster};
 use sim_scenario::step::{RedisCli, Renaming};
@@ -44,22 +45,29 @@ impl AddressBook {
 
     /// Rewrites a redis-cli invocation to use the real addresses.
     pub(super) fn redis_cli(&self, cli: &RedisCli) -> RedisCli {
+        // Make the default port explicit, so that it is translated too.
         let mut cli = cli.clone();
         let names_port = cli.words.iter().any(|word| word == "-p") || cli.is_cluster_manager();
         if !names_port && self.scenario.addresses().any(|node| node.port() == DEFAULT_PORT) {
             cli.words.splice(0..0, ["-p".to_owned(), DEFAULT_PORT.to_string()]);
         }
+
         let mut translated = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
-        let command = translated.words.len() - translated.command().len();
-        self.translate_rest(&mut translated.words[command..]);
+        let command_start = translated.words.len() - translated.command().len();
+        self.translate_rest(&mut translated.words[command_start..]);
         for typed in &mut translated.typed {
-            let mut words: Vec<String> = typed.text.split(' ').map(str::to_owned).collect();
-            let is_counted = words.len() > 1 && words[0].parse::<i32>().is_ok();
-            let command = words.split_off(usize::from(is_counted));
-            words.extend(self.command(&command));
-            typed.text = words.join(" ");
+            typed.text = self.typed_line(&typed.text);
         }
         translated
+    }
+
+    /// Rewrites a line of an interactive session, which may begin with a repeat count.
+    fn typed_line(&self, line: &str) -> String {
+        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let has_repeat_count = words.len() > 1 && words[0].parse::<i32>().is_ok();
+        let command = words.split_off(usize::from(has_repeat_count));
+        words.extend(self.command(&command));
+        words.join(" ")
     }
 
     /// Rewrites the addresses in a command that is sent directly, without redis-cli.
@@ -72,29 +80,39 @@ impl AddressBook {
     /// Translates the addresses that [`Renaming`] does not handle: the targets of `connect` and
     /// `FAILOVER TO`, and the bus port of `CLUSTER MEET`.
     fn translate_rest(&self, words: &mut [String]) {
-        let is = |word: &String, name: &str| word.eq_ignore_ascii_case(name);
-        let host = match words {
-            [cluster, meet, _, port, bus_port] if is(cluster, "cluster") && is(meet, "meet") => {
-                let here = port.parse().ok().and_then(|port: u16| port.checked_add(BUS_OFFSET));
-                let there = here.and_then(|here| self.scenario_address(here));
-                if let (Some(here), Some((_, there))) = (here, there)
-                    && *bus_port == there.to_string()
-                {
-                    *bus_port = here.to_string();
-                }
-                return;
-            }
-            [name, ..] if is(name, "connect") => 1,
-            [name, ..] if is(name, "failover") => {
-                words.iter().position(|word| is(word, "to")).map_or(words.len(), |to| to + 1)
-            }
-            _ => return,
-        };
-        if let Some([host, port, ..]) = words.get_mut(host..) {
-            let name = if host == "localhost" { DEFAULT_IP.to_string() } else { host.clone() };
-            if let Ok(node) = self.scenario.find(&format!("{name}:{port}")) {
-                (*host, *port) = (DEFAULT_IP.to_string(), self.port(node).to_string());
-            }
+        let [name, arguments @ ..] = words else { return };
+
+        if name.eq_ignore_ascii_case("connect") {
+            self.translate_host_and_port(arguments);
+        } else if name.eq_ignore_ascii_case("failover")
+            && let Some(index) = arguments.iter().position(|word| word.eq_ignore_ascii_case("to"))
+        {
+            self.translate_host_and_port(&mut arguments[index + 1..]);
+        } else if name.eq_ignore_ascii_case("cluster")
+            && let [subcommand, _host, port, bus_port] = arguments
+            && subcommand.eq_ignore_ascii_case("meet")
+        {
+            self.translate_bus_port(port, bus_port);
+        }
+    }
+
+    /// Translates the first two words, if they are the host and the port of a node.
+    fn translate_host_and_port(&self, words: &mut [String]) {
+        let [host, port, ..] = words else { return };
+        let name = if host == "localhost" { DEFAULT_IP.to_string() } else { host.clone() };
+        if let Ok(node) = self.scenario.find(&format!("{name}:{port}")) {
+            *host = DEFAULT_IP.to_string();
+            *port = self.port(node).to_string();
+        }
+    }
+
+    /// Translates a bus port, if it belongs to the node whose real client port is `real_port`.
+    fn translate_bus_port(&self, real_port: &str, bus_port: &mut String) {
+        let Ok(real_port) = real_port.parse::<u16>() else { return };
+        let Some(real_bus_port) = real_port.checked_add(BUS_OFFSET) else { return };
+        let Some((_, scenario_bus_port)) = self.scenario_address(real_bus_port) else { return };
+        if *bus_port == scenario_bus_port.to_string() {
+            *bus_port = real_bus_port.to_string();
         }
     }
 
@@ -102,12 +120,9 @@ impl AddressBook {
     pub(super) fn nodes_conf(&self, text: &str) -> String {
         let mut translated = text.to_owned();
         for node in self.scenario.all() {
-            let (original, real) = (self.scenario.address(node), self.real.address(node));
-            let bus = |address: SocketAddr| address.port().saturating_add(BUS_OFFSET);
-            translated = translated.replace(
-                &format!(" {original}@{}", bus(original)),
-                &format!(" {real}@{}", bus(real)),
-            );
+            let original = address_column(self.scenario.address(node));
+            let real = address_column(self.real.address(node));
+            translated = translated.replace(&original, &real);
         }
         translated
     }
@@ -115,26 +130,18 @@ impl AddressBook {
     /// Replaces the real addresses in server or redis-cli output with the scenario's addresses.
     pub(super) fn text(&self, text: &str) -> String {
         let mut output = String::with_capacity(text.len());
-        let mut rest = text;
-        while let Some(begin) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
-            let (before, word) = rest.split_at(begin);
+        let mut remaining = text;
+        while let Some((before, word, after)) =
+            split_token(remaining, |c| c.is_ascii_alphanumeric())
+        {
             output.push_str(before);
-            let end = word.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(word.len());
-            let (word, tail) = word.split_at(end);
             match word.parse().ok().and_then(|port| self.scenario_address(port)) {
-                Some((ip, port)) => {
-                    let home = format!("{DEFAULT_IP}:");
-                    if ip != DEFAULT_IP && output.ends_with(&home) {
-                        output.truncate(output.len() - home.len());
-                        output.push_str(&format!("{ip}:"));
-                    }
-                    output.push_str(&port.to_string());
-                }
+                Some((ip, port)) => push_scenario_port(&mut output, ip, port),
                 None => output.push_str(word),
             }
-            rest = tail;
+            remaining = after;
         }
-        output + rest
+        output + remaining
     }
 
     /// Replaces the real addresses in a reply with the scenario's addresses.
@@ -149,7 +156,7 @@ impl AddressBook {
                 Reply::Int(self.text(&number.to_string()).parse().unwrap_or(number))
             }
             Reply::Array(parts) => {
-                Reply::Array(parts.into_iter().map(|it| self.reply(it)).collect())
+                Reply::Array(parts.into_iter().map(|part| self.reply(part)).collect())
             }
             other => other,
         }
@@ -157,12 +164,32 @@ impl AddressBook {
 
     /// Returns the scenario address for a real client port or bus port.
     pub(super) fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
-        let node = |port| self.real.at(SocketAddr::new(DEFAULT_IP, port));
-        let bus = || node(port.checked_sub(BUS_OFFSET)?).map(|node| (node, BUS_OFFSET));
-        let (node, offset) = node(port).map(|node| (node, 0)).or_else(bus)?;
-        let address = self.scenario.address(node);
-        Some((address.ip(), address.port().saturating_add(offset)))
+        if let Some(address) = self.scenario_client_address(port) {
+            return Some((address.ip(), address.port()));
+        }
+        let address = self.scenario_client_address(port.checked_sub(BUS_OFFSET)?)?;
+        Some((address.ip(), address.port().saturating_add(BUS_OFFSET)))
     }
+
+    fn scenario_client_address(&self, real_port: u16) -> Option<SocketAddr> {
+        let node = self.real.at(SocketAddr::new(DEFAULT_IP, real_port))?;
+        Some(self.scenario.address(node))
+    }
+}
+
+/// Formats an address as in nodes.conf, with the space that precedes it.
+fn address_column(address: SocketAddr) -> String {
+    format!(" {address}@{}", address.port().saturating_add(BUS_OFFSET))
+}
+
+/// Appends a translated port. If the loopback IP precedes it, that is replaced with `ip`.
+fn push_scenario_port(output: &mut String, ip: IpAddr, port: u16) {
+    let loopback = format!("{DEFAULT_IP}:");
+    if ip != DEFAULT_IP && output.ends_with(&loopback) {
+        output.truncate(output.len() - loopback.len());
+        output.push_str(&format!("{ip}:"));
+    }
+    output.push_str(&port.to_string());
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use sim_scenario::files::NodeFile;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{CliRunMode, RedisCli};
+use sim_scenario::step::RedisCli;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
@@ -46,30 +46,33 @@ pub(super) struct RealRun<'a, 's> {
     sockets: Sockets,
     /// The nodes to start as soon as their processes have exited.
     launches: Vec<NodeNo>,
-    terminals: Vec<(Job, RealTerminal)>,
+    terminals: Vec<TerminalJob>,
     workloads: Vec<RealWorkload>,
     /// The system error or allow-list refusal that cancelled the run.
     error: Option<RealError>,
 }
 
+struct TerminalJob {
+    job: Job,
+    terminal: RealTerminal,
+}
+
 impl<'a, 's> RealRun<'a, 's> {
     pub(super) fn new(cluster: RealCluster<'a>, seed: Seed, sink: &'s mut dyn Sink) -> Self {
-        let (plan, begun) = (cluster.plan, Instant::now());
+        let plan = cluster.plan;
+        let started = Instant::now();
+        let ports = plan.roster.all().map(|node| cluster.direct_port(node));
+        let watch = NodePoller::start(started, ports);
+        let sockets =
+            Sockets::new(started, cluster.addresses.clone(), cluster.allowlist.clone(), true);
+
         RealRun {
             plan,
-            watch: NodePoller::start(
-                begun,
-                plan.roster.all().map(|node| cluster.direct_port(node)),
-            ),
-            started: begun,
+            watch,
+            started,
             sink,
             script: ScriptState::new(plan, seed, None),
-            sockets: Sockets::new(
-                begun,
-                cluster.addresses.clone(),
-                cluster.allowlist.clone(),
-                true,
-            ),
+            sockets,
             launches: Vec::new(),
             terminals: Vec::new(),
             workloads: RealWorkload::all_of(&cluster, seed),
@@ -80,17 +83,24 @@ impl<'a, 's> RealRun<'a, 's> {
 
     /// Executes the script, and returns how it ended along with the failure, if any.
     pub(super) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealError> {
-        let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
-        let running: Vec<NodeNo> = self.plan.roster.all().filter(runs).collect();
+        // In a trace, every process begins with a start, even if it was running before the script.
+        let nodes = self.plan.roster.all();
+        let running: Vec<NodeNo> =
+            nodes.filter(|&node| self.status(node) == ProcessStatus::Running).collect();
         self.watch.wait_for_first_polls(running.len());
         for node in running {
             self.watch.add_at(Time::ZERO, TraceEvent::Fault(Fault::Start(node)));
         }
+
         let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
         let result = self.check().and(result);
         self.terminals.clear();
         self.workloads.clear();
-        self.error.take().map_or_else(|| Ok(self.script.ending(self.plan, result)), Err)
+
+        match self.error.take() {
+            Some(error) => Err(error),
+            None => Ok(self.script.ending(self.plan, result)),
+        }
     }
 
     fn interpreter(&mut self) -> &mut (dyn Backend<'a> + '_) {
@@ -125,13 +135,16 @@ impl<'a, 's> RealRun<'a, 's> {
         for node in std::mem::take(&mut self.launches) {
             self.start_when_down(node);
         }
+
         let now = self.now();
-        let refused = self.terminals.iter_mut().find_map(|(_, terminal)| {
-            terminal.poll(now).err().map(|refusal| (refusal, terminal.span.clone()))
-        });
-        if let Some((refusal, span)) = refused {
-            return Err(self.cancel(refusal, span));
+        for TerminalJob { terminal, .. } in &mut self.terminals {
+            if let Err(refusal) = terminal.poll(now) {
+                let span = terminal.span.clone();
+                return Err(self.cancel(refusal, span));
+            }
         }
+
+        // No step waits for a detached redis-cli, so its output is reported here.
         while self.terminal(Job::Beside(0), |terminal| !terminal.is_running).is_some() {
             self.finish_terminal(Job::Beside(0))?;
         }
@@ -139,21 +152,25 @@ impl<'a, 's> RealRun<'a, 's> {
     }
 
     fn terminal(&self, job: Job, is_wanted: impl Fn(&RealTerminal) -> bool) -> Option<usize> {
-        self.terminals.iter().position(|(other, terminal)| *other == job && is_wanted(terminal))
+        self.terminals.iter().position(|entry| entry.job == job && is_wanted(&entry.terminal))
     }
 
     fn start_terminal(&mut self, job: Job, cli: &RedisCli, typing: Span) -> RunResult {
         let span = self.script.span.clone();
         let terminal = RealTerminal::start(&self.cluster, cli, span.clone(), typing);
         let terminal = terminal.map_err(|error| self.cancel(error, span))?;
-        self.terminals.push((job, terminal));
+        self.terminals.push(TerminalJob { job, terminal });
         Ok(())
     }
 
     /// Reports the output of a redis-cli that has exited.
     fn finish_terminal(&mut self, job: Job) -> RunResult {
-        let Some(index) = self.terminal(job, |it| !it.is_running) else { return Ok(()) };
-        let (text, code) = self.terminals.remove(index).1.finish(&self.cluster.addresses)?;
+        let Some(index) = self.terminal(job, |terminal| !terminal.is_running) else {
+            return Ok(());
+        };
+        let terminal = self.terminals.remove(index).terminal;
+        let (text, code) = terminal.finish(&self.cluster.addresses)?;
+
         if !matches!(job, Job::Beside(_)) {
             self.script.output.clone_from(&text);
         }
@@ -292,17 +309,22 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn server_version(&self) -> String {
         let output = Command::new(&self.cluster.program.path).arg("--version").output();
-        output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()
+        let Ok(output) = output else { return String::new() };
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.start_terminal(Job::Foreground, cli, self.plan.header.typing)?;
-        let can_leave =
-            |it: &RealTerminal| cli.manner == CliRunMode::Background && it.has_all_input();
-        let is_over = |it: &RealTerminal| !it.is_running || can_leave(it);
-        self.run_until(|run| run.terminal(Job::Foreground, is_over).is_some())?;
-        if let Some(index) = self.terminal(Job::Foreground, can_leave) {
-            self.terminals[index].0 = Job::Background;
+
+        // A background job stays in the foreground until all its input has been typed.
+        self.run_until(|run| {
+            let released = run.terminal(Job::Foreground, |terminal| {
+                !terminal.is_running || terminal.can_move_to_background()
+            });
+            released.is_some()
+        })?;
+        if let Some(index) = self.terminal(Job::Foreground, RealTerminal::can_move_to_background) {
+            self.terminals[index].job = Job::Background;
         }
         self.finish_terminal(Job::Foreground)
     }
@@ -312,7 +334,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn background_is_running(&self) -> Option<bool> {
-        Some(self.terminals[self.terminal(Job::Background, |_| true)?].1.is_running)
+        let background = self.terminals.iter().find(|entry| entry.job == Job::Background)?;
+        Some(background.terminal.is_running)
     }
 
     fn end_background(&mut self) -> RunResult {
@@ -340,7 +363,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
         let now = self.now();
-        let Some(audit) = self.workload(name).map(|it| it.audit(now)) else { return Ok(None) };
+        let Some(workload) = self.workload(name) else { return Ok(None) };
+        let audit = workload.audit(now);
         self.run_until(|_| audit.is_finished())?;
         Ok(Some(audit.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))))
     }

@@ -29,7 +29,7 @@ use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
-use sim_store::resp::{Reply, args};
+use sim_store::resp::args;
 use sim_store::time::Wall;
 
 /// The timeout for a query to a node.
@@ -50,13 +50,18 @@ pub(super) struct RealCluster<'a> {
     network: Option<ProxyNetwork>,
     texts: Vec<InitialFiles>,
     servers: Vec<Server>,
-    /// The state of each process at the last [`poll`](RealCluster::poll), and when it entered that
-    /// state.
-    phases: Vec<(ProcessStatus, Instant)>,
+    /// The state of each process at the last [`poll`](RealCluster::poll).
+    phases: Vec<ProcessPhase>,
     /// Snapshots taken just before each pause, since a paused node cannot be queried.
     paused: BTreeMap<NodeNo, NodeSnapshot>,
     // Declared after `servers`, so that the servers are killed before their directory is removed.
     pub(super) group: ProcessGroup,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct ProcessPhase {
+    status: ProcessStatus,
+    since: Instant,
 }
 
 impl<'a> RealCluster<'a> {
@@ -67,35 +72,35 @@ impl<'a> RealCluster<'a> {
         client: &'a Path,
         keep: Option<&Path>,
     ) -> Result<Self, RealError> {
+        // Behind a proxy, a server announces the proxy's port and listens on another one.
         let has_proxies = needs_proxies(plan);
         let count = plan.nodes.len();
         let ports = ports::free(if has_proxies { 2 * count } else { count })?;
-        let (announced, real) = (&ports[..count], &ports[ports.len() - count..]);
-        let addresses = AddressBook::new(&plan.roster, announced);
+        let announced_ports = &ports[..count];
+        let real_ports = if has_proxies { &ports[count..] } else { announced_ports };
+
+        let addresses = AddressBook::new(&plan.roster, announced_ports);
         let allowlist = Allowlist::loopback(ports.iter().copied());
         let group = ProcessGroup::new(keep)?;
-        let both: Vec<(u16, u16)> = announced.iter().copied().zip(real.iter().copied()).collect();
-        let network = has_proxies.then(|| ProxyNetwork::new(&both));
-        if let Some(network) = network.as_ref().filter(|_| is_slow(plan)) {
-            let latency = &plan.header.network;
-            let delay = Delay { low: latency.latency_low, high: latency.latency_high };
-            network.change(|paths| slow_down(paths, plan, delay));
-        }
-        let texts = initial_files(plan, announced, &addresses);
-        let servers = plan.roster.all().map(|node| {
-            let (announced, real) = both[node.index()];
+        let network = has_proxies.then(|| proxy_network(plan, announced_ports, real_ports));
+        let texts = initial_files(plan, announced_ports, &addresses);
+
+        let mut servers = Vec::new();
+        for node in plan.roster.all() {
             let mut settings = base_arguments(plan, node, program);
             if has_proxies {
-                settings.extend(announce_arguments(announced));
+                settings.extend(announce_arguments(announced_ports[node.index()]));
             }
             let files = ServerFiles {
                 name: &plan.name(node),
                 config: &texts[node.index()].config,
                 nodes_conf: texts[node.index()].nodes_conf.as_deref(),
             };
-            prepare_server(&allowlist, &group, &program.path, real, files, settings)
-        });
-        let servers = servers.collect::<Result<Vec<Server>, RealError>>()?;
+            let port = real_ports[node.index()];
+            servers.push(prepare_server(&allowlist, &group, &program.path, port, files, settings)?);
+        }
+
+        let down = ProcessPhase { status: ProcessStatus::Down, since: Instant::now() };
         Ok(RealCluster {
             plan,
             program,
@@ -105,7 +110,7 @@ impl<'a> RealCluster<'a> {
             network,
             texts,
             servers,
-            phases: vec![(ProcessStatus::Down, Instant::now()); count],
+            phases: vec![down; count],
             paused: BTreeMap::new(),
             group,
         })
@@ -117,9 +122,15 @@ impl<'a> RealCluster<'a> {
         let begun = Instant::now();
         let running: Vec<NodeNo> =
             self.plan.roster.all().take(formation.nodes() as usize).collect();
-        running.iter().try_for_each(|&node| self.launch(node))?;
-        running.iter().try_for_each(|node| self.servers[node.index()].wait_until_ready())?;
+
+        for &node in &running {
+            self.launch(node)?;
+        }
+        for node in &running {
+            self.servers[node.index()].wait_until_ready()?;
+        }
         self.poll()?;
+
         let absent = self.plan.absent();
         if absent.is_empty() {
             self.wait("the cluster to become healthy", |cluster| cluster.is_healthy(&running))?;
@@ -129,10 +140,12 @@ impl<'a> RealCluster<'a> {
                 cluster.all_marked_failed(&running, &absent)
             })?;
         }
+
         if formation.start == Start::Settled {
             self.wait("the replicas to finish syncing", |cluster| cluster.is_synced(&running))?;
+
             // Masters ping their replicas every ten seconds. Start the script at a random point in
-            // that cycle.
+            // that cycle, which the fraction of the current second provides.
             let has_replicas = self.plan.masters.iter().any(|master| !master.replicas.is_empty());
             let jitter = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
             thread::sleep(QUIET_PERIOD + if has_replicas { jitter } else { Duration::ZERO });
@@ -140,20 +153,26 @@ impl<'a> RealCluster<'a> {
         Ok(())
     }
 
+    /// Polls until a condition holds. Fails after a timeout, or if a server exits.
     fn wait(
         &mut self,
-        what: &str,
+        description: &str,
         mut holds: impl FnMut(&mut RealCluster<'a>) -> bool,
     ) -> Result<(), RealError> {
-        let begin = Instant::now();
+        let started = Instant::now();
         while !holds(self) {
-            if let Some(dead) = self.servers.iter_mut().find_map(|server| {
-                (server.pid().is_some() && !server.is_running()).then_some(server)
-            }) {
-                return Err(RealError::Died { last: dead.last_output() });
+            for server in &mut self.servers {
+                let was_launched = server.pid().is_some();
+                if was_launched && !server.is_running() {
+                    return Err(RealError::Died { last: server.last_output() });
+                }
             }
-            if begin.elapsed() > SETTLE_TIMEOUT {
-                return Err(RealError::InVain { what: what.to_owned(), waited: SETTLE_TIMEOUT });
+
+            if started.elapsed() > SETTLE_TIMEOUT {
+                return Err(RealError::InVain {
+                    what: description.to_owned(),
+                    waited: SETTLE_TIMEOUT,
+                });
             }
             thread::sleep(POLL_INTERVAL * 4);
         }
@@ -161,27 +180,30 @@ impl<'a> RealCluster<'a> {
     }
 
     fn is_healthy(&self, nodes: &[NodeNo]) -> bool {
-        let bad = Flags::PFAIL | Flags::FAIL | Flags::HANDSHAKE | Flags::NOADDR;
-        let is_ok = |line: &NodeLine| line.is_connected && !line.flags.any(bad);
         let mut members = nodes.iter().filter(|&&node| self.plan.roster.is_member(node));
         members.all(|&node| {
-            self.snapshot(node).is_some_and(|it| it.state_ok() && it.lines.iter().all(is_ok))
+            let Some(snapshot) = self.snapshot(node) else { return false };
+            snapshot.state_ok() && snapshot.lines.iter().all(is_healthy_peer)
         })
     }
 
     fn all_marked_failed(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
-        let is_absent = |port| absent.iter().any(|&node| self.addresses.port(node) == port);
-        let is_known = |line: &NodeLine| !is_absent(line.port) || line.flags.any(Flags::FAIL);
-        nodes
-            .iter()
-            .all(|&node| self.snapshot(node).is_some_and(|it| it.lines.iter().all(is_known)))
+        let absent_ports: Vec<u16> = absent.iter().map(|&node| self.addresses.port(node)).collect();
+        nodes.iter().all(|&node| {
+            let Some(snapshot) = self.snapshot(node) else { return false };
+            snapshot
+                .lines
+                .iter()
+                .filter(|line| absent_ports.contains(&line.port))
+                .all(|line| line.flags.any(Flags::FAIL))
+        })
     }
 
     fn is_synced(&mut self, nodes: &[NodeNo]) -> bool {
         nodes.iter().all(|&node| {
-            let info =
-                self.connect(node).and_then(|mut it| it.call(&args(["INFO", "replication"])).ok());
-            let info = info.as_ref().and_then(Reply::text).unwrap_or_default();
+            let Some(mut client) = self.connect(node) else { return false };
+            let Ok(reply) = client.call(&args(["INFO", "replication"])) else { return false };
+            let info = reply.text().unwrap_or_default();
             info.contains("role:master") || info.contains("master_link_status:up")
         })
     }
@@ -193,8 +215,10 @@ impl<'a> RealCluster<'a> {
 
     /// Connects to a running server directly, not through its proxy.
     pub(super) fn connect(&self, node: NodeNo) -> Option<CheckedClient> {
-        let runs = self.status(node) == ProcessStatus::Running;
-        let address = runs.then(|| self.servers[node.index()].address())?;
+        if self.status(node) != ProcessStatus::Running {
+            return None;
+        }
+        let address = self.servers[node.index()].address();
         CheckedClient::connect(&self.allowlist, address, QUERY_TIMEOUT).ok()
     }
 
@@ -207,8 +231,10 @@ impl<'a> RealCluster<'a> {
     }
 
     pub(super) fn paths(&self) -> Paths {
-        let intact = || Paths::new(self.servers.len() as u32);
-        self.network.as_ref().map_or_else(intact, ProxyNetwork::paths)
+        match &self.network {
+            Some(network) => network.paths(),
+            None => Paths::new(self.servers.len() as u32),
+        }
     }
 
     pub(super) fn last_log_line(&self, node: NodeNo) -> String {
@@ -282,12 +308,33 @@ fn announce_arguments(port: u16) -> Vec<String> {
     .collect()
 }
 
+/// Creates the proxies, with the scenario's latency if that is noticeable.
+fn proxy_network(plan: &Plan, announced_ports: &[u16], real_ports: &[u16]) -> ProxyNetwork {
+    let port_pairs: Vec<(u16, u16)> =
+        announced_ports.iter().copied().zip(real_ports.iter().copied()).collect();
+    let network = ProxyNetwork::new(&port_pairs);
+
+    if is_slow(plan) {
+        let config = &plan.header.network;
+        let delay = Delay { low: config.latency_low, high: config.latency_high };
+        network.change(|paths| slow_down(paths, plan, delay));
+    }
+    network
+}
+
 /// Applies `delay` to every path, in both directions.
 fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
-    let sites = || plan.roster.all().map(Site::Node).chain([Site::Clients]);
-    for (from, to) in sites().flat_map(|from| sites().map(move |to| (from, to))) {
-        paths.change(from, to, |path| path.delay = delay);
+    let sites: Vec<Site> = plan.roster.all().map(Site::Node).chain([Site::Clients]).collect();
+    for &from in &sites {
+        for &to in &sites {
+            paths.change(from, to, |path| path.delay = delay);
+        }
     }
+}
+
+fn is_healthy_peer(line: &NodeLine) -> bool {
+    let unhealthy = Flags::PFAIL | Flags::FAIL | Flags::HANDSHAKE | Flags::NOADDR;
+    line.is_connected && !line.flags.any(unhealthy)
 }
 
 /// Generates the initial files for servers that announce these loopback ports.

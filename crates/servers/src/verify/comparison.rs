@@ -83,52 +83,16 @@ impl Comparison {
         simulated: &[Evidence],
         took: Duration,
     ) -> Comparison {
-        let ended = ended(&experiment.real, real, simulated);
-        // Failed runs have incomplete output, so they are only used if no run completed.
-        let is_complete = |run: &&Evidence| run.ending == Ending::Done;
-        let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
-            let whole: Vec<&Evidence> = runs.iter().filter(is_complete).collect();
-            if whole.is_empty() { runs.iter().collect() } else { whole }
-        });
-        let all = || real_whole.iter().chain(&simulated_whole);
-        let topics: BTreeSet<&Topic> = all().flat_map(|run| run.said.keys()).collect();
-        let texts = topics.into_iter().map(|topic| TextRow {
-            topic: topic.clone(),
-            differences: differences(topic, &real_whole, &simulated_whole),
-        });
-        let texts = texts.collect();
-        let times = measures.iter().enumerate().map(|(index, measure)| {
-            let times = |runs: &[&Evidence]| -> Distribution {
-                runs.iter().filter_map(|run| run.times[index]).map(Span).collect()
-            };
-            let (real, simulated) = (times(&real_whole), times(&simulated_whole));
-            let likeness = significance::times(&real, &simulated);
-            TimeRow { name: measure.name.clone(), real, simulated, likeness }
-        });
-        let workloads: BTreeSet<&String> =
-            all().flat_map(|run| &run.outages).map(|(name, _)| name).collect();
-        let outages = workloads.into_iter().map(|name| {
-            let longest = |runs: &[&Evidence]| -> Distribution {
-                let outages = runs.iter().flat_map(|run| &run.outages);
-                outages.filter(|(of, _)| of == name).map(|(_, longest)| Span(*longest)).collect()
-            };
-            let (real, simulated) = (longest(&real_whole), longest(&simulated_whole));
-            let likeness = significance::times(&real, &simulated);
-            TimeRow { name: format!("{name} outage"), real, simulated, likeness }
-        });
-        let times = times.chain(outages);
-        let times = times.filter(|row| row.real.count() + row.simulated.count() > 0).collect();
-        let (backend, reference) =
-            (experiment.real.backend.kind(), experiment.reference.backend.kind());
+        let compared = ComparedRuns { real: usable_runs(real), simulated: usable_runs(simulated) };
         Comparison {
-            backend,
-            reference,
+            backend: experiment.real.backend.kind(),
+            reference: experiment.reference.backend.kind(),
             runs: real.len(),
             took,
             seeds: simulated.len(),
-            ended,
-            times,
-            texts,
+            ended: completion_row(&experiment.real, real, simulated),
+            times: compared.time_rows(measures),
+            texts: compared.text_rows(),
         }
     }
 
@@ -141,37 +105,110 @@ impl Comparison {
     }
 }
 
-fn ended(sample: &Sample<'_>, real: &[Evidence], simulated: &[Evidence]) -> CompletionRow {
-    let done = |runs: &[Evidence]| runs.iter().filter(|run| run.ending == Ending::Done).count();
-    let failure = |runs: &[Evidence]| runs.iter().find_map(|run| run.failure.clone());
-    let (real_count, simulated_count) = (done(real), done(simulated));
-    let is_replayable = sample.backend.kind() != BackendKind::WallClock;
-    let first_failed = real.iter().position(|run| run.failure.is_some()).filter(|_| is_replayable);
+fn completion_row(
+    real_sample: &Sample<'_>,
+    real: &[Evidence],
+    simulated: &[Evidence],
+) -> CompletionRow {
+    let real_count = completed_runs(real).count();
+    let simulated_count = completed_runs(simulated).count();
+
+    let is_replayable = real_sample.backend.kind() != BackendKind::WallClock;
+    let real_failure_seed = match real.iter().position(|run| run.failure.is_some()) {
+        Some(index) if is_replayable => Some(real_sample.seed(index)),
+        _ => None,
+    };
+
     CompletionRow {
-        real_failure_seed: first_failed.map(|index| sample.seed(index)),
         real: real_count,
         simulated: simulated_count,
-        real_failure: failure(real),
-        simulated_failure: failure(simulated),
+        real_failure: real.iter().find_map(|run| run.failure.clone()),
+        real_failure_seed,
+        simulated_failure: simulated.iter().find_map(|run| run.failure.clone()),
         likeness: significance::share(real_count, real.len(), simulated_count, simulated.len()),
     }
 }
 
-fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Vec<LineDifference> {
-    let all = || real.iter().chain(simulated);
-    let lines: BTreeSet<&String> = all().filter_map(|run| run.said.get(topic)).flatten().collect();
-    let count = |runs: &[&Evidence], line: &String| {
-        runs.iter()
-            .filter(|run| run.said.get(topic).is_some_and(|said| said.contains(line)))
-            .count()
-    };
-    let compare = |line: &String| {
-        let (real_count, simulated_count) = (count(real, line), count(simulated, line));
-        let likeness =
-            significance::share(real_count, real.len(), simulated_count, simulated.len());
-        let difference =
-            LineDifference { line: line.clone(), real: real_count, simulated: simulated_count };
-        (likeness == Significance::Differs).then_some(difference)
-    };
-    lines.into_iter().filter_map(compare).collect()
+fn completed_runs(runs: &[Evidence]) -> impl Iterator<Item = &Evidence> {
+    runs.iter().filter(|run| run.ending == Ending::Done)
+}
+
+/// Selects the runs to compare. Failed runs have incomplete output, so they are only used if no run
+/// completed.
+fn usable_runs(runs: &[Evidence]) -> Vec<&Evidence> {
+    let completed: Vec<&Evidence> = completed_runs(runs).collect();
+    if completed.is_empty() { runs.iter().collect() } else { completed }
+}
+
+/// The runs whose timings and output are compared.
+struct ComparedRuns<'e> {
+    real: Vec<&'e Evidence>,
+    simulated: Vec<&'e Evidence>,
+}
+
+impl ComparedRuns<'_> {
+    fn all(&self) -> impl Iterator<Item = &Evidence> {
+        self.real.iter().chain(&self.simulated).copied()
+    }
+
+    /// Compares each measure and each workload's longest outage, unless no run has a value for it.
+    fn time_rows(&self, measures: &[Measure]) -> Vec<TimeRow> {
+        let mut rows = Vec::new();
+        for (index, measure) in measures.iter().enumerate() {
+            let real = measured_times(&self.real, index);
+            let simulated = measured_times(&self.simulated, index);
+            rows.push(time_row(measure.name.clone(), real, simulated));
+        }
+
+        let workloads: BTreeSet<&String> =
+            self.all().flat_map(|run| &run.outages).map(|(name, _)| name).collect();
+        for workload in workloads {
+            let real = longest_outages(&self.real, workload);
+            let simulated = longest_outages(&self.simulated, workload);
+            rows.push(time_row(format!("{workload} outage"), real, simulated));
+        }
+
+        rows.retain(|row| row.real.count() + row.simulated.count() > 0);
+        rows
+    }
+
+    fn text_rows(&self) -> Vec<TextRow> {
+        let topics: BTreeSet<&Topic> = self.all().flat_map(|run| run.said.keys()).collect();
+        topics
+            .into_iter()
+            .map(|topic| TextRow { topic: topic.clone(), differences: self.differences(topic) })
+            .collect()
+    }
+
+    /// Returns the lines of a topic whose frequency differs significantly between the samples.
+    fn differences(&self, topic: &Topic) -> Vec<LineDifference> {
+        let lines: BTreeSet<&String> =
+            self.all().filter_map(|run| run.said.get(topic)).flatten().collect();
+
+        let mut differences = Vec::new();
+        for line in lines {
+            let real = self.real.iter().filter(|run| run.has_line(topic, line)).count();
+            let simulated = self.simulated.iter().filter(|run| run.has_line(topic, line)).count();
+            let verdict =
+                significance::share(real, self.real.len(), simulated, self.simulated.len());
+            if verdict == Significance::Differs {
+                differences.push(LineDifference { line: line.clone(), real, simulated });
+            }
+        }
+        differences
+    }
+}
+
+fn time_row(name: String, real: Distribution, simulated: Distribution) -> TimeRow {
+    let likeness = significance::times(&real, &simulated);
+    TimeRow { name, real, simulated, likeness }
+}
+
+fn measured_times(runs: &[&Evidence], measure: usize) -> Distribution {
+    runs.iter().filter_map(|run| run.times[measure]).map(Span).collect()
+}
+
+fn longest_outages(runs: &[&Evidence], workload: &str) -> Distribution {
+    let outages = runs.iter().flat_map(|run| &run.outages);
+    outages.filter(|(name, _)| name == workload).map(|(_, longest)| Span(*longest)).collect()
 }

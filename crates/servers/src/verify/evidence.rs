@@ -42,6 +42,12 @@ pub struct Evidence {
     pub outages: Vec<(String, u64)>,
 }
 
+impl Evidence {
+    pub(super) fn has_line(&self, topic: &Topic, line: &str) -> bool {
+        self.said.get(topic).is_some_and(|lines| lines.contains(line))
+    }
+}
+
 /// The state of every node at the end of a run.
 pub(super) struct FinalState {
     /// Maps node IDs to node names.
@@ -53,25 +59,49 @@ pub(super) struct FinalState {
 
 impl FinalState {
     pub(super) fn of(plan: &Plan, view: &dyn ClusterView) -> FinalState {
-        let table = |node| {
-            let ranges = view.slot_ranges(node);
-            let line = |PeerEntry { id, flags, master, config_epoch, is_connected, .. }| {
-                let mut slots = SlotSet::default();
-                let owned = ranges.iter().filter(|(.., owner)| *owner == id);
-                owned.for_each(|&(first, last, _)| slots.insert_run(first, last));
-                NodeLine { id, ip: None, port: 0, flags, master, config_epoch, is_connected, slots }
-            };
-            let lines = (0..view.known_nodes(node)?).filter_map(|index| view.entry(node, index));
-            Some((plan.name(node), lines.map(line).collect()))
-        };
-        let tables = plan.roster.all().filter(|&node| view.is_up(node)).filter_map(table).collect();
-        let name = |node| Some((view.id(node)?.to_string(), plan.name(node)));
-        FinalState {
-            ids: plan.roster.all().filter_map(name).collect(),
-            names: plan.roster.names(),
-            tables,
+        let mut tables = Vec::new();
+        for node in plan.roster.all().filter(|&node| view.is_up(node)) {
+            if let Some(table) = node_table(view, node) {
+                tables.push((plan.name(node), table));
+            }
         }
+
+        let mut ids = BTreeMap::new();
+        for node in plan.roster.all() {
+            if let Some(id) = view.id(node) {
+                ids.insert(id.to_string(), plan.name(node));
+            }
+        }
+        FinalState { ids, names: plan.roster.names(), tables }
     }
+}
+
+/// Returns a node's table as lines of CLUSTER NODES, without the addresses.
+fn node_table(view: &dyn ClusterView, node: NodeNo) -> Option<Vec<NodeLine>> {
+    let ranges = view.slot_ranges(node);
+    let mut lines = Vec::new();
+    for index in 0..view.known_nodes(node)? {
+        let Some(entry) = view.entry(node, index) else { continue };
+        let PeerEntry { id, flags, master, config_epoch, is_connected, .. } = entry;
+
+        let mut slots = SlotSet::default();
+        for &(first, last, owner) in &ranges {
+            if owner == id {
+                slots.insert_run(first, last);
+            }
+        }
+        lines.push(NodeLine {
+            id,
+            ip: None,
+            port: 0,
+            flags,
+            master,
+            config_epoch,
+            is_connected,
+            slots,
+        });
+    }
+    Some(lines)
 }
 
 /// A sink that collects command output and logs.
@@ -121,28 +151,33 @@ impl Collector {
 
     /// Discards the log lines up to `at`, the start of the script.
     pub(super) fn discard_logs_until(&mut self, at: Time) {
-        self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
+        for lines in self.logs.values_mut() {
+            lines.retain(|(logged_at, _)| *logged_at > at);
+        }
     }
 
     /// Returns the masked lines of every topic.
     pub(super) fn into_lines(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
-        let FinalState { ids, names, tables } = end;
-        let mask = Mask { ids };
-        let outputs = self.outputs.into_iter().enumerate().map(|(number, (line, text))| {
-            (
-                Topic::Output(number, mask.with_names(&line)),
-                text.lines().filter_map(|line| mask.output(line)).collect(),
-            )
-        });
-        let mut topics: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
-        for (name, lines) in tables {
-            topics
-                .insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
+        let mask = Mask { ids: &end.ids };
+        let mut topics = BTreeMap::new();
+
+        for (index, (command, output)) in self.outputs.iter().enumerate() {
+            let lines = output.lines().filter_map(|line| mask.output(line)).collect();
+            topics.insert(Topic::Output(index, mask.with_names(command)), lines);
         }
-        for (node, lines) in self.logs {
-            let lines = lines.into_iter().map(|(_, line)| line);
-            let lines = lines.filter(|line| !is_host_specific(line)).map(|line| mask.log(&line));
-            topics.insert(Topic::Log(names[node].clone()), lines.collect());
+
+        for (name, table) in &end.tables {
+            let lines = table.iter().map(|line| mask.node(line)).collect();
+            topics.insert(Topic::Nodes(name.clone()), lines);
+        }
+
+        for (node, log) in self.logs {
+            let lines = log
+                .iter()
+                .filter(|(_, line)| !is_host_specific(line))
+                .map(|(_, line)| mask.log(line))
+                .collect();
+            topics.insert(Topic::Log(end.names[node].clone()), lines);
         }
         topics
     }
@@ -203,12 +238,14 @@ fn is_host_specific(line: &str) -> bool {
 /// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns
 /// `None` for lines without a header, as in crash reports.
 pub(super) fn log_text(line: &str) -> Option<&str> {
-    let is_header = line.split(' ').next().is_some_and(|word| {
-        word.split_once(':').is_some_and(|(pid, role)| {
-            pid.bytes().all(|byte| byte.is_ascii_digit()) && role.len() == 1
-        })
-    });
-    line.splitn(7, ' ').nth(6).filter(|_| is_header)
+    const HEADER_WORDS: usize = 6;
+
+    let (pid, role) = line.split(' ').next()?.split_once(':')?;
+    let has_header = pid.bytes().all(|byte| byte.is_ascii_digit()) && role.len() == 1;
+    if !has_header {
+        return None;
+    }
+    line.splitn(HEADER_WORDS + 1, ' ').nth(HEADER_WORDS)
 }
 
 /// Masks the parts of a line that vary between runs.
@@ -232,6 +269,8 @@ impl Mask<'_> {
             let epoch = of_node.config_epoch;
             return Some(format!("{} epoch {epoch}", self.node(of_node)));
         }
+
+        // Outside counters, only mask the numbers that are large enough to be Unix timestamps.
         let line = self.with_names(line);
         let is_counter = line.starts_with("cluster_stats_") || line.ends_with("s)");
         Some(mask_numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
@@ -239,22 +278,29 @@ impl Mask<'_> {
 
     /// Summarises a CLUSTER NODES line, for example `7000 master 0-5460`.
     fn node(&self, line: &NodeLine) -> String {
-        let name = |id: NodeId| self.ids.get(&id.to_string()).map_or("<id>", String::as_str);
-        let mut summary = format!("{} ", name(line.id));
+        let mut summary = format!("{} ", self.name_of(line.id));
         // Writing to a string cannot fail.
         let _ = line.flags.without(Flags::MYSELF).write_to(&mut summary);
         if let Some(master) = line.master {
-            summary += &format!(" of {}", name(master));
+            summary += &format!(" of {}", self.name_of(master));
         }
+
         // Ignore the link state of a failed node, which flaps as its peers try to reconnect.
         if !line.is_connected && !line.flags.any(Flags::FAIL) {
             summary += " disconnected";
         }
+
         for (first, last) in line.slots.runs() {
-            summary +=
-                &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+            summary += &format!(" {first}");
+            if last != first {
+                summary += &format!("-{last}");
+            }
         }
         summary
+    }
+
+    fn name_of(&self, id: NodeId) -> &str {
+        self.ids.get(&id.to_string()).map_or("<id>", String::as_str)
     }
 
     fn log(&self, line: &str) -> String {
@@ -268,41 +314,38 @@ impl Mask<'_> {
     /// Replaces node IDs with node names. This also handles IDs that redis-cli has abbreviated to
     /// eight digits.
     fn with_names(&self, line: &str) -> String {
-        let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
+        const ID_DIGITS: usize = 40;
+        const ABBREVIATED_DIGITS: usize = 8;
+
         let mut masked = String::new();
-        let mut rest = line;
-        while let Some(begin) = rest.find(is_digit) {
-            masked.push_str(&rest[..begin]);
-            let word = &rest[begin..];
-            let end = word.find(|c| !is_digit(c)).unwrap_or(word.len());
-            let (word, tail) = word.split_at(end);
-            let known = match word.len() {
-                40 => self.ids.get(word),
-                8 if tail.starts_with("...") => {
-                    self.ids.iter().find(|(id, _)| id.starts_with(word)).map(|(_, name)| name)
+        let mut remaining = line;
+        while let Some((before, digits, after)) = split_token(remaining, is_lowercase_hex) {
+            let name = match digits.len() {
+                ID_DIGITS => self.ids.get(digits),
+                ABBREVIATED_DIGITS if after.starts_with("...") => {
+                    self.ids.iter().find(|(id, _)| id.starts_with(digits)).map(|(_, name)| name)
                 }
                 _ => None,
             };
-            match known {
+
+            masked.push_str(before);
+            match name {
                 // The angle brackets stop the name from being masked as a number.
                 Some(name) => masked.push_str(&format!("<{name}>")),
-                None if word.len() == 40 => masked.push_str("<id>"),
-                None => masked.push_str(word),
+                None if digits.len() == ID_DIGITS => masked.push_str("<id>"),
+                None => masked.push_str(digits),
             }
-            rest = tail;
+            remaining = after;
         }
-        masked + rest
+        masked + remaining
     }
 }
 
 /// Replaces every number greater than or equal to `min` with `N`, except in node names and
 /// addresses.
 fn mask_numbers(line: &str, min: u64) -> String {
-    let masked = line.split(' ').map(|word| match is_address(word) {
-        true => word.to_owned(),
-        false => mask_numbers_in_word(word, min),
-    });
-    masked.collect::<Vec<_>>().join(" ")
+    let words: Vec<String> = line.split(' ').map(|word| mask_numbers_in_word(word, min)).collect();
+    words.join(" ")
 }
 
 /// Returns true for words such as `127.0.0.1`, `127.0.0.1:7000` or `127.0.0.1:7000@17000,`.
@@ -313,22 +356,39 @@ fn is_address(word: &str) -> bool {
 }
 
 fn mask_numbers_in_word(word: &str, min: u64) -> String {
-    let mut masked = String::new();
-    let mut rest = word;
-    if let Some((name, tail)) = word.rsplit_once('>') {
-        masked = format!("{name}>");
-        rest = tail;
+    if is_address(word) {
+        return word.to_owned();
     }
-    while let Some(begin) = rest.find(|c: char| c.is_ascii_digit()) {
-        let end = rest[begin..].find(|c: char| !c.is_ascii_digit());
-        let end = end.map_or(rest.len(), |end| begin + end);
-        masked.push_str(&rest[..begin]);
-        let number = &rest[begin..end];
-        let is_small = number.parse::<u64>().is_ok_and(|number| number < min);
-        masked.push_str(if is_small { number } else { "N" });
-        rest = &rest[end..];
+
+    // Keep everything up to the end of a node name, such as `<7000>`.
+    let name_end = word.rfind('>').map_or(0, |index| index + 1);
+    let mut masked = word[..name_end].to_owned();
+    let mut remaining = &word[name_end..];
+
+    while let Some((before, digits, after)) = split_token(remaining, |c| c.is_ascii_digit()) {
+        let is_small = digits.parse::<u64>().is_ok_and(|number| number < min);
+        masked.push_str(before);
+        masked.push_str(if is_small { digits } else { "N" });
+        remaining = after;
     }
-    masked + rest
+    masked + remaining
+}
+
+fn is_lowercase_hex(c: char) -> bool {
+    matches!(c, '0'..='9' | 'a'..='f')
+}
+
+/// Finds the first run of matching characters. Returns the text before it, the run itself, and the
+/// text after it.
+pub(super) fn split_token(
+    text: &str,
+    matches: impl Fn(char) -> bool,
+) -> Option<(&str, &str, &str)> {
+    let start = text.find(&matches)?;
+    let (before, tail) = text.split_at(start);
+    let length = tail.find(|c| !matches(c)).unwrap_or(tail.len());
+    let (token, after) = tail.split_at(length);
+    Some((before, token, after))
 }
 
 #[cfg(test)]

@@ -78,10 +78,11 @@ impl Experiment<'_> {
         let mut measures = Measure::all_of(self.plan);
         measures.retain(|measure| self.can_observe(measure));
         let protocol = self.protocol(&measures, None);
+
         let real = self.real.take(&protocol, done)?;
         let took = real.iter().map(|run| run.took).max().unwrap_or_default();
-        let [real, reference] = [real, self.reference.take(&protocol, done)?].map(evidence_of);
-        Ok(Comparison::of(self, &measures, &real, &reference, took))
+        let reference = self.reference.take(&protocol, done)?;
+        Ok(Comparison::of(self, &measures, &evidence_of(real), &evidence_of(reference), took))
     }
 
     /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
@@ -91,21 +92,27 @@ impl Experiment<'_> {
     /// Fails if the real servers cannot be started or controlled.
     pub fn sightings(&self, of: Invariant) -> Result<RealReproduction, VerifyError> {
         let protocol = self.protocol(&[], Some(of));
+
+        // Learn from the model how a violation shows in the logs and the final state.
         let simulated = self.reference.take(&protocol, &|| ())?;
         let (violating, passing) = simulated.into_iter().partition(|run| run.is_violation);
-        let [violating, passing] = [violating, passing].map(evidence_of);
+        let violating = evidence_of(violating);
+        let passing = evidence_of(passing);
         if violating.len() < SEEDS_MIN {
             return Ok(RealReproduction::TooRare(violating.len()));
         }
-        let Some(signs) = Symptoms::of(&violating, &passing) else {
+        let Some(symptoms) = Symptoms::of(&violating, &passing) else {
             return Ok(RealReproduction::NoSign);
         };
+
+        // Look for the same symptoms on real servers.
         let real = self.real.take(&protocol, &|| ())?;
-        let seen = real.iter().filter(|run| signs.matches(&run.evidence)).count();
-        Ok(match signs.are_distinctive {
-            true => RealReproduction::Seen(seen, real.len()),
-            false => RealReproduction::EndedAlike(seen, real.len()),
-        })
+        let matching = real.iter().filter(|run| symptoms.matches(&run.evidence)).count();
+        if symptoms.are_distinctive {
+            Ok(RealReproduction::Seen(matching, real.len()))
+        } else {
+            Ok(RealReproduction::EndedAlike(matching, real.len()))
+        }
     }
 
     fn can_observe(&self, measure: &Measure) -> bool {

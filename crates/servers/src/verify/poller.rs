@@ -31,32 +31,44 @@ impl NodePoller {
     /// Starts polling the servers on `ports`. Timestamps are relative to `started`.
     pub(super) fn start(started: Instant, ports: impl Iterator<Item = u16>) -> NodePoller {
         let ports: Vec<u16> = ports.collect();
-        let trace = Arc::new(Mutex::new(Trace::default()));
-        let is_stopped = Arc::new(AtomicBool::new(false));
         // Poll large clusters less often, since their replies are longer.
-        let pause = POLL_INTERVAL * u32::try_from(ports.len().div_ceil(12)).unwrap_or(1);
-        let spawn_poller = |(node, port): (u32, u16)| {
-            let (trace, is_stopped) = (Arc::clone(&trace), Arc::clone(&is_stopped));
-            thread::spawn(move || {
-                let mut last: Option<Arc<NodeSnapshot>> = None;
-                let mut client = None;
-                while !is_stopped.load(Ordering::Relaxed) {
-                    match poll_node(&mut client, port) {
-                        // Always record the first state after a node becomes reachable again.
-                        None => last = None,
-                        Some(seen) if last.as_ref().is_some_and(|it| is_same_state(it, &seen)) => {}
-                        Some(seen) => {
-                            let seen = Arc::clone(last.insert(Arc::new(seen)));
-                            let event = TraceEvent::Snapshot(NodeNo(node), seen);
-                            lock(&trace).events.push((elapsed(started), event));
-                        }
-                    }
-                    thread::sleep(pause);
-                }
-            })
+        let interval = POLL_INTERVAL * u32::try_from(ports.len().div_ceil(12)).unwrap_or(1);
+
+        let mut poller = NodePoller {
+            started,
+            trace: Arc::default(),
+            is_stopped: Arc::new(AtomicBool::new(false)),
+            threads: Vec::new(),
         };
-        let threads = (0..).zip(ports).map(spawn_poller).collect();
-        NodePoller { started, trace, is_stopped, threads }
+        for (number, port) in (0..).zip(ports) {
+            poller.spawn_thread(NodeNo(number), port, interval);
+        }
+        poller
+    }
+
+    /// Starts a thread that polls one node, and records each snapshot that shows a change.
+    fn spawn_thread(&mut self, node: NodeNo, port: u16, interval: Duration) {
+        let started = self.started;
+        let trace = Arc::clone(&self.trace);
+        let is_stopped = Arc::clone(&self.is_stopped);
+
+        self.threads.push(thread::spawn(move || {
+            let mut client = None;
+            let mut previous: Option<Arc<NodeSnapshot>> = None;
+            while !is_stopped.load(Ordering::Relaxed) {
+                // The first state after a node becomes reachable again always counts as a change.
+                let current = poll_node(&mut client, port).map(Arc::new);
+                if let Some(snapshot) = &current
+                    && previous.is_none_or(|previous| !is_same_state(&previous, snapshot))
+                {
+                    let event = TraceEvent::Snapshot(node, Arc::clone(snapshot));
+                    lock(&trace).events.push((elapsed(started), event));
+                }
+
+                previous = current;
+                thread::sleep(interval);
+            }
+        }));
     }
 
     /// Waits for the first poll result from each node, up to the poll timeout.
@@ -88,8 +100,8 @@ impl NodePoller {
     }
 }
 
-fn is_same_state(one: &NodeSnapshot, other: &NodeSnapshot) -> bool {
-    one.state_ok() == other.state_ok() && one.lines == other.lines
+fn is_same_state(old: &NodeSnapshot, new: &NodeSnapshot) -> bool {
+    old.state_ok() == new.state_ok() && old.lines == new.lines
 }
 
 fn elapsed(started: Instant) -> Time {

@@ -8,7 +8,7 @@ pub use crate::real_runner::allowed::refusal_at;
 use crate::real_runner::allowed::{self, Translation};
 use crate::verify::addresses::AddressBook;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{NodePlan, Plan};
 use sim_scenario::step::RedisCli;
 use sim_store::id::Endpoint;
 
@@ -42,23 +42,37 @@ impl Translation for AddressBook {
 #[must_use]
 pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
     let allowlist = Allowlist::new(plan.nodes.iter().map(|node| node.address));
-    let confs = plan.nodes_confs.iter().filter_map(|conf| {
+
+    let mut errors = Vec::new();
+    errors.extend(foreign_announcement(plan, &allowlist));
+    for conf in &plan.nodes_confs {
         let verdict = conf.value.lines().try_for_each(|line| allowlist.nodes_conf_line(line));
-        Some(refusal_at(verdict.err()?, conf.span.clone()))
-    });
-    let announced = plan.nodes.iter().filter(|node| !node.real).find_map(|node| {
-        let or = |announced: u16, own: u16| if announced == 0 { own } else { announced };
-        let (config, port) = (&node.config, node.address.port());
-        let endpoint = Endpoint {
-            ip: config.announce_ip,
-            port: or(config.announce_port, port),
-            cport: or(config.announce_bus_port, port.saturating_add(Endpoint::BUS_PORT_OFFSET)),
-            pport: 0,
-        };
-        let refusal = allowlist.endpoint(endpoint).err()?;
-        let announces = |name: &str| name.to_ascii_lowercase().starts_with("cluster-announce-");
-        let origin = plan.directives.iter().find(|directive| announces(&directive.name.value))?;
-        Some(refusal_at(refusal, origin.name.span.clone()))
-    });
-    announced.into_iter().chain(confs).collect()
+        if let Err(refusal) = verdict {
+            errors.push(refusal_at(refusal, conf.span.clone()));
+        }
+    }
+    errors
+}
+
+/// Returns an error for the first simulated node that announces an address outside the cluster.
+fn foreign_announcement(plan: &Plan, allowlist: &Allowlist) -> Option<Diagnostic> {
+    let mut simulated = plan.nodes.iter().filter(|node| !node.real);
+    let refusal = simulated.find_map(|node| allowlist.endpoint(announced_endpoint(node)).err())?;
+
+    let mut names = plan.directives.iter().map(|directive| &directive.name);
+    let origin =
+        names.find(|name| name.value.to_ascii_lowercase().starts_with("cluster-announce-"))?;
+    Some(refusal_at(refusal, origin.span.clone()))
+}
+
+fn announced_endpoint(node: &NodePlan) -> Endpoint {
+    let port = match node.config.announce_port {
+        0 => node.address.port(),
+        announced => announced,
+    };
+    let cport = match node.config.announce_bus_port {
+        0 => node.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET),
+        announced => announced,
+    };
+    Endpoint { ip: node.config.announce_ip, port, cport, pport: 0 }
 }

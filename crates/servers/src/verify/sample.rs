@@ -107,7 +107,8 @@ impl<'a> Sample<'a> {
         Seed(self.first_seed.0.wrapping_add(index as u64))
     }
 
-    /// Executes the runs, and returns them in the order of their seeds.
+    /// Executes the runs, and returns them in the order of their seeds. `done` is called after each
+    /// run on real servers.
     pub(super) fn take(
         &self,
         protocol: &Protocol<'_>,
@@ -116,14 +117,16 @@ impl<'a> Sample<'a> {
         in_parallel(self.runs, self.threads, &|index| {
             let seed = self.seed(index);
             let keep = self.keep.map(|keep| run_directory(keep, index));
+
             let observed = match self.backend {
                 RunBackend::Model => return Ok(Some(protocol.on_model(seed))),
                 RunBackend::VirtualTime(servers) => {
                     protocol.on_virtual_time(servers, seed, keep.as_deref())?
                 }
                 RunBackend::WallClock { program, client } => {
-                    let cluster = RealCluster::new(protocol.plan, program, client, keep.as_deref());
-                    protocol.on_wall_clock(cluster?, seed)?
+                    let cluster =
+                        RealCluster::new(protocol.plan, program, client, keep.as_deref())?;
+                    protocol.on_wall_clock(cluster, seed)?
                 }
             };
             done();
@@ -159,14 +162,17 @@ impl Protocol<'_> {
         let mut collector = Collector::default();
         let observer = Box::new(Rc::clone(&instruments));
         let finished = runner::run_watched(&plan, &options, &mut collector, Some(observer));
-        let mut found = finished.report.iter().flat_map(|report| report.violations());
-        let is_violation = found.any(|violation| Some(violation.invariant) == self.invariant);
+
+        let mut violations = finished.report.iter().flat_map(|report| report.violations());
+        let is_violation = violations.any(|violation| Some(violation.invariant) == self.invariant);
+
         let end = FinalState::of(&plan, &WorldView(&finished.world));
         let script = ScriptResult::of(&finished.summary, finished.began);
         let observed = self.observed(script, collector, &mut instruments.borrow_mut(), &end);
         SampledRun { is_violation, ..observed }
     }
 
+    /// Runs one seed on real servers in virtual time, and copies their files to `keep` if given.
     fn on_virtual_time(
         &self,
         servers: &Servers,
@@ -177,16 +183,20 @@ impl Protocol<'_> {
         let mut collector = Collector::default();
         let finished = real_runner::run(&plan, servers, &with_logs(seed), &mut collector)
             .map_err(|error| VerifyError::VirtualTime { seed, error })?;
+
         let end = FinalState::of(&plan, &finished.view());
         let mut instruments = Instruments::new(self.measures);
         finished.trace.replay(&plan, &mut instruments);
+
         if let Some(keep) = keep {
             for node in plan.roster.all() {
-                let to = keep.join(plan.name(node));
-                let cannot = RealError::refused(format!("write {}", to.display()));
-                finished.copy_files(node, &to).map_err(cannot)?;
+                let directory = keep.join(plan.name(node));
+                finished
+                    .copy_files(node, &directory)
+                    .map_err(RealError::refused(format!("write {}", directory.display())))?;
             }
         }
+
         // A simulated node can crash as well, and the script then continues on both sides. The
         // crash remains the run's failure, so the report shows it.
         let ending = finished.script_ending;
@@ -194,6 +204,7 @@ impl Protocol<'_> {
         Ok(self.observed(script, collector, &mut instruments, &end))
     }
 
+    /// Starts the servers of `cluster`, and runs the script on them in wall-clock time.
     fn on_wall_clock(
         &self,
         mut cluster: RealCluster<'_>,
@@ -201,34 +212,43 @@ impl Protocol<'_> {
     ) -> Result<SampledRun, RealError> {
         cluster.settle()?;
         let nodes: Vec<NodeNo> = self.plan.roster.all().collect();
-        // Exclude the startup messages from the comparison.
-        let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
+        let startup_lines: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
+
         let mut collector = Collector::default();
         let mut run = RealRun::new(cluster, seed, &mut collector);
         let started = cluster::wall();
         let (ending, failure) = run.run()?;
         let took = run.started.elapsed();
-        let RealRun { cluster, watch, .. } = run;
+        let RealRun { cluster, watch: poller, .. } = run;
+
         // Capture the final state first, because the servers are still running.
-        let end = FinalState::of(self.plan, &RealView::new(&cluster));
+        let final_state = FinalState::of(self.plan, &RealView::new(&cluster));
         let ended = cluster::wall();
+
+        // Only the lines that were logged during the script are compared.
         for &node in &nodes {
-            for line in cluster.log(node).split_off(logged[node.index()]) {
-                let Some((wall, text)) = logged_at(&line).zip(log_text(&line)) else { continue };
-                if wall <= ended {
-                    let at = Time(wall.0.saturating_sub(started.0));
-                    collector.add_log(node, at, text);
-                    watch.add_at(at, TraceEvent::Log(node, line));
+            for line in cluster.log(node).split_off(startup_lines[node.index()]) {
+                let Some(timestamp) = logged_at(&line) else { continue };
+                let Some(text) = log_text(&line) else { continue };
+                if timestamp <= ended {
+                    let script_time = Time(timestamp.0.saturating_sub(started.0));
+                    collector.add_log(node, script_time, text);
+                    poller.add_at(script_time, TraceEvent::Log(node, line));
                 }
             }
         }
+
+        // Stop the servers, and take the measures from the trace.
         drop(cluster);
+        let trace = poller.finish();
         let mut instruments = Instruments::new(self.measures);
-        watch.finish().replay(self.plan, &mut instruments);
+        trace.replay(self.plan, &mut instruments);
+
         let script = ScriptResult { ending, failure: failure.as_ref(), began: None, took };
-        Ok(self.observed(script, collector, &mut instruments, &end))
+        Ok(self.observed(script, collector, &mut instruments, &final_state))
     }
 
+    /// Assembles the evidence of a finished run.
     fn observed(
         &self,
         script: ScriptResult<'_>,
@@ -239,6 +259,7 @@ impl Protocol<'_> {
         if let Some(began) = script.began {
             collector.discard_logs_until(began);
         }
+
         let evidence = Evidence {
             ending: script.ending,
             failure: script.failure.map(|diagnostic| describe_failure(self.plan, diagnostic)),

@@ -65,9 +65,10 @@ pub enum Refusal<'a> {
 impl fmt::Display for Refusal<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::Scenario(all) => {
-                all.iter().take(1).try_for_each(|it| f.write_str(&it.message))
-            }
+            Refusal::Scenario(errors) => match errors.first() {
+                Some(first) => f.write_str(&first.message),
+                None => Ok(()),
+            },
             Refusal::Program(error) => error.fmt(f),
             Refusal::NoClient(server) => {
                 write!(f, "no redis-cli found next to {}", server.display())

@@ -34,23 +34,32 @@ const JITTER: Span = Span::millis(40);
 /// the simulated frequency, which matters once there are many real runs.
 #[must_use]
 pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
-    let (hits, misses) = (simulated as f64 + 0.5, (all - simulated) as f64 + 0.5);
-    let tail = at_most(real, runs, hits, misses).min(at_most(runs - real, runs, misses, hits));
-    let is_certain = simulated == 0 || simulated == all;
-    let limit = if is_certain && runs < RUNS_MIN { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
-    if tail < limit { Significance::Differs } else { Significance::Same }
+    // The halves are the Jeffreys prior.
+    let hits = simulated as f64 + 0.5;
+    let misses = (all - simulated) as f64 + 0.5;
+    let lower_tail = at_most(real, runs, hits, misses);
+    let upper_tail = at_most(runs - real, runs, misses, hits);
+
+    let is_unanimous = simulated == 0 || simulated == all;
+    let alpha = if is_unanimous && runs < RUNS_MIN { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
+    if lower_tail.min(upper_tail) < alpha { Significance::Differs } else { Significance::Same }
 }
 
-/// Returns the probability of at most `times` successes in `of` trials, if the probability of a
-/// success has a beta distribution with the parameters `hits` and `misses`.
-fn at_most(times: usize, of: usize, hits: f64, misses: f64) -> f64 {
-    // Use logarithms, because the first term underflows in a large sample.
-    let all_miss = (0..of).map(|trial| (misses + trial as f64) / (hits + misses + trial as f64));
+/// Returns the probability of at most `successes` in `trials`, if the probability of a success has
+/// a beta distribution with the parameters `hits` and `misses`.
+fn at_most(successes: usize, trials: usize, hits: f64, misses: f64) -> f64 {
+    // Begin with the probability of no success. It underflows in a large sample, so use logarithms.
+    let all_miss =
+        (0..trials).map(|trial| (misses + trial as f64) / (hits + misses + trial as f64));
     let mut log_term: f64 = all_miss.map(f64::ln).sum();
     let mut sum = log_term.exp();
-    for number in 0..times {
-        let (done, left) = (number as f64, (of - number) as f64);
-        log_term += (left / (done + 1.0) * (hits + done) / (misses + left - 1.0)).ln();
+
+    // Derive the probability of `count + 1` successes from that of `count`.
+    for count in 0..successes {
+        let succeeded = count as f64;
+        let failed = (trials - count) as f64;
+        let ratio = failed / (succeeded + 1.0) * (hits + succeeded) / (misses + failed - 1.0);
+        log_term += ratio.ln();
         sum += log_term.exp();
     }
     sum
@@ -60,34 +69,49 @@ fn at_most(times: usize, of: usize, hits: f64, misses: f64) -> f64 {
 /// a difference even in a small sample.
 #[must_use]
 pub fn times(real: &Distribution, simulated: &Distribution) -> Significance {
-    let (Some(least), Some(most)) = (simulated.min(), simulated.max()) else {
+    let Some((min, max)) = simulated.min().zip(simulated.max()) else {
         return if real.count() == 0 { Significance::Same } else { Significance::Differs };
     };
-    // Allow a margin, since the simulated sample may not include the extremes.
-    let margin = Span((most.0 - least.0) / 4).max(JITTER.times(4));
-    let is_outside = |value: &&Span| value.0 + margin.0 < least.0 || value.0 > most.0 + margin.0;
-    let outside = real.values().iter().filter(is_outside).count();
-    if outside * 10 > real.count() {
+
+    // At most a tenth of the real values may lie outside the simulated range.
+    if count_outliers(real, min, max) * 10 > real.count() {
         return Significance::Differs;
     }
     if real.count() < RUNS_MIN {
         return Significance::TooFewRuns;
     }
-    let count = (real.count() as f64, simulated.count() as f64);
-    let limit = KS_CRITICAL_VALUE * (1.0 / count.0 + 1.0 / count.1).sqrt();
-    // Shift the second distribution by the jitter, so that small offsets are ignored.
-    let is_apart = |earlier: &Distribution, later: &Distribution| {
-        earlier.values().iter().any(|&value| {
-            let share = |of: &Distribution, until: u64| {
-                of.values().partition_point(|value| value.0 <= until) as f64 / of.count() as f64
-            };
-            share(earlier, value.0) - share(later, value.0 + JITTER.0) > limit
-        })
-    };
-    match is_apart(real, simulated) || is_apart(simulated, real) {
-        true => Significance::Differs,
-        false => Significance::Same,
+
+    let size_factor = (1.0 / real.count() as f64 + 1.0 / simulated.count() as f64).sqrt();
+    let critical_distance = KS_CRITICAL_VALUE * size_factor;
+    if is_earlier(real, simulated, critical_distance)
+        || is_earlier(simulated, real, critical_distance)
+    {
+        Significance::Differs
+    } else {
+        Significance::Same
     }
+}
+
+/// Counts the real values that lie well outside the simulated range from `min` to `max`.
+fn count_outliers(real: &Distribution, min: Span, max: Span) -> usize {
+    // Allow a margin, since the simulated sample may not include the extremes.
+    let margin = Span((max.0 - min.0) / 4).max(JITTER.times(4));
+    real.values()
+        .iter()
+        .filter(|value| value.0 + margin.0 < min.0 || value.0 > max.0 + margin.0)
+        .count()
+}
+
+/// Returns true if the distribution function of `first` exceeds that of `second` by more than
+/// `distance` anywhere. `second` is shifted by the jitter, so that small offsets are ignored.
+fn is_earlier(first: &Distribution, second: &Distribution, distance: f64) -> bool {
+    first.values().iter().any(|value| {
+        fraction_up_to(first, value.0) - fraction_up_to(second, value.0 + JITTER.0) > distance
+    })
+}
+
+fn fraction_up_to(sample: &Distribution, micros: u64) -> f64 {
+    sample.values().partition_point(|value| value.0 <= micros) as f64 / sample.count() as f64
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ impl Sockets {
         let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(POLL_INTERVAL);
         let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
         CheckedConnection::wait_for_any(open, timeout);
+
         self.sockets.retain(|_, socket| socket.connection.is_some() || !socket.events.is_empty());
         for Socket { connection, events, .. } in self.sockets.values_mut() {
             let Some(open) = connection else { continue };
@@ -73,29 +74,34 @@ impl Sockets {
         let mut all = Vec::new();
         for (&client, socket) in &mut self.sockets {
             let Some(owner) = socket.owner else { continue };
-            let news =
-                |event| (owner, ClientNotification { client, event, during: EventId::OUTSIDE });
-            all.extend(socket.events.drain(..).map(news));
+            for event in socket.events.drain(..) {
+                all.push((owner, ClientNotification { client, event, during: EventId::OUTSIDE }));
+            }
         }
         all
     }
 
     fn open(&mut self, to: SocketAddr, owner: Option<WorkloadClient>) -> ClientNo {
-        let to = if self.translates { self.addresses.to_real(to) } else { Some(to) };
-        let connection = match to.map(|to| CheckedConnection::connect(&self.allowlist, to)) {
-            Some(Ok(connection)) => Some(connection),
-            Some(Err(CheckedError::NotAllowed(refusal))) => {
-                self.refusal = Some(refusal);
-                None
-            }
-            Some(Err(CheckedError::Io(_))) | None => None,
-        };
+        let connection = self.try_connect(to);
         let event =
             if connection.is_some() { ClientEvent::Connected } else { ClientEvent::Refused };
+
         self.opened += 1;
         let client = ClientNo(self.opened);
         self.sockets.insert(client, Socket { connection, owner, events: [event].into() });
         client
+    }
+
+    fn try_connect(&mut self, to: SocketAddr) -> Option<CheckedConnection> {
+        let address = if self.translates { self.addresses.to_real(to)? } else { to };
+        match CheckedConnection::connect(&self.allowlist, address) {
+            Ok(connection) => Some(connection),
+            Err(CheckedError::NotAllowed(refusal)) => {
+                self.refusal = Some(refusal);
+                None
+            }
+            Err(CheckedError::Io(_)) => None,
+        }
     }
 }
 
@@ -105,7 +111,8 @@ impl Transport for Sockets {
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {
-        if self.translates { &self.addresses.scenario } else { &self.addresses.real }.address(node)
+        let roster = if self.translates { &self.addresses.scenario } else { &self.addresses.real };
+        roster.address(node)
     }
 
     fn connect(&mut self, to: SocketAddr) -> ClientNo {
@@ -121,8 +128,10 @@ impl Transport for Sockets {
             let words = command.iter().map(|word| String::from_utf8_lossy(word).into_owned());
             command = args(self.addresses.command(&words.collect::<Vec<_>>())).into();
         }
-        let connection = self.sockets.get_mut(&client).and_then(|it| it.connection.as_mut());
-        if let Some(Err(refusal)) = connection.map(|connection| connection.send(&command)) {
+
+        let Some(socket) = self.sockets.get_mut(&client) else { return };
+        let Some(connection) = &mut socket.connection else { return };
+        if let Err(refusal) = connection.send(&command) {
             self.refusal = Some(refusal);
         }
     }

@@ -34,58 +34,74 @@ const MIN_PASSING_RUNS: usize = 10;
 /// The output lines used to detect a violation. A missing line can also be a symptom.
 #[derive(Debug)]
 pub(super) struct Symptoms<'a> {
-    /// Each entry is a topic, a line, and a flag that is true if failing runs contain the line.
-    lines: Vec<(&'a Topic, &'a str, bool)>,
+    lines: Vec<SymptomLine<'a>>,
     /// True if the lines distinguish failing runs from passing runs. If false, they only describe
     /// the final state of the failing runs.
     pub(super) are_distinctive: bool,
+}
+
+#[derive(Debug)]
+struct SymptomLine<'a> {
+    topic: &'a Topic,
+    text: &'a str,
+    /// True if violating runs contain the line, and false if they lack it.
+    is_present: bool,
 }
 
 impl<'a> Symptoms<'a> {
     /// Derives the symptoms by comparing failing and passing runs. Returns `None` if no symptoms
     /// are found.
     pub(super) fn of(violating: &'a [Evidence], passing: &'a [Evidence]) -> Option<Symptoms<'a>> {
-        let (in_violating, in_passing) = (line_frequencies(violating), line_frequencies(passing));
-        let are_distinctive = passing.len() >= MIN_PASSING_RUNS;
-        let lines: Vec<_> = if !are_distinctive {
-            // Without a baseline, use only the final state. Logs contain too many irrelevant lines.
-            let is_final_state = |topic: &Topic| matches!(topic, Topic::Nodes(_));
-            let always = in_violating.iter().filter(|((topic, _), share)| {
-                is_final_state(topic) && **share >= MIN_FREQUENCY_GAP
-            });
-            always.map(|(&(topic, line), _)| (topic, line, true)).collect()
+        let has_baseline = passing.len() >= MIN_PASSING_RUNS;
+        let lines = if has_baseline {
+            distinctive_lines(violating, passing)
         } else {
-            let all = in_violating
-                .keys()
-                .chain(in_passing.keys().filter(|line| !in_violating.contains_key(*line)));
-            let to_symptom = |line: &(&'a Topic, &'a str)| {
-                let [breaks, holds] =
-                    [&in_violating, &in_passing].map(|of| of.get(line).unwrap_or(&0.0));
-                let difference = breaks - holds;
-                (difference.abs() >= MIN_FREQUENCY_GAP).then_some((
-                    line.0,
-                    line.1,
-                    difference > 0.0,
-                ))
-            };
-            all.filter_map(to_symptom).collect()
+            // Logs contain too many irrelevant lines to be used without a baseline.
+            typical_final_state(violating)
         };
-        (!lines.is_empty()).then_some(Symptoms { lines, are_distinctive })
+
+        if lines.is_empty() {
+            return None;
+        }
+        Some(Symptoms { lines, are_distinctive: has_baseline })
     }
 
     /// Returns true if `run` shows most of the symptoms. Without a baseline, all symptoms are
     /// required.
     pub(super) fn matches(&self, run: &Evidence) -> bool {
-        let has = |topic: &Topic, line: &str| {
-            run.said.get(topic).is_some_and(|lines| lines.contains(line))
-        };
-        let fitting =
-            self.lines.iter().filter(|(topic, line, is_present)| has(topic, line) == *is_present);
-        match self.are_distinctive {
-            true => fitting.count() >= majority(self.lines.len()),
-            false => fitting.count() == self.lines.len(),
+        let total = self.lines.len();
+        let required = if self.are_distinctive { majority(total) } else { total };
+        let shown =
+            self.lines.iter().filter(|line| run.has_line(line.topic, line.text) == line.is_present);
+        shown.count() >= required
+    }
+}
+
+/// Returns the lines that are far more or far less frequent in violating runs than in passing runs.
+fn distinctive_lines<'a>(
+    violating: &'a [Evidence],
+    passing: &'a [Evidence],
+) -> Vec<SymptomLine<'a>> {
+    let mut gaps = line_frequencies(violating);
+    for (line, frequency) in line_frequencies(passing) {
+        *gaps.entry(line).or_default() -= frequency;
+    }
+
+    gaps.into_iter()
+        .filter(|(_, gap)| gap.abs() >= MIN_FREQUENCY_GAP)
+        .map(|((topic, text), gap)| SymptomLine { topic, text, is_present: gap > 0.0 })
+        .collect()
+}
+
+/// Returns the lines of the final state that most of the runs have.
+fn typical_final_state(runs: &[Evidence]) -> Vec<SymptomLine<'_>> {
+    let mut lines = Vec::new();
+    for ((topic, text), frequency) in line_frequencies(runs) {
+        if matches!(topic, Topic::Nodes(_)) && frequency >= MIN_FREQUENCY_GAP {
+            lines.push(SymptomLine { topic, text, is_present: true });
         }
     }
+    lines
 }
 
 /// Returns the frequency of each log line and final-state line, as a fraction of `runs`.

@@ -14,7 +14,7 @@ use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::shell::FilterOutput;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{RedisCli, TypedLine};
+use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
 use sim_store::time::{Span, Time};
 
 /// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
@@ -58,52 +58,75 @@ impl RealTerminal {
         })
     }
 
-    pub(super) fn has_all_input(&self) -> bool {
-        self.pending_input.is_empty()
+    /// Returns true for a background job whose input has all been typed.
+    pub(super) fn can_move_to_background(&self) -> bool {
+        self.cli.manner == CliRunMode::Background && self.pending_input.is_empty()
     }
 
     /// Answers a prompt, if there is one.
     pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
         self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
-        let shown = self.program.screen_text();
-        // redis-cli does not print a prompt when it reads an argument from stdin.
-        let wants_input = self.cli.reads_argument() && self.awaits_end
-            || shown.len() > self.answered && is_prompt(&shown, self.cli.is_session());
-        if !self.is_running || !wants_input {
+        let screen = self.program.screen_text();
+        if !self.is_running || !self.wants_input(&screen) {
             return Ok(());
         }
-        if !self.has_all_input() && now < *self.typed_at.get_or_insert(now + self.typing) {
-            return Ok(());
+
+        // Typing a line takes time, which counts from the first poll that sees the prompt.
+        if !self.pending_input.is_empty() {
+            let typed_at = *self.typed_at.get_or_insert(now + self.typing);
+            if now < typed_at {
+                return Ok(());
+            }
         }
-        (self.answered, self.typed_at) = (shown.len(), None);
-        match self.pending_input.pop_front() {
-            Some(line) => self.program.type_line(&line.text)?,
-            None if std::mem::take(&mut self.awaits_end) => self.program.end_input(),
-            None => self.unanswered = Some(shown.lines().last().unwrap_or_default().to_owned()),
+        self.typed_at = None;
+        self.answered = screen.len();
+
+        if let Some(line) = self.pending_input.pop_front() {
+            self.program.type_line(&line.text)?;
+        } else if self.awaits_end {
+            self.awaits_end = false;
+            self.program.end_input();
+        } else {
+            let prompt = screen.lines().last().unwrap_or_default();
+            self.unanswered = Some(prompt.to_owned());
         }
         Ok(())
+    }
+
+    fn wants_input(&self, screen: &str) -> bool {
+        // redis-cli does not print a prompt when it reads an argument from stdin.
+        if self.cli.reads_argument() && self.awaits_end {
+            return true;
+        }
+        let has_new_output = screen.len() > self.answered;
+        has_new_output && is_prompt(screen, self.cli.is_session())
     }
 
     /// Returns the output, translated to the scenario's addresses, and the exit code of the
     /// pipeline.
     pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
-        let impossible = |message, span, label| {
-            Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, label)))
-        };
         if let Some(question) = self.unanswered {
-            return impossible("an answer is missing", self.span, question);
+            let failure = Diagnostic::new("an answer is missing", self.span, question);
+            return Err(Halt::Failed(Ending::Impossible, failure));
         }
+
         let code = self.program.exit_code().and_then(|code| u8::try_from(code).ok());
-        let (shown, piped) = self.program.into_output();
-        let shown = addresses.text(&shown);
-        if let Some(line) = self.pending_input.pop_front() {
-            let last = shown.lines().last().unwrap_or_default().to_owned();
-            return impossible("redis-cli exited before it read this input", line.span, last);
+        let (screen, piped) = self.program.into_output();
+        let screen = addresses.text(&screen);
+
+        if let Some(unread) = self.pending_input.pop_front() {
+            let message = "redis-cli exited before it read this input";
+            let last_line = screen.lines().last().unwrap_or_default().to_owned();
+            let failure = Diagnostic::new(message, unread.span, last_line);
+            return Err(Halt::Failed(Ending::Impossible, failure));
         }
-        let output = addresses.text(&piped).into_bytes();
-        let first = FilterOutput { output, code: ExitCode(code.unwrap_or(255)) };
-        let ended = run_pipeline(&self.cli.filters, first);
-        Ok((shown + &String::from_utf8_lossy(&ended.output), ended.code.0))
+
+        let unfiltered = FilterOutput {
+            output: addresses.text(&piped).into_bytes(),
+            code: ExitCode(code.unwrap_or(255)),
+        };
+        let filtered = run_pipeline(&self.cli.filters, unfiltered);
+        Ok((screen + &String::from_utf8_lossy(&filtered.output), filtered.code.0))
     }
 }
 

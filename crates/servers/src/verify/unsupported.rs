@@ -5,7 +5,6 @@ use crate::real_runner::allowed::{in_file_order, refused, too_many_nodes};
 use crate::verify::preflight::not_allowed;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, PlannedStep, ServerChoice};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_store::rules::Defects;
@@ -15,28 +14,31 @@ use sim_store::time::Span;
 /// on real servers.
 #[must_use]
 pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
-    let mut found: Vec<Diagnostic> = plan.steps.iter().filter_map(of_step).collect();
+    let mut errors: Vec<Diagnostic> = plan.steps.iter().filter_map(unsupported_step).collect();
+    errors.extend(too_many_nodes(plan));
+
     let whole_file = 0..0;
-    found.extend(too_many_nodes(plan));
-    let has = |wants: &dyn Fn(&sim_scenario::plan::NodePlan) -> bool| plan.nodes.iter().any(wants);
-    if has(&|node| node.config.defects != Defects::default()) {
+    if plan.nodes.iter().any(|node| node.config.defects != Defects::default()) {
         let label = "defects can only be injected into simulated nodes";
-        found.push(refused("defects", whole_file.clone(), label));
+        errors.push(refused("defects", whole_file.clone(), label));
     }
-    if has(&|node| node.clock_offset != 0) {
+    if plan.nodes.iter().any(|node| node.clock_offset != 0) {
         let label = "all real servers share this machine's clock";
-        found.push(refused("clock-offset", whole_file, label));
+        errors.push(refused("clock-offset", whole_file, label));
     }
-    let is_label = |it: &&Located<ServerChoice>| matches!(it.value, ServerChoice::Label(_));
-    for choice in plan.nodes.iter().filter_map(|node| node.server.as_ref()).filter(is_label) {
-        let label = "on the wall clock, all servers run the same executable";
-        found.push(refused("server", choice.span.clone(), label));
+    for choice in plan.nodes.iter().filter_map(|node| node.server.as_ref()) {
+        if matches!(choice.value, ServerChoice::Label(_)) {
+            let label = "on the wall clock, all servers run the same executable";
+            errors.push(refused("server", choice.span.clone(), label));
+        }
     }
-    found.extend(not_allowed(plan));
-    in_file_order(found)
+
+    errors.extend(not_allowed(plan));
+    in_file_order(errors)
 }
 
-fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {
+/// Returns an error if a step cannot run on the wall clock.
+fn unsupported_step(planned: &PlannedStep) -> Option<Diagnostic> {
     let label = match &planned.step {
         Step::Command(Command::RedisCli(cli)) => match cli.manner {
             CliRunMode::Aborted(_) => {
@@ -53,14 +55,15 @@ fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {
         Step::Pods(_) => "a pod can only be replaced on virtual time",
         Step::Upgrade(..) => "all real servers run the same executable",
         Step::RestartAt(..) => "real servers cannot change their address during a run",
-        Step::Disturb(faults) => faults.iter().find_map(of_fault)?,
+        Step::Disturb(faults) => faults.iter().find_map(unsupported_fault)?,
         _ => return None,
     };
     let message = format!("`{}` is not supported on real servers in wall-clock time", planned.text);
     Some(Diagnostic::new(message, planned.span.clone(), label))
 }
 
-fn of_fault(fault: &Fault) -> Option<&'static str> {
+/// Returns the reason why a fault cannot be injected on the wall clock, or `None` if it can.
+fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
     Some(match fault {
         Fault::Start(_)
         | Fault::Kill(_)
@@ -99,16 +102,17 @@ pub(super) fn is_slow(plan: &Plan) -> bool {
 
 /// Returns true if the scenario has network faults or added latency, both of which require proxies.
 pub(super) fn needs_proxies(plan: &Plan) -> bool {
-    let is_network_fault = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal | Fault::Delay(..)
-        )
-    };
     let has_network_faults = plan.steps.iter().any(|planned| match &planned.step {
         Step::Disturb(faults) => faults.iter().any(is_network_fault),
         Step::Pattern(_) => true,
         _ => false,
     });
     has_network_faults || is_slow(plan)
+}
+
+fn is_network_fault(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal | Fault::Delay(..)
+    )
 }

@@ -58,11 +58,12 @@ impl RealWorkload {
             return;
         }
         lock(&self.workload).start_at(sockets.now());
+
+        // With a weak reference, the thread ends when the run drops the workload.
         let shared = Arc::downgrade(&self.workload);
         self.thread = Some(thread::spawn(move || {
-            while let Some(alarm) =
-                shared.upgrade().and_then(|it| drive(&mut lock(&it), &mut sockets))
-            {
+            while let Some(workload) = shared.upgrade() {
+                let Some(alarm) = drive(&mut lock(&workload), &mut sockets) else { break };
                 sockets.poll(alarm);
             }
         }));
@@ -81,15 +82,16 @@ impl RealWorkload {
     /// Reads the keys back on a separate thread, so that the script's timers keep firing.
     pub(super) fn audit(&self, now: Time) -> JoinHandle<Summary> {
         let workload = lock(&self.workload);
-        let ((mut summary, acks), command) = (workload.unaudited(now), workload.settings().command);
+        let (mut summary, acks) = workload.unaudited(now);
+        let command = workload.settings().command;
+
         let mut reader = AuditReader {
             ports: self.ports.clone(),
             connections: BTreeMap::new(),
             timeout: AUDIT_TIMEOUT,
         };
         thread::spawn(move || {
-            let read = |key: &str| reader.count(key, command);
-            acks.audit(&mut summary, read);
+            acks.audit(&mut summary, |key| reader.count(key, command));
             summary
         })
     }

@@ -8,22 +8,22 @@ use rustix::process::Signal;
 use crate::real::RealError;
 use crate::real::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
 use crate::real_runner::TraceEvent;
-use crate::verify::cluster::RealCluster;
+use crate::verify::cluster::{ProcessPhase, RealCluster};
 use crate::verify::poller::NodePoller;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 
 impl RealCluster<'_> {
     pub(in crate::verify) fn status(&self, node: NodeNo) -> ProcessStatus {
-        match self.phases[node.index()].0 {
+        match self.phases[node.index()].status {
             ProcessStatus::Down => ProcessStatus::Down,
             _ if self.servers[node.index()].is_paused() => ProcessStatus::Paused,
             phase => phase,
         }
     }
 
-    fn enter(&mut self, node: NodeNo, phase: ProcessStatus) {
-        self.phases[node.index()] = (phase, Instant::now());
+    fn enter(&mut self, node: NodeNo, status: ProcessStatus) {
+        self.phases[node.index()] = ProcessPhase { status, since: Instant::now() };
     }
 
     pub(super) fn launch(&mut self, node: NodeNo) -> Result<(), RealError> {
@@ -34,25 +34,40 @@ impl RealCluster<'_> {
     /// Detects processes that have become ready or have exited, and opens or closes their proxies.
     pub(in crate::verify) fn poll(&mut self) -> Result<(), RealError> {
         for node in self.plan.roster.all() {
-            let (status, elapsed) = (self.status(node), self.phases[node.index()].1.elapsed());
-            let server = &mut self.servers[node.index()];
-            match status {
-                ProcessStatus::Down => {}
-                _ if !server.is_running() => {
-                    self.network.iter_mut().for_each(|network| network.close(node));
-                    self.enter(node, ProcessStatus::Down);
-                }
-                ProcessStatus::Starting if server.is_ready() => {
-                    self.network.iter_mut().try_for_each(|network| network.open(node))?;
-                    self.enter(node, ProcessStatus::Running);
-                }
-                ProcessStatus::Starting if elapsed > SERVER_TIMEOUT => {
-                    let what = format!("the server on port {} to start", server.port());
-                    return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
-                }
-                ProcessStatus::Crashing if elapsed > CRASH_REPORT_TIMEOUT => server.kill(),
-                _ => {}
+            self.poll_process(node)?;
+        }
+        Ok(())
+    }
+
+    fn poll_process(&mut self, node: NodeNo) -> Result<(), RealError> {
+        let status = self.status(node);
+        if status == ProcessStatus::Down {
+            return Ok(());
+        }
+        let elapsed = self.phases[node.index()].since.elapsed();
+        let server = &mut self.servers[node.index()];
+
+        if !server.is_running() {
+            if let Some(network) = &mut self.network {
+                network.close(node);
             }
+            self.enter(node, ProcessStatus::Down);
+            return Ok(());
+        }
+
+        match status {
+            ProcessStatus::Starting if server.is_ready() => {
+                if let Some(network) = &mut self.network {
+                    network.open(node)?;
+                }
+                self.enter(node, ProcessStatus::Running);
+            }
+            ProcessStatus::Starting if elapsed > SERVER_TIMEOUT => {
+                let what = format!("the server on port {} to start", server.port());
+                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
+            }
+            ProcessStatus::Crashing if elapsed > CRASH_REPORT_TIMEOUT => server.kill(),
+            _ => {}
         }
         Ok(())
     }
@@ -71,19 +86,19 @@ impl RealCluster<'_> {
     pub(in crate::verify) fn check(&self, fault: &Fault) -> Result<(), FaultError> {
         use Fault::{Crash, Kill, Pause, Resume, Start, Terminate};
         use ProcessStatus::{Crashing, Down, Paused};
-        let Some(status) = fault.nodes().first().map(|&node| self.status(node)) else {
-            return Ok(());
-        };
-        Err(match (fault, status) {
-            (Kill(_) | Crash(_) | Terminate(_) | Pause(_) | Resume(_), Down) => {
-                FaultError::NotRunning
+
+        let Some(&node) = fault.nodes().first() else { return Ok(()) };
+        let status = self.status(node);
+        match fault {
+            Kill(_) | Crash(_) | Terminate(_) | Pause(_) | Resume(_) if status == Down => {
+                Err(FaultError::NotRunning)
             }
-            (Start(_), _) if status != Down => FaultError::AlreadyRunning,
-            (Crash(_), Crashing) => FaultError::AlreadyCrashing,
-            (Pause(_), Paused) => FaultError::AlreadyPaused,
-            (Resume(_), _) if status != Paused => FaultError::NotPaused(status),
-            _ => return Ok(()),
-        })
+            Start(_) if status != Down => Err(FaultError::AlreadyRunning),
+            Crash(_) if status == Crashing => Err(FaultError::AlreadyCrashing),
+            Pause(_) if status == Paused => Err(FaultError::AlreadyPaused),
+            Resume(_) if status != Paused => Err(FaultError::NotPaused(status)),
+            _ => Ok(()),
+        }
     }
 
     /// Applies a fault and records it for the timing measurements.
@@ -93,9 +108,13 @@ impl RealCluster<'_> {
         watch: &NodePoller,
     ) -> Result<(), RealError> {
         if let Fault::Pause(node) = *fault {
+            // A paused node cannot be queried, so take its snapshot first.
             self.paused.remove(&node);
-            self.paused.extend(self.snapshot(node).map(|snapshot| (node, snapshot)));
+            if let Some(snapshot) = self.snapshot(node) {
+                self.paused.insert(node, snapshot);
+            }
         }
+
         watch.add(TraceEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
@@ -116,7 +135,12 @@ impl RealCluster<'_> {
                     self.remove(node, file);
                 }
             }
-            _ => self.network.iter().for_each(|it| it.change(|paths| fault.change_paths(paths))),
+            // The other supported faults all concern the network.
+            _ => {
+                if let Some(network) = &self.network {
+                    network.change(|paths| fault.change_paths(paths));
+                }
+            }
         }
         Ok(())
     }
