@@ -56,9 +56,9 @@ impl Remedy {
         steps: Vec<Vec<AdviceBranch>>,
         histories: Vec<&'static str>,
     ) -> Option<Remedy> {
-        let firsts = || steps.iter().filter_map(|step| step.first());
-        let way = firsts().next()?.way;
-        let commands = firsts().flat_map(|branch| branch.commands.clone()).collect();
+        let first_branches = steps.iter().filter_map(|step| step.first());
+        let way = first_branches.clone().next()?.way;
+        let commands = first_branches.flat_map(|branch| branch.commands.clone()).collect();
         Some(Remedy { way, commands, steps, histories })
     }
 }

@@ -10,27 +10,32 @@ use sim_store::id::NodeId;
 
 /// Returns true if both listings are CLUSTER NODES replies from the same node.
 pub(super) fn is_repeat(first: &NodeListing, second: &NodeListing) -> bool {
-    let is_reply = |listing: &NodeListing| {
-        listing.has_epochs() && !listing.is_saved && listing.filter.is_none()
-    };
-    is_reply(first)
-        && is_reply(second)
-        && author(first).is_some()
-        && author(first) == author(second)
+    if !is_complete_reply(first) || !is_complete_reply(second) {
+        return false;
+    }
+    author(first).is_some() && author(first) == author(second)
+}
+
+fn is_complete_reply(listing: &NodeListing) -> bool {
+    listing.has_epochs() && !listing.is_saved && listing.filter.is_none()
 }
 
 /// Describes each member whose state differs between successive listings of one node.
 pub(super) fn find(listings: &[NodeListing]) -> Vec<String> {
     let mut changes = Vec::new();
-    for (at, before) in listings.iter().enumerate() {
-        let Some(after) = listings[at + 1..].iter().find(|it| is_repeat(before, it)) else {
+    for (index, before) in listings.iter().enumerate() {
+        let Some(after) = listings[index + 1..].iter().find(|later| is_repeat(before, later))
+        else {
             continue;
         };
-        let mut seen = BTreeSet::new();
+
+        let mut compared = BTreeSet::new();
         for entry in before.entries.iter().chain(&after.entries) {
-            if entry.flags.handshake || !seen.insert(entry.id) {
+            if entry.flags.handshake || compared.contains(&entry.id) {
                 continue;
             }
+            compared.insert(entry.id);
+
             let old = state(before, entry.id);
             let new = state(after, entry.id);
             if old != new {

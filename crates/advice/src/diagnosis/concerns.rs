@@ -90,6 +90,10 @@ impl Diagnosis {
 
     /// Returns the symptoms that point to a cause which `problems` do not name.
     fn symptoms_beyond(&self, problems: &[Problem]) -> Vec<Concern> {
+        let has_moved_nodes = problems.iter().any(|problem| matches!(problem, Problem::Moved(_)));
+        let has_suspects =
+            problems.iter().any(|problem| matches!(problem, Problem::Suspected { .. }));
+
         let mut concerns = Vec::new();
         for (symptom, evidence) in symptoms::find(&self.views, &self.signals) {
             let is_new = match symptom {
@@ -102,10 +106,8 @@ impl Diagnosis {
                 | Symptom::UnreachableRedirect
                 | Symptom::RebalanceUnfinished
                 | Symptom::MigrationFailed => true,
-                Symptom::SilentBus => !problems.iter().any(|it| matches!(it, Problem::Moved(_))),
-                Symptom::Isolated => {
-                    problems.iter().any(|it| matches!(it, Problem::Suspected { .. }))
-                }
+                Symptom::SilentBus => !has_moved_nodes,
+                Symptom::Isolated => has_suspects,
                 _ => false,
             };
             if is_new {
@@ -147,9 +149,9 @@ impl Diagnosis {
         gaps
     }
 
+    /// Returns true if `signal` is routine, or adds nothing to the listings and `problems`.
     fn is_explained(&self, signal: &Signal, problems: &[Problem]) -> bool {
         let mut listings = self.views.iter().chain(&self.outsiders);
-        let mut problems = problems.iter();
         let has_uncovered_slots =
             !self.survey.unowned.is_empty() || self.shards().any(|master| !master.is_up);
 
@@ -157,6 +159,7 @@ impl Diagnosis {
             SignalKind::ClusterUp | SignalKind::MessagesSent(_) | SignalKind::Redirected(..) => {
                 true
             }
+
             // These are reported as ignored lines or as symptoms.
             SignalKind::Text
             | SignalKind::MessagesReceived(_)
@@ -164,40 +167,40 @@ impl Diagnosis {
             | SignalKind::NodeNotEmpty
             | SignalKind::RebalanceUnfinished
             | SignalKind::MigrationFailed => true,
+
+            // States and counters must agree with the combined view or with one of the listings.
             SignalKind::ClusterDown => has_uncovered_slots || listings.any(implies_cluster_down),
-            // The listing that follows this summary shows the same.
-            SignalKind::EmptyMaster | SignalKind::NoReplica => problems.next().is_some(),
             SignalKind::UncoveredSlots => has_uncovered_slots,
             SignalKind::SuspectedSlots | SignalKind::FailedSlots => {
-                has_uncovered_slots || listings.any(|it| failing_owners(it) > 0)
+                has_uncovered_slots || listings.any(|listing| failing_owners(listing) > 0)
             }
             SignalKind::AssignedSlots(count) => {
                 count == usize::from(SLOTS - self.survey.unowned.len())
-                    || listings.any(|it| usize::from(assigned_slots(it).len()) == count)
+                    || listings.any(|listing| usize::from(assigned_slots(listing).len()) == count)
             }
             SignalKind::KnownNodes(count) => {
-                listings.any(|it| it.entries.len() + it.unreachable.len() == count)
+                listings.any(|listing| listing.entries.len() + listing.unreachable.len() == count)
             }
             SignalKind::SlotOwners(count) => {
-                self.shards().count() == count || listings.any(|it| owners(it) == count)
+                self.shards().count() == count || listings.any(|listing| owners(listing) == count)
             }
-            SignalKind::Disagreement => problems.any(|it| matches!(it, Problem::TwoOwners { .. })),
-            SignalKind::OpenSlots => {
-                problems.any(|it| matches!(it, Problem::OpenSlots(_) | Problem::OpenOnReplica(..)))
+
+            // The listing that follows this summary shows the same.
+            SignalKind::EmptyMaster | SignalKind::NoReplica => !problems.is_empty(),
+            SignalKind::Disagreement => {
+                problems.iter().any(|problem| matches!(problem, Problem::TwoOwners { .. }))
             }
+            SignalKind::OpenSlots => problems.iter().any(|problem| {
+                matches!(problem, Problem::OpenSlots(_) | Problem::OpenOnReplica(..))
+            }),
             SignalKind::ConnectionFailed(ref host, port) => {
                 self.is_known_to_be_down(host, port)
                     || symptoms::of_signal(signal, &self.signals).is_some()
             }
-            SignalKind::NotInSync => {
-                let Some(id) = signal.node else { return false };
-                let master = self.node(id).and_then(|node| self.node(node.master()?));
-                let is_reported = problems.any(|problem| match problem {
-                    Problem::LinkDown(ids) | Problem::Loading(ids) => ids.contains(&id),
-                    _ => false,
-                });
-                is_reported || master.is_some_and(|master| !master.is_up)
-            }
+            SignalKind::NotInSync => signal
+                .node
+                .is_some_and(|replica| self.is_known_to_be_out_of_sync(replica, problems)),
+
             // A pod's status is worth showing even if its node is known to be down.
             SignalKind::PodNotReady
             | SignalKind::WorkerNotReady
@@ -209,6 +212,15 @@ impl Diagnosis {
             | SignalKind::RoleDiffers
             | SignalKind::Error => false,
         }
+    }
+
+    fn is_known_to_be_out_of_sync(&self, replica: NodeId, problems: &[Problem]) -> bool {
+        let master = self.node(replica).and_then(|node| self.master_of(node));
+        let is_reported = problems.iter().any(|problem| match problem {
+            Problem::LinkDown(ids) | Problem::Loading(ids) => ids.contains(&replica),
+            _ => false,
+        });
+        is_reported || master.is_some_and(|master| !master.is_up)
     }
 
     fn is_known_to_be_down(&self, host: &ListedHost, port: u16) -> bool {
@@ -293,7 +305,7 @@ fn implies_cluster_down(listing: &NodeListing) -> bool {
     let has_failed_owner = listing
         .entries
         .iter()
-        .any(|it| !it.slots.is_empty() && it.flags.health == ListedHealth::Failed);
+        .any(|entry| !entry.slots.is_empty() && entry.flags.health == ListedHealth::Failed);
     has_failed_owner
         || assigned_slots(listing).len() < SLOTS
         || failing_owners(listing) * 2 >= owners(listing)

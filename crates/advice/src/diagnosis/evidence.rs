@@ -23,28 +23,39 @@ pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
         // The assumed address of a lone node is never shown.
         survey.cluster.notes.retain(|note| !note.contains("127.0.0.1"));
     }
+
     for node in &mut survey.cluster.nodes {
         if let ListedRole::Master(slots) = &mut node.role {
             slots.subtract(&survey.unowned);
         }
-        let entries = || views.iter().flat_map(|view| &view.entries).filter(|it| it.id == node.id);
-        // A node that the masters have forgotten, or have no address for, may never get to FAIL.
-        let lacks_node = |view: &NodeListing| {
-            view.has_epochs()
-                && view.entries.len() > 1
-                && view.entries.iter().all(|it| it.id != node.id)
-        };
-        let is_dropped = views.iter().any(lacks_node) || entries().any(|it| it.flags.noaddr);
-        if is_dropped && entries().all(|it| it.flags.failing() || it.flags.noaddr) {
+        if is_abandoned(views, node.id) {
             node.is_up = false;
         }
+
+        // A node that produced a listing is running, even if its peers flag it as failing.
         if let Some(ip) = node.facts.pod_ip
-            && entries().any(|it| it.flags.myself)
-            && entries().any(|it| it.flags.failing())
+            && entries_for(views, node.id).any(|entry| entry.flags.myself)
+            && entries_for(views, node.id).any(|entry| entry.flags.failing())
         {
             node.address.set_ip(ip);
         }
     }
+}
+
+/// Returns true if no peer reaches a node, and some have forgotten it or lost its address. Such a
+/// node may never get to FAIL.
+fn is_abandoned(views: &[NodeListing], id: NodeId) -> bool {
+    let is_forgotten = views
+        .iter()
+        .filter(|view| view.has_epochs() && view.entries.len() > 1)
+        .any(|view| view.entries.iter().all(|entry| entry.id != id));
+    let is_dropped = is_forgotten || entries_for(views, id).any(|entry| entry.flags.noaddr);
+    is_dropped && entries_for(views, id).all(|entry| entry.flags.failing() || entry.flags.noaddr)
+}
+
+/// Returns a node's entry from each listing that has one.
+pub(super) fn entries_for(views: &[NodeListing], id: NodeId) -> impl Iterator<Item = &ListedEntry> {
+    views.iter().flat_map(|view| &view.entries).filter(move |entry| entry.id == id)
 }
 
 /// Returns the address in an entry, unless it is missing or a hostname.
@@ -73,14 +84,23 @@ impl Diagnosis {
         self.views.iter().flat_map(|view| &view.entries)
     }
 
-    /// Returns the IDs of the nodes with an entry for which `is_affected` returns true.
+    /// Returns the IDs of the running nodes with an entry for which `is_affected` returns true.
     fn with_entry(&self, is_affected: impl Fn(&ListedNode, &ListedEntry) -> bool) -> Vec<NodeId> {
-        let nodes = self.cluster().nodes.iter().filter(|node| node.is_up);
-        let nodes: BTreeMap<NodeId, &ListedNode> = nodes.map(|node| (node.id, node)).collect();
-        let is_found =
-            |it: &&ListedEntry| nodes.get(&it.id).is_some_and(|node| is_affected(node, it));
-        let found: BTreeSet<NodeId> = self.entries().filter(is_found).map(|it| it.id).collect();
-        self.ids(|node| found.contains(&node.id))
+        let running: BTreeMap<NodeId, &ListedNode> = self
+            .cluster()
+            .nodes
+            .iter()
+            .filter(|node| node.is_up)
+            .map(|node| (node.id, node))
+            .collect();
+
+        let mut affected = BTreeSet::new();
+        for entry in self.entries() {
+            if running.get(&entry.id).is_some_and(|node| is_affected(node, entry)) {
+                affected.insert(entry.id);
+            }
+        }
+        self.ids(|node| affected.contains(&node.id))
     }
 
     pub(super) fn ids(&self, is_wanted: impl Fn(&ListedNode) -> bool) -> Vec<NodeId> {
@@ -89,7 +109,10 @@ impl Diagnosis {
 
     pub(super) fn lone_node(&self) -> Option<NodeId> {
         let [only] = &self.cluster().nodes[..] else { return None };
-        (!self.survey.unowned.is_empty() && self.survey.leftovers.is_empty()).then_some(only.id)
+        if self.survey.unowned.is_empty() || !self.survey.leftovers.is_empty() {
+            return None;
+        }
+        Some(only.id)
     }
 
     pub(super) fn orphans(&self) -> Vec<NodeId> {
@@ -99,14 +122,18 @@ impl Diagnosis {
     pub(super) fn outsider_name(&self, id: NodeId) -> Option<String> {
         let view = self.outsiders.iter().find(|view| author(view) == Some(id))?;
         let NodeAccess { host, port, pod } = endpoint_of(view)?;
-        pod.or_else(|| (host != "ADDRESS").then(|| format!("{host}:{port}")))
+        match pod {
+            Some(pod) => Some(pod),
+            None if host == "ADDRESS" => None,
+            None => Some(format!("{host}:{port}")),
+        }
     }
 
     /// Returns the slots that a node outside the cluster claims.
     #[must_use]
     pub fn claims_of_outsider(&self, id: NodeId) -> Option<&SlotSet> {
         let mut entries = self.outsiders.iter().flat_map(|view| &view.entries);
-        entries.find(|it| it.id == id && !it.slots.is_empty()).map(|it| &it.slots)
+        entries.find(|entry| entry.id == id && !entry.slots.is_empty()).map(|entry| &entry.slots)
     }
 
     /// Returns the running nodes that a peer looks for at another address, or at none.
@@ -120,56 +147,84 @@ impl Diagnosis {
     /// Returns the nodes that produced a listing, but that no other listing shows as healthy.
     pub(super) fn unreachable(&self) -> Vec<NodeId> {
         let authors: BTreeSet<NodeId> = self.views.iter().filter_map(author).collect();
-        let mut nodes = self.with_entry(|_, it| it.flags.failing() && authors.contains(&it.id));
+        let mut nodes =
+            self.with_entry(|_, entry| entry.flags.failing() && authors.contains(&entry.id));
         let moved = self.moved();
         nodes.retain(|id| !moved.contains(id) && !self.is_reached(*id));
         nodes
     }
 
     pub(super) fn reachability(&self) -> Vec<Problem> {
-        let problems =
-            [any(self.moved(), Problem::Moved), any(self.unreachable(), Problem::Unreachable)];
-        problems.into_iter().flatten().collect()
+        let mut problems = Vec::new();
+        push_if_any(&mut problems, Problem::Moved, self.moved());
+        push_if_any(&mut problems, Problem::Unreachable, self.unreachable());
+        problems
     }
 
-    pub(super) fn evidence(&self) -> Vec<Problem> {
-        let master = |node: &ListedNode| self.node(node.master()?);
-        let info = |node: &ListedNode| node.facts.info.clone().unwrap_or_default();
-        let is_loading =
-            |node: &ListedNode| node.facts.is_loading || info(node).is_loading == Some(true);
-        let link_down = self.ids(|node| {
-            info(node).is_link_up == Some(false) && master(node).is_some_and(|it| it.is_up)
-        });
-        let chained = self.with_entry(|node, entry| {
-            let is_relayed = entry.master.is_some() && entry.master != node.master();
-            is_relayed
-                && node.master().is_some()
-                && entry.master.and_then(|id| self.node(id)).is_some_and(|it| it.master().is_some())
-        });
+    /// Returns the problems with the replication, membership, address or load of single nodes.
+    pub(super) fn node_problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        push_if_any(&mut problems, Problem::Loading, self.loading_nodes());
+        push_if_any(&mut problems, Problem::LinkDown, self.disconnected_replicas());
+        push_if_any(&mut problems, Problem::Chained, self.chained_replicas());
+
+        // If there are unowned slots, the orphans are reported as `Problem::Forgotten`.
+        if self.survey.unowned.is_empty() {
+            push_if_any(&mut problems, Problem::Orphans, self.orphans());
+        }
+
+        let outsiders = self.outsiders.iter().filter_map(author).collect();
+        push_if_any(&mut problems, Problem::Outsiders, outsiders);
+        push_if_any(&mut problems, Problem::OwnAddress, self.nodes_with_wrong_own_address());
+        if let Some(master) = self.skewed_master() {
+            problems.push(Problem::Skewed(master));
+        }
+        problems
+    }
+
+    fn loading_nodes(&self) -> Vec<NodeId> {
+        self.ids(|node| {
+            let in_info = node.facts.info.as_ref().and_then(|info| info.is_loading);
+            node.is_up && (node.facts.is_loading || in_info == Some(true))
+        })
+    }
+
+    /// Returns the replicas whose link is down although their master is up.
+    fn disconnected_replicas(&self) -> Vec<NodeId> {
+        self.ids(|node| {
+            let is_link_up = node.facts.info.as_ref().and_then(|info| info.is_link_up);
+            is_link_up == Some(false) && self.master_of(node).is_some_and(|master| master.is_up)
+        })
+    }
+
+    /// Returns the replicas that some listing shows as replicating another replica.
+    fn chained_replicas(&self) -> Vec<NodeId> {
+        self.with_entry(|node, entry| {
+            if node.master().is_none() || entry.master == node.master() {
+                return false;
+            }
+            let upstream = entry.master.and_then(|id| self.node(id));
+            upstream.is_some_and(|upstream| upstream.master().is_some())
+        })
+    }
+
+    fn nodes_with_wrong_own_address(&self) -> Vec<NodeId> {
         let moved = self.moved();
-        let own_address = self.with_entry(|node, entry| {
+        self.with_entry(|node, entry| {
             entry.flags.myself
                 && address_in(entry).is_some_and(|address| address != node.address)
                 && !moved.contains(&node.id)
-        });
-        let orphans = if self.survey.unowned.is_empty() { self.orphans() } else { Vec::new() };
-        let problems = [
-            any(self.ids(|node| node.is_up && is_loading(node)), Problem::Loading),
-            any(link_down, Problem::LinkDown),
-            any(chained, Problem::Chained),
-            any(orphans, Problem::Orphans),
-            any(self.outsiders.iter().filter_map(author).collect(), Problem::Outsiders),
-            any(own_address, Problem::OwnAddress),
-            self.skewed_master().map(Problem::Skewed),
-        ];
-        problems.into_iter().flatten().collect()
+        })
     }
 
     fn skewed_master(&self) -> Option<NodeId> {
-        let owned = |node: &ListedNode| usize::from(node.slots().map_or(0, SlotSet::len));
-        let largest = self.shards().max_by_key(|node| owned(node))?;
-        let (others, rest) = (self.shards().count() - 1, usize::from(SLOTS) - owned(largest));
-        (owned(largest) * others > SKEW_FACTOR * rest).then_some(largest.id)
+        let largest = self.shards().max_by_key(|node| node.slots().map(SlotSet::len))?;
+        let largest_share = usize::from(largest.slots()?.len());
+        let other_masters = self.shards().count() - 1;
+        let other_slots = usize::from(SLOTS) - largest_share;
+
+        let is_skewed = largest_share * other_masters > SKEW_FACTOR * other_slots;
+        is_skewed.then_some(largest.id)
     }
 
     /// Returns the problems of the layout. Replicas without a master are reported on their own.
@@ -177,24 +232,32 @@ impl Diagnosis {
         if self.shards().next().is_none() {
             return Vec::new();
         }
+
         let orphans = self.orphans();
-        let without_orphans = |problem| match problem {
-            Problem::Empty(mut ids) => {
-                ids.retain(|id| !orphans.contains(id));
-                any(ids, Problem::Empty)
+        let has_unowned_slots = !self.survey.unowned.is_empty();
+        let mut risks = Vec::new();
+        for problem in self.layout() {
+            match problem {
+                Problem::Empty(mut ids) => {
+                    ids.retain(|id| !orphans.contains(id));
+                    push_if_any(&mut risks, Problem::Empty, ids);
+                }
+                // These rely on a count of masters, which misses the former owners of such slots.
+                Problem::FewMasters(_) | Problem::MastersOnOneHost { .. } if has_unowned_slots => {}
+                other => risks.push(other),
             }
-            // The owners of the unowned slots are not counted.
-            Problem::FewMasters(_) | Problem::MastersOnOneHost { .. }
-                if !self.survey.unowned.is_empty() =>
-            {
-                None
-            }
-            other => Some(other),
-        };
-        self.layout().into_iter().filter_map(without_orphans).collect()
+        }
+        risks
     }
 }
 
-fn any(ids: Vec<NodeId>, problem: fn(Vec<NodeId>) -> Problem) -> Option<Problem> {
-    (!ids.is_empty()).then(|| problem(ids))
+/// Adds a problem of the given kind, unless it affects no node.
+pub(super) fn push_if_any(
+    problems: &mut Vec<Problem>,
+    kind: fn(Vec<NodeId>) -> Problem,
+    affected: Vec<NodeId>,
+) {
+    if !affected.is_empty() {
+        problems.push(kind(affected));
+    }
 }

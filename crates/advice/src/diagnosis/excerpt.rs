@@ -24,17 +24,21 @@ impl Excerpt {
         let (listings, signals) = listing::fragments(texts);
         let has_only_plans = listings.iter().all(|listing| listing.is_planned);
         let mut excerpt = Excerpt::of(listings, &signals)?;
-        excerpt.defect = match error.problem {
-            ListingErrorKind::OtherCommand(_)
-            | ListingErrorKind::NoNodes
-            | ListingErrorKind::Refused(..)
-                if has_only_plans =>
-            {
-                None
-            }
-            _ if excerpt.symptoms.contains_key(&Symptom::SharedId) => None,
-            _ => line_number(texts, error.place.start).map(|line| (error.problem.clone(), line)),
-        };
+
+        let has_no_listing = has_only_plans
+            && matches!(
+                error.problem,
+                ListingErrorKind::OtherCommand(_)
+                    | ListingErrorKind::NoNodes
+                    | ListingErrorKind::Refused(..)
+            );
+        if has_no_listing || excerpt.symptoms.contains_key(&Symptom::SharedId) {
+            return Some(excerpt);
+        }
+
+        if let Some(line) = line_number(texts, error.place.start) {
+            excerpt.defect = Some((error.problem.clone(), line));
+        }
         Some(excerpt)
     }
 
@@ -51,6 +55,8 @@ impl Excerpt {
 
     fn of(listings: Vec<NodeListing>, signals: &[Signal]) -> Option<Excerpt> {
         let changes = changes::find(&listings);
+
+        // Only the last listing from each node shows its current state.
         let mut latest = Vec::new();
         for listing in listings {
             latest.retain(|earlier| !changes::is_repeat(earlier, &listing));

@@ -33,13 +33,15 @@ pub(super) struct ShardHistory {
 impl Diagnosis {
     /// Returns the histories that agree with the input.
     pub(super) fn histories(&self, shard: &BrokenShard) -> Vec<ShardHistory> {
-        let allowed: Vec<_> =
+        let possible_by_copy: Vec<_> =
             shard.copies().map(|node| self.possible_states(shard, node)).collect();
+
         let mut histories = Vec::new();
-        for mut states in combinations(allowed.len()) {
-            for (state, allowed) in states.iter_mut().zip(&allowed) {
-                if !allowed.contains(state) {
-                    *state = allowed[0];
+        for mut states in combinations(possible_by_copy.len()) {
+            // Replace each state that the input rules out with the most recent possible one.
+            for (state, possible) in states.iter_mut().zip(&possible_by_copy) {
+                if !possible.contains(state) {
+                    *state = possible[0];
                 }
             }
             let history = ShardHistory { states, is_partitioned: false };
@@ -48,11 +50,13 @@ impl Diagnosis {
             }
         }
 
-        if shard.symptom == MasterSymptom::Failing
+        let may_be_partitioned = shard.symptom == MasterSymptom::Failing
             && shard.claimant.is_none()
-            && !shard.live.is_empty()
-        {
-            let mut states: Vec<CopyState> = allowed.iter().map(|states| states[0]).collect();
+            && !shard.live.is_empty();
+        if may_be_partitioned {
+            let mut states: Vec<CopyState> =
+                possible_by_copy.iter().map(|possible| possible[0]).collect();
+            // The first copy is the master's, which is out of reach.
             states[0] = CopyState::Empty;
             histories.push(ShardHistory { states, is_partitioned: true });
         }
@@ -94,10 +98,12 @@ impl Diagnosis {
     }
 
     pub(super) fn staleness(&self, shard: &BrokenShard) -> Option<Staleness> {
-        if let Some(replica) = shard.live.iter().find(|it| self.lost_link_earlier(shard, it)) {
+        if let Some(replica) = shard.live.iter().find(|node| self.lost_link_earlier(shard, node)) {
             return Some(Staleness::LinkLostEarlier(replica.id));
         }
-        self.logged_staleness.iter().find(|it| it.0 == shard.master.id).map(|it| it.1)
+        let (_, logged) =
+            self.logged_staleness.iter().find(|(master, _)| *master == shard.master.id)?;
+        Some(*logged)
     }
 
     fn lost_link_earlier(&self, shard: &BrokenShard, replica: &ListedNode) -> bool {
@@ -113,27 +119,37 @@ impl Diagnosis {
     /// Returns the longest time since a node's last pong in any listing.
     pub(super) fn silent_seconds(&self, id: NodeId) -> Option<u64> {
         let silences = self.views.iter().filter_map(|view| {
-            let now = view.entries.iter().map(|it| it.details.pong_received).max()?;
-            let last = view.entries.iter().find(|it| it.id == id)?.details.pong_received;
-            (last >= EARLIEST_PONG && last < now).then(|| (now - last) / 1_000)
+            // The most recent pong from any node approximates the time of the listing.
+            let now = view.entries.iter().map(|entry| entry.details.pong_received).max()?;
+            let last_pong = view.entries.iter().find(|entry| entry.id == id)?.details.pong_received;
+            if last_pong < EARLIEST_PONG || last_pong >= now {
+                return None;
+            }
+            Some((now - last_pong) / 1_000)
         });
         silences.max()
     }
 }
 
+/// Returns the assignments of states to `copies` copies that are worth simulating.
 fn combinations(copies: usize) -> Vec<Vec<CopyState>> {
     let mut all = Vec::new();
     if copies <= INDEPENDENT_COPIES {
-        for number in 0..3_usize.pow(copies as u32) {
-            all.push((0..copies as u32).map(|at| STATES[number / 3_usize.pow(at) % 3]).collect());
+        // Enumerate every assignment by counting in base 3, with one digit per copy.
+        let base = STATES.len();
+        for number in 0..base.pow(copies as u32) {
+            let digits = (0..copies as u32).map(|copy| number / base.pow(copy) % base);
+            all.push(digits.map(|digit| STATES[digit]).collect());
         }
         return all;
     }
+
+    // There are too many to enumerate, so let only one copy differ from the others.
     for common in STATES {
         for exception in STATES {
-            for at in 0..copies {
+            for copy in 0..copies {
                 let mut states = vec![common; copies];
-                states[at] = exception;
+                states[copy] = exception;
                 all.push(states);
             }
         }
@@ -190,46 +206,65 @@ pub(super) fn stage(
     shards: &[(&BrokenShard, &ShardHistory)],
     down: &[SocketAddr],
 ) {
-    let mut copies = Vec::new();
-    let mut slots = Vec::new();
-    for (shard, history) in shards {
-        copies.extend(shard.copies().map(|node| node.address).zip(history.states.iter().copied()));
-        slots.extend(shard.slots.iter().next());
-    }
-    staging.save_copies(&copies, &slots);
+    prepare_disks(staging, shards);
 
     staging.mark_fault();
-    let mut cut_off = Vec::new();
-    for (shard, history) in shards {
+    for (shard, _) in shards {
         if shard.symptom == MasterSymptom::Unassigned {
             staging.unassign(&shard.slots);
         }
-        if history.is_partitioned {
-            cut_off.push(shard.master.address);
-        }
     }
-    if !cut_off.is_empty() {
-        let group = cut_off.iter().map(|address| staging.node(*address)).collect();
-        staging.script.push(Fault::Partition(vec![group]));
-        staging.is_partitioned = true;
-    }
-    let killed: Vec<_> = down.iter().copied().filter(|it| !cut_off.contains(it)).collect();
-    staging.process(ProcessAction::Kill, &killed);
+    cut_off_or_kill(staging, shards, down);
 
-    let mut running = staging.addresses();
-    running.retain(|address| !down.contains(address));
     for (shard, history) in shards {
         reload_replicas(staging, shard, history);
         if let Some(address) = shard.claimant {
             start_claimant(staging, shard, address);
         }
     }
+
+    let mut running = staging.addresses();
+    running.retain(|address| !down.contains(address));
     for (shard, _) in shards {
-        if matches!(shard.symptom, MasterSymptom::Forgotten | MasterSymptom::PartlyForgotten) {
+        if shard.is_forgotten_by_any() {
             staging.send(&running, &argv!["cluster", "forget", shard.master.id]);
         }
     }
     staging.wait_for_detection();
+}
+
+/// Saves each copy in the state that the history of its shard assigns to it.
+fn prepare_disks(staging: &mut Staging, shards: &[(&BrokenShard, &ShardHistory)]) {
+    let mut copies = Vec::new();
+    let mut first_slots = Vec::new();
+    for (shard, history) in shards {
+        for (node, state) in shard.copies().zip(&history.states) {
+            copies.push((node.address, *state));
+        }
+        first_slots.extend(shard.slots.iter().next());
+    }
+    staging.save_copies(&copies, &first_slots);
+}
+
+/// Isolates the masters whose history is a partition, and kills the other nodes in `down`.
+fn cut_off_or_kill(
+    staging: &mut Staging,
+    shards: &[(&BrokenShard, &ShardHistory)],
+    down: &[SocketAddr],
+) {
+    let cut_off: Vec<SocketAddr> = shards
+        .iter()
+        .filter(|(_, history)| history.is_partitioned)
+        .map(|(shard, _)| shard.master.address)
+        .collect();
+    if !cut_off.is_empty() {
+        let group = cut_off.iter().map(|address| staging.node(*address)).collect();
+        staging.script.push(Fault::Partition(vec![group]));
+        staging.is_partitioned = true;
+    }
+
+    let killed: Vec<_> = down.iter().copied().filter(|node| !cut_off.contains(node)).collect();
+    staging.process(ProcessAction::Kill, &killed);
 }
 
 /// Restarts the replicas that are not current from their snapshots. Like a replica whose link has

@@ -3,66 +3,103 @@
 use std::mem::discriminant;
 use std::net::SocketAddr;
 
+use crate::diagnosis::staging::absent_node;
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Problem, Remedy, RemedyKind,
+    is_slotless_master,
 };
 use crate::remedy::Action;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
+
+/// The remedies that have been accepted so far.
+struct MaintenancePlan {
+    problems: Vec<Problem>,
+    actions: Vec<Action>,
+    /// The expected layout after `actions`.
+    layout: ListedCluster,
+}
 
 impl Diagnosis {
     /// Plans each remedy for the layout that the earlier ones produce, and tests them together.
     pub(super) fn plan_maintenance(&self, findings: &mut [Finding]) {
-        let mut layout = self.cluster().clone();
-        let (mut treated, mut actions) = (Vec::new(), Vec::new());
+        let layout = self.cluster().clone();
+        let mut plan = MaintenancePlan { problems: Vec::new(), actions: Vec::new(), layout };
         let risks = self.risks();
-        for finding in findings.iter_mut().filter(|finding| finding.deferral.is_some()) {
-            let mut predicted = Diagnosis::of(&layout);
-            predicted.survey.leftovers.clone_from(&self.survey.leftovers);
-            let problem = match risks.contains(&finding.trouble) && !actions.is_empty() {
-                true => predicted.risks().into_iter().find(|it| is_same(it, &finding.trouble)),
-                false => Some(finding.trouble.clone()),
-            };
-            let Some(problem) = problem else {
-                finding.deferral = Some(Deferral::Covered);
-                continue;
-            };
-            let Some((mut way, mut own)) = self.proposal(&problem, &predicted) else {
-                finding.settle(Ok(None));
-                continue;
-            };
-            // Only one new server can be named in a plan.
-            let adds = |it: &Action| matches!(it, Action::AddNode { .. });
-            if own.iter().any(adds) && actions.iter().any(adds) {
-                continue;
-            }
-            if self.forgets_migration_peer(&own) {
-                continue;
-            }
-            let fallback = self.fallback(&problem);
-            let problems = [treated.clone(), vec![problem]].concat();
-            let test =
-                |own: &[Action]| self.maintenance_works(&problems, &[&actions, own].concat());
-            let mut works = test(&own);
-            if let Some(fallback) = fallback.filter(|_| works != Ok(true)) {
-                (way, own) = fallback;
-                works = test(&own);
-            }
-            if works != Ok(true) {
-                finding.settle(works.map(|_| None));
-                continue;
-            }
 
-            let branch = self.branch_of(way, &own);
-            if branch.way == RemedyKind::Identify {
-                finding.settle(Ok(Remedy::new(vec![vec![branch]], Vec::new())));
-                continue;
+        for finding in findings.iter_mut().filter(|finding| finding.deferral.is_some()) {
+            let mut predicted = Diagnosis::of(&plan.layout);
+            predicted.survey.leftovers.clone_from(&self.survey.leftovers);
+
+            // The earlier remedies may have removed a risk from the layout, or a part of it.
+            let remaining = if risks.contains(&finding.trouble) && !plan.actions.is_empty() {
+                predicted.risks().into_iter().find(|risk| is_same(risk, &finding.trouble))
+            } else {
+                Some(finding.trouble.clone())
+            };
+
+            match remaining {
+                Some(problem) => self.extend_plan(&mut plan, finding, problem, &predicted),
+                None => finding.deferral = Some(Deferral::Covered),
             }
-            let steps = self.maintenance_steps(&finding.trouble, way, &own);
-            finding.settle(Ok(Remedy::new(steps, vec!["the listed state"])));
-            own.iter().for_each(|action| self.predict(&mut layout, action));
-            actions.extend(own);
-            treated = problems;
         }
+    }
+
+    /// Tests a remedy for `problem`, records the result in `finding`, and adds the remedy to `plan`
+    /// if it works. `predicted` is the cluster after the remedies that are already in the plan.
+    fn extend_plan(
+        &self,
+        plan: &mut MaintenancePlan,
+        finding: &mut Finding,
+        problem: Problem,
+        predicted: &Diagnosis,
+    ) {
+        let Some((mut kind, mut actions)) = self.proposal(&problem, predicted) else {
+            finding.settle(Ok(None));
+            return;
+        };
+        if self.must_wait_for_next_round(plan, &actions) {
+            return;
+        }
+
+        // Simulate the whole plan, since remedies can interfere with each other.
+        let fallback = self.fallback(&problem);
+        let mut problems = plan.problems.clone();
+        problems.push(problem);
+        let mut works = self.maintenance_works(&problems, &plan.followed_by(&actions));
+        if works != Ok(true)
+            && let Some(fallback) = fallback
+        {
+            (kind, actions) = fallback;
+            works = self.maintenance_works(&problems, &plan.followed_by(&actions));
+        }
+        if works != Ok(true) {
+            // There is no remedy, but an error from the test is still reported.
+            finding.settle(works.map(|_| None));
+            return;
+        }
+
+        // The commands cannot be printed if they need node IDs that the input lacks.
+        let branch = self.branch_of(kind, &actions);
+        if branch.way == RemedyKind::Identify {
+            finding.request_input(branch);
+            return;
+        }
+
+        let steps = self.maintenance_steps(&finding.trouble, kind, &actions);
+        finding.settle(Ok(Remedy::new(steps, vec!["the listed state"])));
+        for action in actions {
+            self.predict(&mut plan.layout, &action);
+            plan.actions.push(action);
+        }
+        plan.problems = problems;
+    }
+
+    fn must_wait_for_next_round(&self, plan: &MaintenancePlan, actions: &[Action]) -> bool {
+        // Only one new server can be named in a plan.
+        let needs_second_server = adds_node(actions) && adds_node(&plan.actions);
+        needs_second_server || self.forgets_migration_peer(actions)
     }
 
     /// Returns the steps for tested actions, with their warnings and alternatives.
@@ -73,8 +110,11 @@ impl Diagnosis {
         actions: &[Action],
     ) -> Vec<Vec<AdviceBranch>> {
         // The key counts in the check before `--cluster fix` are only valid once the marks are set.
-        let is_mark = |it: &&Action| matches!(it, Action::Import { .. } | Action::Migrate { .. });
-        let (marks, actions) = actions.split_at(actions.iter().take_while(is_mark).count());
+        let mark_count = actions
+            .iter()
+            .take_while(|action| matches!(action, Action::Import { .. } | Action::Migrate { .. }))
+            .count();
+        let (marks, actions) = actions.split_at(mark_count);
         let mut steps = Vec::new();
         if !marks.is_empty() {
             steps.push(vec![self.branch_of(way, marks)]);
@@ -87,8 +127,11 @@ impl Diagnosis {
             RemedyKind::Fix if self.has_failed_master() => Some(KeyLoss::SinceFailover),
             _ => None,
         };
-        let removal = self.removal(&branch);
-        steps.push(std::iter::once(branch).chain(removal).collect());
+
+        match self.removal(&branch) {
+            Some(alternative) => steps.push(vec![branch, alternative]),
+            None => steps.push(vec![branch]),
+        }
         steps
     }
 
@@ -112,64 +155,82 @@ impl Diagnosis {
         let masters = self.entries().filter(|entry| entry.master.is_none());
         let peers: Vec<_> =
             masters.flat_map(|entry| &entry.open).filter_map(|open| open.other).collect();
-        actions
-            .iter()
-            .any(|it| matches!(it, Action::ForgetEverywhere { id, .. } if peers.contains(id)))
+        actions.iter().any(|action| match action {
+            Action::ForgetEverywhere { id, .. } => peers.contains(id),
+            _ => false,
+        })
     }
 
     /// Applies the expected effect of an action to a layout.
     fn predict(&self, layout: &mut ListedCluster, action: &Action) {
-        let at = |layout: &ListedCluster, address: &SocketAddr| {
-            layout.nodes.iter().position(|node| node.address == *address)
-        };
         match action {
             Action::Replicate { node, master }
             | Action::AddNode { node, master: Some(master), .. } => {
-                let role = ListedRole::ReplicaOf(*master);
-                match (at(layout, node), self.node(*master)) {
-                    (Some(at), _) => layout.nodes[at].role = role,
-                    (None, Some(like)) => {
-                        let id = master.to_shard_id();
-                        let new = super::staging::absent_node(like, id, 0, Default::default());
-                        layout.nodes.push(ListedNode { address: *node, role, is_up: true, ..new });
-                    }
-                    (None, None) => {}
-                }
+                self.predict_replication(layout, *node, *master);
             }
             Action::AddSlots(master, slots) => {
-                if let Some(at) = at(layout, master)
-                    && let ListedRole::Master(owned) = &mut layout.nodes[at].role
+                if let Some(index) = index_of(layout, *master)
+                    && let ListedRole::Master(owned) = &mut layout.nodes[index].role
                 {
                     owned.union_with(slots);
                 }
             }
-            Action::Start(nodes) => {
-                let started = layout.nodes.iter_mut().filter(|it| nodes.contains(&it.address));
-                started.for_each(|node| node.is_up = true);
+            Action::Start(started) => {
+                for node in layout.nodes.iter_mut().filter(|node| started.contains(&node.address)) {
+                    node.is_up = true;
+                }
                 // A master that was replaced rejoins as a replica, so it is not left without slots.
-                layout.nodes.retain(|it| !nodes.contains(&it.address) || it.master().is_some());
-            }
-            Action::Failover(replica, _) => {
-                let Some(new) = at(layout, replica) else { return };
-                let (id, master) = (layout.nodes[new].id, layout.nodes[new].master());
-                let Some(old) = layout.nodes.iter().position(|it| Some(it.id) == master) else {
-                    return;
-                };
-                let role = layout.nodes[old].role.clone();
-                let shard = layout
+                layout
                     .nodes
-                    .iter_mut()
-                    .filter(|it| it.master() == master || Some(it.id) == master);
-                shard.for_each(|node| node.role = ListedRole::ReplicaOf(id));
-                layout.nodes[new].role = role;
+                    .retain(|node| !started.contains(&node.address) || node.master().is_some());
             }
+            Action::Failover(replica, _) => predict_failover(layout, *replica),
             // The empty masters get slots. Which ones does not matter for later remedies.
-            Action::Rebalance(_) => {
-                layout.nodes.retain(|it| it.master().is_some() || it.slots().is_some())
-            }
+            Action::Rebalance(_) => layout.nodes.retain(|node| !is_slotless_master(node)),
             _ => {}
         }
     }
+
+    /// Makes the node at `address` a replica of `master`, and adds it to the layout if it is new.
+    fn predict_replication(&self, layout: &mut ListedCluster, address: SocketAddr, master: NodeId) {
+        let role = ListedRole::ReplicaOf(master);
+        if let Some(index) = index_of(layout, address) {
+            layout.nodes[index].role = role;
+        } else if let Some(template) = self.node(master) {
+            let new = absent_node(template, master.to_shard_id(), 0, SlotSet::default());
+            layout.nodes.push(ListedNode { address, role, is_up: true, ..new });
+        }
+    }
+}
+
+impl MaintenancePlan {
+    fn followed_by(&self, actions: &[Action]) -> Vec<Action> {
+        [&self.actions, actions].concat()
+    }
+}
+
+/// Gives `replica` the slots of its master, and makes the rest of the shard replicate it.
+fn predict_failover(layout: &mut ListedCluster, replica: SocketAddr) {
+    let Some(promoted) = index_of(layout, replica) else { return };
+    let new_id = layout.nodes[promoted].id;
+    let Some(old_id) = layout.nodes[promoted].master() else { return };
+    let Some(old_master) = layout.nodes.iter().find(|node| node.id == old_id) else { return };
+    let master_role = old_master.role.clone();
+
+    for node in &mut layout.nodes {
+        if node.id == old_id || node.master() == Some(old_id) {
+            node.role = ListedRole::ReplicaOf(new_id);
+        }
+    }
+    layout.nodes[promoted].role = master_role;
+}
+
+fn index_of(layout: &ListedCluster, address: SocketAddr) -> Option<usize> {
+    layout.nodes.iter().position(|node| node.address == address)
+}
+
+fn adds_node(actions: &[Action]) -> bool {
+    actions.iter().any(|action| matches!(action, Action::AddNode { .. }))
 }
 
 /// Returns true if `predicted` is what remains of `listed`.

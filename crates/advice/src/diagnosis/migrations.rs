@@ -3,6 +3,7 @@
 //! A replica that replaces the target has the moved keys, but in Redis not the importing mark. Newer
 //! versions then count no keys in the slot, so `--cluster fix` alone would leave them behind.
 
+use crate::diagnosis::evidence::entries_for;
 use crate::diagnosis::staging::Staging;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
 use crate::remedy::Action;
@@ -18,25 +19,30 @@ pub(super) const MOVED_KEYS: [usize; 3] = [0, 1, 3];
 
 impl Diagnosis {
     pub(super) fn owner_of_open(&self, open: &OpenSlotMove) -> Option<&ListedNode> {
-        self.owner_of(&[open.slot].into_iter().collect())
+        self.owner_of_slot(open.slot)
     }
 
     /// Returns the masters other than the owner that may have keys of the slot.
     pub(super) fn counterparts(&self, open: &OpenSlotMove) -> Vec<&ListedNode> {
         let owner = self.owner_of_open(open).map(|node| node.id);
-        let is_candidate =
-            |node: &&ListedNode| node.is_up && node.master().is_none() && Some(node.id) != owner;
-        let named = if open.to == owner { open.from } else { open.to };
-        let master = named.and_then(|id| self.node(self.node(id)?.master().unwrap_or(id)));
-        match master.filter(is_candidate) {
-            Some(master) => vec![master],
-            // The listings do not show which master has replaced a node that is still down.
-            None => self.shards().filter(is_candidate).collect(),
+        let other_end = if open.to == owner { open.from } else { open.to };
+
+        // If the other end has become a replica, its master has the keys.
+        if let Some(node) = other_end.and_then(|id| self.node(id)) {
+            let shard = node.master().unwrap_or(node.id);
+            if Some(shard) != owner
+                && let Some(master) = self.running_masters().find(|master| master.id == shard)
+            {
+                return vec![master];
+            }
         }
+
+        // The listings do not show which master has replaced a node that is still down.
+        self.shards().filter(|master| master.is_up && Some(master.id) != owner).collect()
     }
 
     fn has_mark(&self, node: &ListedNode, open: &OpenSlotMove) -> bool {
-        let mut marks = self.entries().filter(|it| it.id == node.id).flat_map(|it| &it.open);
+        let mut marks = entries_for(&self.views, node.id).flat_map(|entry| &entry.open);
         marks.any(|mark| mark.slot == open.slot)
     }
 
@@ -51,6 +57,8 @@ impl Diagnosis {
                 actions.push(Action::Import { node: node.address, slot, from: owner.id });
             }
         }
+
+        // Redirect the owner's mark if it still names a target that has been replaced.
         if let [target] = counterparts[..]
             && open.from == Some(owner.id)
             && open.to != Some(target.id)
@@ -69,6 +77,7 @@ impl Diagnosis {
     ) {
         let counterparts = self.counterparts(open);
         let Some(owner) = self.owner_of_open(open) else { return };
+        // If there are several possible targets, vary the target along with the number of keys.
         let Some(&target) = counterparts.iter().cycle().nth(moved) else { return };
         let slot = open.slot;
 

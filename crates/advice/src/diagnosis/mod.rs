@@ -28,6 +28,8 @@ mod shards;
 mod spread;
 mod staging;
 mod symptoms;
+#[cfg(test)]
+mod tests;
 mod views;
 mod zones;
 
@@ -42,7 +44,7 @@ pub use symptoms::{Symptom, Symptoms};
 pub use zones::{ZoneProblem, ZoneRisk};
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use sim_scenario::file::Directives;
 use sim_scenario::listing::{
@@ -175,6 +177,21 @@ pub struct OpenSlotMove {
     pub to: Option<NodeId>,
 }
 
+/// Returns true if a listing has a single node, and that node is not a member of `cluster`.
+fn is_from_outsider(listing: &NodeListing, cluster: &ListedCluster) -> bool {
+    let [entry] = &listing.entries[..] else { return false };
+    cluster.nodes.iter().all(|member| member.id != entry.id)
+}
+
+fn is_slotless_master(node: &ListedNode) -> bool {
+    node.master().is_none() && node.slots().is_none()
+}
+
+/// Returns the addresses of the nodes that are down.
+fn stopped_addresses(cluster: &ListedCluster) -> Vec<SocketAddr> {
+    cluster.nodes.iter().filter(|node| !node.is_up).map(|node| node.address).collect()
+}
+
 impl Diagnosis {
     /// Parses node listings. Each listing comes with its byte offset in the combined source, for
     /// use in diagnostics.
@@ -183,11 +200,10 @@ impl Diagnosis {
     /// Fails if any input is not a valid listing, or if the listings describe different clusters.
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
         let (mut survey, views, signals) = sim_scenario::listing::survey_with_signals(texts)?;
-        let is_member = |id| survey.cluster.nodes.iter().any(|node| node.id == id);
-        let (outsiders, views): (Vec<_>, Vec<_>) = views
-            .into_iter()
-            .partition(|view| matches!(&view.entries[..], [only] if !is_member(only.id)));
+        let (outsiders, views): (Vec<_>, Vec<_>) =
+            views.into_iter().partition(|view| is_from_outsider(view, &survey.cluster));
         evidence::correct(&mut survey, &views);
+
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
         Ok(Diagnosis {
@@ -249,8 +265,9 @@ impl Diagnosis {
         // `redis-cli --cluster check` does not report the roles of the nodes that it could not
         // reach.
         let missing = self.survey.missing.len();
-        let away: BTreeSet<_> = self.views.iter().flat_map(|view| &view.unreachable).collect();
-        self.is_blind_to_failures() || missing > 0 && away.len() > missing
+        let unreachable: BTreeSet<_> =
+            self.views.iter().flat_map(|view| &view.unreachable).collect();
+        self.is_blind_to_failures() || (missing > 0 && unreachable.len() > missing)
     }
 
     /// Returns all problems, most severe first.
@@ -259,8 +276,15 @@ impl Diagnosis {
         if let Some(id) = self.lone_node() {
             return vec![Problem::Lone(id)];
         }
-        let views = [self.suspicions(), self.disagreements(), self.open_slots(), self.evidence()];
-        [self.reachability(), self.service(), views.concat(), self.risks()].concat()
+
+        let mut problems = self.reachability();
+        problems.extend(self.service());
+        problems.extend(self.suspicions());
+        problems.extend(self.disagreements());
+        problems.extend(self.open_slots());
+        problems.extend(self.node_problems());
+        problems.extend(self.risks());
+        problems
     }
 
     /// Returns all problems, each with a verified remedy if one was found.
@@ -296,6 +320,23 @@ impl Diagnosis {
     /// Returns the masters that own slots.
     fn shards(&self) -> impl Iterator<Item = &ListedNode> + Clone {
         self.cluster().nodes.iter().filter(|node| node.slots().is_some())
+    }
+
+    /// Returns the masters that are up, including those without slots.
+    fn running_masters(&self) -> impl Iterator<Item = &ListedNode> {
+        self.cluster().nodes.iter().filter(|node| node.is_up && node.master().is_none())
+    }
+
+    fn master_of(&self, replica: &ListedNode) -> Option<&ListedNode> {
+        self.node(replica.master()?)
+    }
+
+    fn live_replicas(&self, master: NodeId) -> impl Iterator<Item = &ListedNode> {
+        self.replicas(master).filter(|replica| replica.is_up)
+    }
+
+    fn has_replicas(&self, master: NodeId) -> bool {
+        self.replicas(master).next().is_some()
     }
 
     fn replicas(&self, master: NodeId) -> impl Iterator<Item = &ListedNode> + Clone {

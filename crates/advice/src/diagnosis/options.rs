@@ -22,7 +22,7 @@ impl Diagnosis {
     /// Sets the redis.conf directives that remedies are tested with.
     pub fn set_directives(&mut self, directives: Directives) {
         self.survey.cluster.deployment.needs_password |=
-            directives.0.iter().any(|it| it.is("requirepass"));
+            directives.0.iter().any(|directive| directive.is("requirepass"));
         self.directives = directives;
     }
 
@@ -46,9 +46,10 @@ impl Diagnosis {
         if let Some(host) = hosts.find(|host| !nodes.iter().any(|node| node.is_on(host))) {
             return Err(ZoneError::NoNode(host.clone()));
         }
+
         for node in nodes {
             let mut matching =
-                zones.iter().filter(|(_, hosts)| hosts.iter().any(|it| node.is_on(it)));
+                zones.iter().filter(|(_, hosts)| hosts.iter().any(|host| node.is_on(host)));
             let Some((zone, _)) = matching.next() else { continue };
             if matching.any(|(other, _)| other != zone) {
                 return Err(ZoneError::TwoZones(node.display_name()));

@@ -5,6 +5,7 @@
 //! later problems wait for a new listing.
 
 use crate::diagnosis::evidence::author;
+use crate::diagnosis::recovery::ShardRecovery;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
 use crate::diagnosis::staging::StandIn;
 use crate::diagnosis::{
@@ -16,6 +17,17 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 
 impl Finding {
+    /// Creates a finding that is left for the next round unless it is settled.
+    fn deferred(trouble: Problem) -> Finding {
+        Finding { trouble, remedy: None, error: None, deferral: Some(Deferral::NextRound) }
+    }
+
+    /// Settles the finding with a request for more input, which needs no test.
+    pub(super) fn request_input(&mut self, request: AdviceBranch) {
+        self.settle(Ok(Remedy::new(vec![vec![request]], Vec::new())));
+    }
+
+    /// Records the result of the search for a remedy.
     pub(super) fn settle(&mut self, result: Result<Option<Remedy>, RemedyError>) {
         self.deferral = None;
         match result {
@@ -29,36 +41,53 @@ impl Diagnosis {
     /// Finds and tests the remedies for `troubles`, which must come from [`Diagnosis::troubles`].
     #[must_use]
     pub fn plan(&self, troubles: Vec<Problem>) -> Vec<Finding> {
-        let deferral = Some(Deferral::NextRound);
-        let finding = |trouble| Finding { trouble, remedy: None, error: None, deferral };
-        let mut findings: Vec<Finding> = troubles.into_iter().map(finding).collect();
+        let mut findings: Vec<Finding> = troubles.into_iter().map(Finding::deferred).collect();
+
+        // First settle the findings that need no simulation.
         let mut is_uncertain = false;
         for finding in &mut findings {
             if let Some(question) = self.question(&finding.trouble) {
                 is_uncertain |= !matches!(finding.trouble, Problem::NoReplica(_));
-                finding.settle(Ok(Remedy::new(vec![vec![question]], Vec::new())));
+                finding.request_input(question);
             } else if !finding.trouble.has_remedies() {
                 finding.settle(Ok(None));
             }
         }
-        let shards = self.broken_shards();
-        match findings.first_mut() {
-            None | Some(Finding { trouble: Problem::Lone(_) | Problem::Unreachable(_), .. }) => {}
-            Some(first @ Finding { trouble: Problem::Moved(_), .. }) => {
-                first.settle(self.reconnect())
-            }
-            Some(_) if self.may_have_outdated_addresses() => {}
-            Some(_) if self.cluster().nodes.iter().any(|node| self.is_guessed(node)) => {
-                if let Some(first) = findings.iter_mut().find(|it| it.deferral.is_some()) {
-                    let request = self.ask_for_nodes(RemedyKind::Identify, None, &[]);
-                    first.settle(Ok(Remedy::new(vec![vec![request]], Vec::new())));
-                }
-            }
-            Some(_) if !shards.is_empty() => self.plan_recovery(&shards, &mut findings),
-            Some(_) if is_uncertain => {}
-            Some(_) => self.plan_maintenance(&mut findings),
-        }
+
+        self.plan_round(&mut findings, is_uncertain);
         findings
+    }
+
+    /// Plans the earliest round that the cluster needs. Maintenance is skipped if `is_uncertain`,
+    /// which means that some problem cannot be judged without another listing.
+    fn plan_round(&self, findings: &mut [Finding], is_uncertain: bool) {
+        let Some(most_severe) = findings.first_mut() else { return };
+
+        // No repair is planned until the running nodes can reach each other.
+        if matches!(most_severe.trouble, Problem::Moved(_)) {
+            most_severe.settle(self.reconnect());
+            return;
+        }
+        let is_disconnected =
+            matches!(most_severe.trouble, Problem::Lone(_) | Problem::Unreachable(_));
+        if is_disconnected || self.may_have_outdated_addresses() {
+            return;
+        }
+
+        // A repair must not rest on guessed roles and slots.
+        if self.cluster().nodes.iter().any(|node| self.is_guessed(node)) {
+            if let Some(first) = findings.iter_mut().find(|finding| finding.deferral.is_some()) {
+                first.request_input(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
+            }
+            return;
+        }
+
+        let shards = self.broken_shards();
+        if !shards.is_empty() {
+            self.plan_recovery(shards, findings);
+        } else if !is_uncertain {
+            self.plan_maintenance(findings);
+        }
     }
 
     /// Returns a request for another listing, if a problem cannot be judged without one.
@@ -116,51 +145,64 @@ impl Diagnosis {
         queried: Option<NodeId>,
         suspects: &[NodeId],
     ) -> AdviceBranch {
-        let others = self.cluster().nodes.iter().filter(|it| it.is_up && Some(it.id) != queried);
+        let others =
+            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
         let other = others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()));
-        let (mut shell, member) = (self.shell(), StandIn::AbsentNode.address(0));
+
+        // If no other node is known, the operator has to fill in the host.
+        let mut shell = self.shell();
+        let member = StandIn::AbsentNode.address(0);
         let port = self.cluster().nodes.first().map_or(6_379, |node| node.address.port());
         shell.alias(member, NodeAccess { host: "MEMBER".to_owned(), port, pod: None });
+
         let address = other.map_or(member, |node| node.address);
         AdviceBranch::new(way, vec![shell.command(address, &argv!["cluster", "nodes"])])
     }
 
     /// Attaches the advice for each broken shard to the problem that describes it best.
-    fn plan_recovery(&self, shards: &[BrokenShard], findings: &mut [Finding]) {
-        let describes = |problem: &Problem, shard: &BrokenShard| match problem {
-            Problem::NoMajority { down: ids, .. }
-            | Problem::NoHeir(ids)
-            | Problem::NotReplacedYet(ids)
-            | Problem::HeldBack(ids) => ids.contains(&shard.master.id),
-            Problem::LostAddress(id) => *id == shard.master.id,
-            Problem::Forgotten { .. } => shard.symptom == MasterSymptom::Forgotten,
-            Problem::Unowned(_) => {
-                matches!(shard.symptom, MasterSymptom::Unassigned | MasterSymptom::Forgotten)
-            }
-            _ => false,
-        };
-        let owner =
-            |shard: &BrokenShard| findings.iter().rposition(|it| describes(&it.trouble, shard));
+    fn plan_recovery(&self, mut shards: Vec<BrokenShard>, findings: &mut [Finding]) {
         // Simulate the repairs in the order in which they are printed. Readmitting a claimant comes
         // last, because `--cluster fix` would give away the slots of any master that is still down.
-        let mut shards = shards.to_vec();
-        shards.sort_by_key(|shard| (owner(shard), shard.claimant.is_some()));
-        let owners: Vec<Option<usize>> = shards.iter().map(owner).collect();
+        shards.sort_by_key(|shard| (shard.best_finding(findings), shard.claimant.is_some()));
+        let finding_by_shard: Vec<Option<usize>> =
+            shards.iter().map(|shard| shard.best_finding(findings)).collect();
+
         let recovery = self.recover(&shards);
-        let repairs_all =
-            recovery.as_ref().is_ok_and(|it| it.steps.iter().all(|own| !own.is_empty()));
-        for (at, finding) in findings.iter_mut().enumerate() {
-            if owners.contains(&Some(at)) {
-                finding.settle(recovery.as_ref().map_err(Clone::clone).map(|recovery| {
-                    let own = recovery.steps.iter().zip(&owners).filter(|it| *it.1 == Some(at));
-                    Remedy::new(
-                        own.flat_map(|it| it.0.clone()).collect(),
-                        recovery.histories.clone(),
-                    )
-                }));
+        let repairs_all = recovery.as_ref().is_ok_and(ShardRecovery::repairs_all_shards);
+
+        for (index, finding) in findings.iter_mut().enumerate() {
+            let described_shards: Vec<usize> =
+                (0..shards.len()).filter(|&shard| finding_by_shard[shard] == Some(index)).collect();
+            if !described_shards.is_empty() {
+                finding.settle(match &recovery {
+                    Ok(recovery) => Ok(recovery.remedy_for(&described_shards)),
+                    Err(error) => Err(error.clone()),
+                });
             } else if repairs_all && matches!(finding.trouble, Problem::NoMajority { .. }) {
                 finding.deferral = Some(Deferral::Covered);
             }
+        }
+    }
+}
+
+impl BrokenShard {
+    /// Returns the index of the last, and so the most specific, finding about this shard.
+    fn best_finding(&self, findings: &[Finding]) -> Option<usize> {
+        findings.iter().rposition(|finding| self.is_described_by(&finding.trouble))
+    }
+
+    fn is_described_by(&self, problem: &Problem) -> bool {
+        match problem {
+            Problem::NoMajority { down: ids, .. }
+            | Problem::NoHeir(ids)
+            | Problem::NotReplacedYet(ids)
+            | Problem::HeldBack(ids) => ids.contains(&self.master.id),
+            Problem::LostAddress(id) => *id == self.master.id,
+            Problem::Forgotten { .. } => self.symptom == MasterSymptom::Forgotten,
+            Problem::Unowned(_) => {
+                matches!(self.symptom, MasterSymptom::Unassigned | MasterSymptom::Forgotten)
+            }
+            _ => false,
         }
     }
 }

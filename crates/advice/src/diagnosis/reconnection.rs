@@ -37,11 +37,15 @@ impl Diagnosis {
         }
 
         let masters = self.ids(|node| moved.contains(&node.id) && node.master().is_none());
+        let has_moved_master = !masters.is_empty();
+        let has_moved_replica = masters.len() != moved.len();
+
         let mut names = Vec::new();
         for (seed, history) in HISTORIES.iter().enumerate() {
-            if (history.masters != Current && masters.is_empty())
-                || (history.replicas != Current && masters.len() == moved.len())
-            {
+            // Only a node that restarted can have loaded old data.
+            let is_possible = (history.masters == Current || has_moved_master)
+                && (history.replicas == Current || has_moved_replica);
+            if !is_possible {
                 continue;
             }
 
@@ -62,12 +66,14 @@ impl Diagnosis {
         Ok(Remedy::new(vec![vec![branch]], names))
     }
 
+    /// Stages a cluster in which the `moved` nodes restart at their listed addresses.
     fn stage_moves(
         &self,
         moved: &[NodeId],
         actions: &[Action],
         history: &RestartHistory,
     ) -> Result<Staging, RemedyError> {
+        // The nodes start out at made-up addresses.
         let mut before = self.cluster().clone();
         let mut destinations = Vec::new();
         let mut copies = Vec::new();
@@ -79,7 +85,8 @@ impl Diagnosis {
         }
 
         let former: Vec<SocketAddr> = copies.iter().map(|(address, _)| *address).collect();
-        let involved = [former.clone(), actions.iter().flat_map(Action::nodes).collect()].concat();
+        let mut involved = former.clone();
+        involved.extend(actions.iter().flat_map(Action::nodes));
         let mut staging = self.stage(before, &involved)?;
         staging.save_copies(&copies, &staging.first_slots());
 
@@ -96,26 +103,33 @@ impl Diagnosis {
     /// Introduces one node to all others, which is enough for gossip to spread the new addresses.
     /// Gossip does not repair a `noaddr` entry, so each of those needs its own MEET.
     fn meetings(&self, moved: &[NodeId]) -> Vec<Action> {
+        let Some(hub) = self.views.iter().find_map(author) else { return Vec::new() };
+
         let mut actions = Vec::new();
-        let hub = self.views.iter().find_map(author);
         for view in &self.views {
             let Some(from) = author(view).and_then(|id| self.node(id)) else { continue };
             for entry in view.entries.iter().filter(|entry| entry.id != from.id) {
                 let Some(to) = self.node(entry.id).filter(|node| node.is_up) else { continue };
-                let is_stale = address_in(entry) != Some(to.address) && moved.contains(&to.id);
-                let is_from_hub = Some(from.id) == hub && (is_stale || moved.contains(&from.id));
+
+                let has_old_address =
+                    moved.contains(&to.id) && address_in(entry) != Some(to.address);
+                let is_link_broken = has_old_address || moved.contains(&from.id);
+                let needs_meet = entry.flags.noaddr || (from.id == hub && is_link_broken);
+
                 let meet = Action::Meet { from: from.address, to: to.address };
-                if (is_from_hub || entry.flags.noaddr) && !actions.contains(&meet) {
+                if needs_meet && !actions.contains(&meet) {
                     actions.push(meet);
                 }
             }
         }
-        if actions.is_empty() {
-            let from = hub.and_then(|id| self.node(id)).map(|node| node.address);
-            let targets = moved.iter().filter_map(|id| self.node(*id));
-            actions.extend(
-                targets.filter_map(|to| Some(Action::Meet { from: from?, to: to.address })),
-            );
+
+        // If the hub's listing shows no broken link, introduce the hub to every moved node anyway.
+        if actions.is_empty()
+            && let Some(hub) = self.node(hub)
+        {
+            for node in moved.iter().filter_map(|id| self.node(*id)) {
+                actions.push(Action::Meet { from: hub.address, to: node.address });
+            }
         }
         actions
     }

@@ -10,10 +10,12 @@ use crate::diagnosis::history::{self, ShardHistory};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
 use crate::diagnosis::staging::{CopyState, Staging};
 use crate::diagnosis::{
-    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Precondition, RemedyError, RemedyKind,
+    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Precondition, Remedy, RemedyError, RemedyKind,
+    stopped_addresses,
 };
 use crate::remedy::{Action, Score};
 use crate::trial::{Run, ShardOutcome};
+use sim_engine::world::World;
 use sim_scenario::argv;
 use sim_store::rng::Seed;
 
@@ -21,15 +23,61 @@ use sim_store::rng::Seed;
 #[derive(Debug)]
 pub(super) struct ShardRecovery {
     /// The steps for each shard.
-    pub(super) steps: Vec<Vec<Vec<AdviceBranch>>>,
-    pub(super) histories: Vec<&'static str>,
+    steps: Vec<Vec<Vec<AdviceBranch>>>,
+    histories: Vec<&'static str>,
+}
+
+impl ShardRecovery {
+    pub(super) fn repairs_all_shards(&self) -> bool {
+        self.steps.iter().all(|steps| !steps.is_empty())
+    }
+
+    /// Combines the steps for the shards with these indices.
+    pub(super) fn remedy_for(&self, shards: &[usize]) -> Option<Remedy> {
+        let steps = shards.iter().flat_map(|&shard| self.steps[shard].clone()).collect();
+        Remedy::new(steps, self.histories.clone())
+    }
 }
 
 /// The result of one history of one shard.
 struct RepairTrial<'a> {
     history: &'a ShardHistory,
     repair: ShardRepair,
+    /// The actions of the repair. There are none if it is impossible.
+    actions: Vec<Action>,
     verdict: RepairVerdict,
+}
+
+impl RepairTrial<'_> {
+    /// Judges the repair by the final state of its shard and of the cluster.
+    fn judge(&self, staging: &Staging, outcome: &ShardOutcome, world: &World) -> RepairVerdict {
+        if let Some((promoted_after, _)) = outcome.successors.first()
+            && *promoted_after < staging.since_fault
+        {
+            return RepairVerdict::NotReproduced;
+        }
+
+        // A node that was unreachable during FORGET brings back a harmless entry without slots.
+        let took_effect = self
+            .actions
+            .iter()
+            .filter(|action| !matches!(action, Action::ForgetEverywhere { .. }))
+            .all(|action| action.has_worked(world));
+        if self.actions.is_empty() || !took_effect {
+            return RepairVerdict::Fails;
+        }
+
+        // No repair can restore a key that even the newest copy lacks.
+        let unavoidable_loss = match self.history.newest() {
+            CopyState::Current => 0,
+            CopyState::Stale => 1,
+            CopyState::Empty => outcome.keys.written,
+        };
+        if outcome.keys.missing() > unavoidable_loss {
+            return RepairVerdict::Fails;
+        }
+        RepairVerdict::Works
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,42 +89,56 @@ enum RepairVerdict {
 }
 
 impl Diagnosis {
+    /// Simulates the possible histories of `shards`, and returns the repairs that work in them.
     pub(super) fn recover(&self, shards: &[BrokenShard]) -> Result<ShardRecovery, RemedyError> {
         let ancestor = self.ancestor(shards);
-        let down = ancestor.nodes.iter().filter(|node| !node.is_up);
-        let down: Vec<SocketAddr> = down.map(|node| node.address).collect();
+        let down = stopped_addresses(&ancestor);
         let involved: Vec<SocketAddr> = down.iter().copied().chain(self.entry_point()).collect();
         let base = self.stage(ancestor, &involved)?;
 
-        // Each run has one history of every shard, so more shards do not need more runs.
         let histories: Vec<_> = shards.iter().map(|shard| self.histories(shard)).collect();
-        let count = histories.iter().map(Vec::len).max().unwrap_or(0);
-        let runs = (0..count).into_par_iter().map(|number| {
-            let chosen = histories.iter().map(|all| &all[number % all.len()]);
-            let cases: Vec<_> = shards.iter().zip(chosen).collect();
-            let mut staging = base.clone();
-            history::stage(&mut staging, &cases, &down);
-            self.try_repairs(&staging, &cases, Seed(number as u64))
-        });
-        let runs: Vec<Vec<RepairTrial<'_>>> = runs.collect::<Result<_, _>>()?;
+        let runs = self.run_histories(&base, shards, &histories, &down)?;
+        let pending = self.pending_failovers(base, shards, &down)?;
 
         let mut steps = Vec::new();
-        let mut names = BTreeSet::new();
-        let pending = self.pending_failovers(base, shards, &down)?;
-        for (at, shard) in shards.iter().enumerate() {
-            let trials: Vec<&RepairTrial<'_>> = runs.iter().map(|run| &run[at]).collect();
-            for trial in trials.iter().filter(|it| it.verdict == RepairVerdict::Works) {
-                names.extend(trial.history.names());
-            }
-            let mut own = Vec::new();
-            if pending.contains(&at) {
+        for (index, shard) in shards.iter().enumerate() {
+            let mut shard_steps = Vec::new();
+            if pending.contains(&index) {
                 let wait = AdviceBranch::new(RemedyKind::Wait, Vec::new());
-                own.push(vec![AdviceBranch { master: Some(shard.master.id), ..wait }]);
+                shard_steps.push(vec![AdviceBranch { master: Some(shard.master.id), ..wait }]);
             }
-            own.extend(self.repair_step(shard, &trials));
-            steps.push(own);
+            let trials: Vec<&RepairTrial<'_>> = runs.iter().map(|run| &run[index]).collect();
+            shard_steps.extend(self.repair_step(shard, &trials));
+            steps.push(shard_steps);
         }
+
+        let successful =
+            runs.iter().flatten().filter(|trial| trial.verdict == RepairVerdict::Works);
+        let names: BTreeSet<_> = successful.flat_map(|trial| trial.history.names()).collect();
         Ok(ShardRecovery { steps, histories: names.into_iter().collect() })
+    }
+
+    /// Runs every history at least once. Returns the trials by run, and then by shard.
+    fn run_histories<'a>(
+        &self,
+        base: &Staging,
+        shards: &[BrokenShard],
+        histories_by_shard: &'a [Vec<ShardHistory>],
+        down: &[SocketAddr],
+    ) -> Result<Vec<Vec<RepairTrial<'a>>>, RemedyError> {
+        // Each run has one history of every shard, so more shards do not need more runs.
+        let run_count = histories_by_shard.iter().map(Vec::len).max().unwrap_or(0);
+        let runs = (0..run_count).into_par_iter().map(|run| {
+            let mut cases = Vec::new();
+            for (shard, histories) in shards.iter().zip(histories_by_shard) {
+                cases.push((shard, &histories[run % histories.len()]));
+            }
+
+            let mut staging = base.clone();
+            history::stage(&mut staging, &cases, down);
+            self.try_repairs(&staging, &cases, Seed(run as u64))
+        });
+        runs.collect()
     }
 
     /// Returns the indices of the shards that may have been listed just before their failover.
@@ -86,18 +148,24 @@ impl Diagnosis {
         shards: &[BrokenShard],
         down: &[SocketAddr],
     ) -> Result<Vec<usize>, RemedyError> {
-        let mut pending: Vec<usize> = (0..shards.len()).collect();
-        pending
-            .retain(|&at| self.has_candidate(&shards[at]) && self.staleness(&shards[at]).is_none());
+        let mut pending = Vec::new();
+        for (index, shard) in shards.iter().enumerate() {
+            if self.has_candidate(shard) && self.staleness(shard).is_none() {
+                pending.push(index);
+            }
+        }
         if pending.is_empty() {
             return Ok(pending);
         }
 
+        // Check which of them fail over without any repair, if their replicas are in sync.
         let histories: Vec<_> = shards.iter().map(ShardHistory::in_sync).collect();
-        history::stage(&mut staging, &shards.iter().zip(&histories).collect::<Vec<_>>(), down);
+        let cases: Vec<_> = shards.iter().zip(&histories).collect();
+        history::stage(&mut staging, &cases, down);
         let (run, _) = staging.run(&[], Seed(0))?;
-        pending.retain(|&at| {
-            outcome(&staging, &run, &shards[at]).is_some_and(|it| it.promoted.is_some())
+
+        pending.retain(|&index| {
+            outcome(&staging, &run, &shards[index]).is_some_and(|shard| shard.promoted.is_some())
         });
         Ok(pending)
     }
@@ -112,55 +180,47 @@ impl Diagnosis {
         shard.repairs(self.has_candidate(shard) || self.staleness(shard).is_some())
     }
 
+    /// Repairs all shards in one run, and returns a trial for each of `cases`.
     fn try_repairs<'a>(
         &self,
         staging: &Staging,
         cases: &[(&BrokenShard, &'a ShardHistory)],
         seed: Seed,
     ) -> Result<Vec<RepairTrial<'a>>, RemedyError> {
-        let mut trials = Vec::new();
-        let mut actions: Vec<Vec<Action>> = Vec::new();
-        for &(shard, history) in cases {
-            let repair =
-                self.ordered_repairs(shard).into_iter().find(|it| history.indicates(shard, *it));
-            let repair = repair.expect("each copy has a repair, and so has the lack of any copy");
-            actions.push(self.repair(shard, repair).map(|it| it.1).unwrap_or_default());
-            trials.push(RepairTrial { history, repair, verdict: RepairVerdict::Fails });
-        }
+        let mut trials: Vec<_> =
+            cases.iter().map(|&(shard, history)| self.choose_repair(shard, history)).collect();
+        let actions: Vec<Action> = trials.iter().flat_map(|trial| trial.actions.clone()).collect();
+        let (run, world) = staging.run(&actions, seed)?;
 
-        let (run, world) = staging.run(&actions.concat(), seed)?;
-        // A node that was unreachable during FORGET brings back a harmless entry without slots.
-        let has_worked = |action: &Action| {
-            matches!(action, Action::ForgetEverywhere { .. }) || action.has_worked(&world)
-        };
-        for ((trial, (shard, _)), actions) in trials.iter_mut().zip(cases).zip(&actions) {
+        let mut missing_in_broken = 0;
+        for (trial, (shard, _)) in trials.iter_mut().zip(cases) {
             let Some(outcome) = outcome(staging, &run, shard) else { continue };
-            let unavoidable = match trial.history.newest() {
-                CopyState::Current => 0,
-                CopyState::Stale => 1,
-                CopyState::Empty => outcome.keys.written,
-            };
-            if outcome.successors.first().is_some_and(|(at, _)| *at < staging.since_fault) {
-                trial.verdict = RepairVerdict::NotReproduced;
-            } else if !actions.is_empty()
-                && actions.iter().all(has_worked)
-                && outcome.keys.missing() <= unavoidable
-            {
-                trial.verdict = RepairVerdict::Works;
-            }
+            trial.verdict = trial.judge(staging, outcome, &world);
+            missing_in_broken += outcome.keys.missing();
+        }
+        if trials.iter().any(|trial| trial.verdict == RepairVerdict::Fails) {
+            return Ok(trials);
         }
 
         // Damage that no single repair accounts for counts against all of them.
-        let broken = cases.iter().filter_map(|(shard, _)| outcome(staging, &run, shard));
-        let missing_in_broken: u32 = broken.map(|it| it.keys.missing()).sum();
-        let missing: u32 = run.shards.iter().map(|it| it.keys.missing()).sum();
-        let has_culprit = trials.iter().any(|it| it.verdict == RepairVerdict::Fails);
-        if !has_culprit && (!Score::of(&run).is_served || missing > missing_in_broken) {
-            for trial in trials.iter_mut().filter(|it| it.verdict == RepairVerdict::Works) {
+        let missing_in_all: u32 = run.shards.iter().map(|shard| shard.keys.missing()).sum();
+        if !Score::of(&run).is_served || missing_in_all > missing_in_broken {
+            for trial in trials.iter_mut().filter(|trial| trial.verdict == RepairVerdict::Works) {
                 trial.verdict = RepairVerdict::Fails;
             }
         }
         Ok(trials)
+    }
+
+    /// Picks the repair that an operator would in `history`. It counts as failed until it is judged.
+    fn choose_repair<'a>(&self, shard: &BrokenShard, history: &'a ShardHistory) -> RepairTrial<'a> {
+        let repair = self
+            .ordered_repairs(shard)
+            .into_iter()
+            .find(|repair| history.indicates(shard, *repair))
+            .expect("each copy has a repair, and so has the lack of any copy");
+        let actions = self.repair(shard, repair).map(|(_, actions)| actions).unwrap_or_default();
+        RepairTrial { history, repair, actions, verdict: RepairVerdict::Fails }
     }
 
     /// Returns a branch for each repair that some history calls for, or `None` if none works.
@@ -171,48 +231,52 @@ impl Diagnosis {
     ) -> Option<Vec<AdviceBranch>> {
         let mut branches = Vec::new();
         for repair in self.ordered_repairs(shard) {
-            let own = trials.iter().filter(|it| it.repair == repair);
-            let verdicts: Vec<RepairVerdict> = own.map(|it| it.verdict).collect();
+            let verdicts: Vec<RepairVerdict> = trials
+                .iter()
+                .filter(|trial| trial.repair == repair)
+                .map(|trial| trial.verdict)
+                .collect();
             if verdicts.is_empty() {
                 continue;
             }
+
             let works = verdicts.contains(&RepairVerdict::Works)
                 && !verdicts.contains(&RepairVerdict::Fails);
             let mut branch = match self.repair(shard, repair) {
-                Some((way, actions)) if works => self.repair_branch(shard, repair, way, &actions),
+                Some((kind, actions)) if works => self.repair_branch(shard, repair, kind, &actions),
                 _ => AdviceBranch::new(RemedyKind::Untested, Vec::new()),
             };
             branch.master = Some(shard.master.id);
-            branch.case = Some(match (shard.kept_by(repair), &shard.claim) {
-                (_, Some(claim)) if repair == ShardRepair::Adopt => {
-                    BranchCase::HasNewestCopy(claim.id)
-                }
-                (Some(node), _) => BranchCase::HasNewestCopy(node.id),
-                (None, _) => BranchCase::NoCopy,
-            });
+            branch.case = Some(case_for(shard, repair));
             branch.condition = self.test_for_copy(shard, repair);
             branches.push(branch);
         }
-
         if branches.iter().all(|branch| branch.way == RemedyKind::Untested) {
             return None;
         }
-        // Of two equally recent copies, the operator picks the first.
-        branches.sort_by_key(|it| {
-            (it.case == Some(BranchCase::NoCopy), it.way == RemedyKind::Untested)
+
+        // Of two equally recent copies, the operator picks the first, so put tested repairs first.
+        branches.sort_by_key(|branch| {
+            let is_last_resort = branch.case == Some(BranchCase::NoCopy);
+            let is_untested = branch.way == RemedyKind::Untested;
+            (is_last_resort, is_untested)
         });
         branches[0].safeguards.push(self.guard_shard(shard));
         Some(branches)
     }
 
     fn test_for_copy(&self, shard: &BrokenShard, repair: ShardRepair) -> Option<Precondition> {
-        let node = shard.kept_by(repair).filter(|_| repair != ShardRepair::Adopt)?;
+        if repair == ShardRepair::Adopt {
+            return None;
+        }
+        let node = shard.kept_by(repair)?;
         if !node.is_up {
             return Some(Precondition::HasFiles(node.id));
         }
         Some(Precondition::HasKeys(node.id, self.shell().command(node.address, &argv!["dbsize"])))
     }
 
+    /// Returns the commands of a repair and the keys that it loses, or a request for more input.
     fn repair_branch(
         &self,
         shard: &BrokenShard,
@@ -241,8 +305,24 @@ impl Diagnosis {
     }
 }
 
+/// Returns the situation in which the operator should choose `repair`.
+fn case_for(shard: &BrokenShard, repair: ShardRepair) -> BranchCase {
+    if repair == ShardRepair::Adopt
+        && let Some(claim) = &shard.claim
+    {
+        return BranchCase::HasNewestCopy(claim.id);
+    }
+    match shard.kept_by(repair) {
+        Some(node) => BranchCase::HasNewestCopy(node.id),
+        None => BranchCase::NoCopy,
+    }
+}
+
 fn outcome<'r>(staging: &Staging, run: &'r Run, shard: &BrokenShard) -> Option<&'r ShardOutcome> {
+    if run.failure.is_some() {
+        return None;
+    }
     let node = staging.node(shard.master.address);
-    let at = staging.script.plan.masters.iter().position(|master| master.node == node)?;
-    run.failure.is_none().then(|| &run.shards[at])
+    let index = staging.script.plan.masters.iter().position(|master| master.node == node)?;
+    Some(&run.shards[index])
 }

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use crate::diagnosis::migrations::{MOVED_KEYS, OPEN_SLOT_KEYS};
 use crate::diagnosis::staging::{CopyState, RemedyResult, STATES, Staging, absent_node};
-use crate::diagnosis::{Diagnosis, Problem, RemedyError};
+use crate::diagnosis::{Diagnosis, Problem, RemedyError, stopped_addresses};
 use crate::remedy::Action;
 use sim_scenario::argv;
-use sim_scenario::listing::{ListedNode, ListedRole};
+use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 use sim_scenario::step::ProcessAction;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;
@@ -23,13 +23,15 @@ impl Diagnosis {
         problems: &[Problem],
         actions: &[Action],
     ) -> Result<bool, RemedyError> {
-        let has_open_slots = problems.iter().any(|it| matches!(it, Problem::OpenSlots(_)));
-        let histories = if has_open_slots { &MOVED_KEYS[..] } else { &[0] };
+        let has_open_slots =
+            problems.iter().any(|problem| matches!(problem, Problem::OpenSlots(_)));
+        let moved_key_counts = if has_open_slots { &MOVED_KEYS[..] } else { &[0] };
+
         // Only a restart reads the disks. Without one, the second run just tries another seed.
-        let restarts = actions.iter().any(|it| matches!(it, Action::Start(_)));
+        let restarts = actions.iter().any(|action| matches!(action, Action::Start(_)));
         let disks = if restarts { &STATES[..] } else { &[CopyState::Empty; 2] };
 
-        for &moved in histories {
+        for &moved in moved_key_counts {
             for (seed, &disk) in disks.iter().enumerate() {
                 let staging = self.reproduce(problems, actions, moved, disk)?;
                 if staging.judge(actions, Seed(seed as u64))? != RemedyResult::KeepsAllKeys {
@@ -49,75 +51,26 @@ impl Diagnosis {
         moved: usize,
         disk: CopyState,
     ) -> Result<Staging, RemedyError> {
-        let mut cluster = self.cluster().clone();
-        for (number, id) in self.survey.leftovers.iter().enumerate() {
-            let like = ListedNode { config_epoch: 0, ..cluster.nodes[0].clone() };
-            cluster.nodes.push(absent_node(&like, *id, number, SlotSet::default()));
-        }
-        let former_owners = self.former_owners();
-        for node in &mut cluster.nodes {
-            if let (ListedRole::Master(own), Some(slots)) =
-                (&mut node.role, former_owners.get(&node.address))
-            {
-                own.union_with(slots);
-            }
-        }
-        let down = cluster.nodes.iter().filter(|node| !node.is_up);
-        let down: Vec<SocketAddr> = down.map(|node| node.address).collect();
-        let mut ids: Vec<NodeId> = Vec::new();
-        for action in actions {
-            if let Action::Replicate { master, .. } = action {
-                ids.push(*master);
-            }
-        }
-        for problem in problems {
-            if let Problem::OpenSlots(moves) = problem {
-                ids.extend(moves.iter().flat_map(|it| self.counterparts(it)).map(|node| node.id));
-                ids.extend(
-                    moves.iter().filter_map(|it| self.owner_of_open(it)).map(|node| node.id),
-                );
-            }
-        }
-        let named = ids.iter().filter_map(|id| self.node(*id)).map(|node| node.address);
-        let involved: Vec<_> = actions.iter().flat_map(Action::nodes).chain(named).collect();
-        let mut staging = self.stage(cluster, &involved)?;
-        for problem in problems {
-            match problem {
-                Problem::Unowned(slots) => {
-                    slots.iter().take(1).for_each(|it| staging.write_key(it, ""))
-                }
-                Problem::OpenSlots(moves) => {
-                    for open in moves {
-                        OPEN_SLOT_KEYS
-                            .iter()
-                            .for_each(|suffix| staging.write_key(open.slot, suffix));
-                    }
-                }
-                _ => {}
-            }
-        }
+        let cluster = self.cluster_before_problems();
+        let down = stopped_addresses(&cluster);
+        let mut staging = self.stage(cluster, &self.involved_nodes(problems, actions))?;
 
+        for problem in problems {
+            write_keys_at_risk(&mut staging, problem);
+        }
         if disk != CopyState::Empty {
             // A further key in an open slot would change the counts that decide its repair.
             let mut slots = staging.first_slots();
-            slots.retain(|slot| self.entries().flat_map(|it| &it.open).all(|it| it.slot != *slot));
+            for open in self.entries().flat_map(|entry| &entry.open) {
+                slots.retain(|slot| *slot != open.slot);
+            }
             let copies: Vec<_> = down.iter().map(|address| (*address, disk)).collect();
             staging.save_copies(&copies, &slots);
         }
 
         staging.mark_fault();
         for problem in problems {
-            match problem {
-                Problem::Unowned(slots) => staging.unassign(slots),
-                Problem::TwoOwners { slots, .. } => _ = self.misassign(&mut staging, slots),
-                Problem::Stranger { asked, unknown } => {
-                    _ = self.estrange(&mut staging, *asked, unknown)
-                }
-                Problem::OpenSlots(moves) => {
-                    moves.iter().for_each(|it| self.interrupt_migration(&mut staging, it, moved))
-                }
-                _ => {}
-            }
+            self.inject_problem(&mut staging, problem, moved);
         }
         if !down.is_empty() {
             staging.process(ProcessAction::Kill, &down);
@@ -126,38 +79,107 @@ impl Diagnosis {
         Ok(staging)
     }
 
+    /// Returns the cluster with a node for each stale entry, and owners for the unowned slots.
+    fn cluster_before_problems(&self) -> ListedCluster {
+        let mut cluster = self.cluster().clone();
+        for (number, id) in self.survey.leftovers.iter().enumerate() {
+            let template = ListedNode { config_epoch: 0, ..cluster.nodes[0].clone() };
+            cluster.nodes.push(absent_node(&template, *id, number, SlotSet::default()));
+        }
+
+        let former_owners = self.former_owners();
+        for node in &mut cluster.nodes {
+            if let ListedRole::Master(owned) = &mut node.role
+                && let Some(unowned) = former_owners.get(&node.address)
+            {
+                owned.union_with(unowned);
+            }
+        }
+        cluster
+    }
+
+    /// Returns the nodes that the simulation needs, even if the cluster is scaled down.
+    fn involved_nodes(&self, problems: &[Problem], actions: &[Action]) -> Vec<SocketAddr> {
+        let mut involved = Vec::new();
+        for action in actions {
+            involved.extend(action.nodes());
+            if let Action::Replicate { master, .. } = action {
+                involved.extend(self.node(*master).map(|node| node.address));
+            }
+        }
+
+        for problem in problems {
+            let Problem::OpenSlots(moves) = problem else { continue };
+            for open in moves {
+                involved.extend(self.counterparts(open).iter().map(|node| node.address));
+                involved.extend(self.owner_of_open(open).map(|node| node.address));
+            }
+        }
+        involved
+    }
+
+    fn inject_problem(&self, staging: &mut Staging, problem: &Problem, moved_keys: usize) {
+        match problem {
+            Problem::Unowned(slots) => staging.unassign(slots),
+            Problem::TwoOwners { slots, .. } => self.misassign(staging, slots),
+            Problem::Stranger { asked: Some(_), unknown } => split_membership(staging, unknown),
+            Problem::OpenSlots(moves) => {
+                for open in moves {
+                    self.interrupt_migration(staging, open, moved_keys);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Makes a node assign a slot to a master that has a greater epoch than its owner but does not
     /// claim it. Gossip resolves all other disagreements.
-    fn misassign(&self, staging: &mut Staging, slots: &SlotSet) -> Option<()> {
-        let (slot, owner) = (slots.iter().next()?, self.owner_of(slots)?);
-        let others =
-            staging.cluster.nodes.iter().filter(|it| it.slots().is_some() && it.id != owner.id);
-        let others: Vec<ListedNode> = others.cloned().collect();
-        let wrong_owner = others.iter().max_by_key(|node| node.config_epoch)?;
-        let stale = others.iter().find(|node| node.id != wrong_owner.id)?;
+    fn misassign(&self, staging: &mut Staging, slots: &SlotSet) {
+        let Some(slot) = slots.iter().next() else { return };
+        let Some(owner) = self.owner_of_slot(slot) else { return };
+
+        let masters = staging.cluster.nodes.iter().filter(|node| node.slots().is_some());
+        let others: Vec<ListedNode> = masters.filter(|node| node.id != owner.id).cloned().collect();
+        let Some(wrong_owner) = others.iter().max_by_key(|node| node.config_epoch) else { return };
+        let Some(stale) = others.iter().find(|node| node.id != wrong_owner.id) else { return };
+
         staging.send(&[wrong_owner.address], &argv!["cluster", "bumpepoch"]);
         staging.wait(5);
         staging.send(&[stale.address], &argv!["cluster", "setslot", slot, "node", wrong_owner.id]);
         staging.wait_for_detection();
-        Some(())
     }
+}
 
-    /// Makes the nodes that `queried` knows and the `unknown` ones forget each other. A replica
-    /// cannot forget its master, so a shard that spans both sides stays connected.
-    fn estrange(
-        &self,
-        staging: &mut Staging,
-        queried: Option<NodeId>,
-        unknown: &[NodeId],
-    ) -> Option<()> {
-        queried?;
-        let (far, near): (Vec<ListedNode>, Vec<ListedNode>) =
-            staging.cluster.nodes.iter().cloned().partition(|node| unknown.contains(&node.id));
-        for (side, forgotten) in [(&near, &far), (&far, &near)] {
-            let side: Vec<SocketAddr> = side.iter().map(|node| node.address).collect();
-            forgotten.iter().for_each(|it| staging.send(&side, &argv!["cluster", "forget", it.id]));
+/// Writes keys to the slots that `problem` affects, so that a harmful remedy loses some.
+fn write_keys_at_risk(staging: &mut Staging, problem: &Problem) {
+    match problem {
+        Problem::Unowned(slots) => {
+            if let Some(slot) = slots.iter().next() {
+                staging.write_key(slot, "");
+            }
         }
-        staging.wait(BLACKLIST_SECS);
-        Some(())
+        Problem::OpenSlots(moves) => {
+            for open in moves {
+                for suffix in OPEN_SLOT_KEYS {
+                    staging.write_key(open.slot, suffix);
+                }
+            }
+        }
+        _ => {}
     }
+}
+
+/// Makes the `unknown` nodes and the rest of the cluster forget each other. A replica cannot forget
+/// its master, so a shard that spans both sides stays connected.
+fn split_membership(staging: &mut Staging, unknown: &[NodeId]) {
+    let (far, near): (Vec<ListedNode>, Vec<ListedNode>) =
+        staging.cluster.nodes.iter().cloned().partition(|node| unknown.contains(&node.id));
+
+    for (side, other_side) in [(&near, &far), (&far, &near)] {
+        let addresses: Vec<SocketAddr> = side.iter().map(|node| node.address).collect();
+        for node in other_side {
+            staging.send(&addresses, &argv!["cluster", "forget", node.id]);
+        }
+    }
+    staging.wait(BLACKLIST_SECS);
 }

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use crate::diagnosis::evidence::entries_for;
 use crate::diagnosis::history::COLLECTION_SECS;
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem, Safeguard, SafetyTest};
@@ -14,11 +15,22 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
+/// Returns the nodes that cannot reach some of their peers, if `problem` is one of connectivity.
+fn ends_of_broken_links(problem: &Problem) -> Option<Vec<NodeId>> {
+    match problem {
+        Problem::Moved(ids) | Problem::Unreachable(ids) => Some(ids.clone()),
+        Problem::CutLink { asked, others: peers } | Problem::Stranger { asked, unknown: peers } => {
+            Some(peers.iter().chain(asked).copied().collect())
+        }
+        _ => None,
+    }
+}
+
 impl Diagnosis {
     /// Returns the safeguard for the repair of a shard, which keeps only one of its copies.
     pub(super) fn guard_shard(&self, shard: &BrokenShard) -> Safeguard {
         let running: Vec<_> =
-            shard.live.iter().map(|it| it.address).chain(shard.claimant).collect();
+            shard.live.iter().map(|replica| replica.address).chain(shard.claimant).collect();
         Safeguard {
             test: SafetyTest::NewestCopy(self.staleness(shard)),
             nodes: shard.copies().map(|node| node.id).collect(),
@@ -35,23 +47,16 @@ impl Diagnosis {
     pub(crate) fn safeguards(&self, problem: &Problem, actions: &[Action]) -> Vec<Safeguard> {
         let mut guards = Vec::new();
         let mut resyncing = Vec::new();
-        let mut trusts_link_status = true;
+
+        // Once nodes reconnect, replicas resync, slot disputes are settled and elections proceed.
+        let reconnecting = ends_of_broken_links(problem);
+        if let Some(nodes) = &reconnecting {
+            resyncing = self.with_replicas(nodes);
+            guards.extend(self.guard_disputes());
+            guards.extend(self.guard_elections());
+        }
+
         match problem {
-            Problem::Moved(ids)
-            | Problem::Unreachable(ids)
-            | Problem::CutLink { others: ids, .. }
-            | Problem::Stranger { unknown: ids, .. } => {
-                let mut ends = ids.clone();
-                if let Problem::CutLink { asked, .. } | Problem::Stranger { asked, .. } = problem {
-                    ends.extend(asked);
-                }
-                resyncing = self.with_replicas(&ends);
-                // A link that is cut silently stays `up` until `repl-timeout`.
-                trusts_link_status = false;
-                guards.extend(self.guard_disputes());
-                let failed = self.ids(|it| !it.is_up && it.slots().is_some() && !self.is_lost(it));
-                guards.extend(self.guard(SafetyTest::Election, &failed, &[]));
-            }
             Problem::OpenSlots(moves) => guards.extend(self.guard_migrations(moves)),
             Problem::LinkDown(ids) => resyncing.clone_from(ids),
             Problem::TwoOwners { .. } => guards.extend(self.guard_disputes()),
@@ -64,22 +69,32 @@ impl Diagnosis {
 
         for action in actions {
             match action {
-                Action::Replicate { node, .. } => {
-                    resyncing.extend(self.with_replicas(&self.ids(|it| it.address == *node)));
+                Action::Replicate { node: address, .. } => {
+                    let reassigned = self.ids(|node| node.address == *address);
+                    resyncing.extend(self.with_replicas(&reassigned));
                 }
                 Action::Start(nodes) => guards.extend(self.guard_restarts(nodes)),
                 _ => {}
             }
         }
+
+        // A link that is cut silently stays `up` until `repl-timeout`.
+        let trusts_link_status = reconnecting.is_none();
         guards.extend(self.guard_resyncs(&resyncing, trusts_link_status));
         guards
+    }
+
+    /// Protects the stopped masters that a running replica may replace.
+    fn guard_elections(&self) -> Option<Safeguard> {
+        let failed = self.ids(|node| !node.is_up && node.slots().is_some() && !self.is_lost(node));
+        self.guard(SafetyTest::Election, &failed, &[])
     }
 
     /// Returns the running masters without slots whose own listing is not in the input.
     pub(crate) fn unqueried_slotless_masters(&self) -> Vec<NodeId> {
         self.ids(|node| {
             let is_master = node.master().is_none() && !node.facts.is_orphan;
-            let is_queried = self.entries().any(|it| it.id == node.id && it.flags.myself);
+            let is_queried = self.entries().any(|entry| entry.id == node.id && entry.flags.myself);
             node.is_up && is_master && node.slots().is_none() && !is_queried
         })
     }
@@ -92,15 +107,16 @@ impl Diagnosis {
     }
 
     fn with_replicas(&self, ids: &[NodeId]) -> Vec<NodeId> {
-        self.ids(|node| ids.contains(&node.id) || node.master().is_some_and(|it| ids.contains(&it)))
+        self.ids(|node| ids.contains(&node.id) || node.master().is_some_and(|id| ids.contains(&id)))
     }
 
     /// Masters need no safeguard, because one that has keys refuses CLUSTER REPLICATE.
     fn guard_resyncs(&self, ids: &[NodeId], trusts_link_status: bool) -> Option<Safeguard> {
         let at_risk = self.ids(|node| {
             let info = node.facts.info.as_ref();
-            let is_safe = info.is_some_and(|it| {
-                (trusts_link_status && it.is_link_up == Some(true)) || it.keys == Some(0)
+            let is_safe = info.is_some_and(|info| {
+                let is_in_sync = trusts_link_status && info.is_link_up == Some(true);
+                is_in_sync || info.keys == Some(0)
             });
             let is_replica = node.master().is_some() || node.facts.is_orphan;
             ids.contains(&node.id) && node.is_up && is_replica && !is_safe
@@ -115,7 +131,7 @@ impl Diagnosis {
         for problem in self.disagreements() {
             if let Problem::TwoOwners { slots, claims } = problem {
                 let owner = self.owner_of(&slots).map(|node| node.id);
-                rivals.extend(claims.iter().map(|it| it.0).filter(|id| Some(*id) != owner));
+                rivals.extend(claims.iter().map(|(id, _)| *id).filter(|id| Some(*id) != owner));
                 disputed.union_with(&slots);
             }
         }
@@ -143,27 +159,32 @@ impl Diagnosis {
         self.guard(SafetyTest::KeysInSlots, masters, &[count])
     }
 
+    /// Protects the files of stopped nodes, which a resync overwrites once they are started.
     fn guard_restarts(&self, started: &[SocketAddr]) -> Vec<Safeguard> {
         let mut superseded = Vec::new();
         let mut replicas = Vec::new();
         let mut masters = Vec::new();
-        for node in self.cluster().nodes.iter().filter(|it| started.contains(&it.address)) {
-            match self.unchanged_master(node) {
-                None => superseded.push(node.id),
-                Some(master) if self.has_outlived(master, node) && self.has_initial_slots() => {}
-                Some(master) => {
-                    replicas.push(node.id);
-                    masters.push(master.address);
-                }
+        for node in self.cluster().nodes.iter().filter(|node| started.contains(&node.address)) {
+            let Some(master) = self.unchanged_master(node) else {
+                superseded.push(node.id);
+                continue;
+            };
+            let master_has_all_keys = self.has_outlived(master, node) && self.has_initial_slots();
+            if !master_has_all_keys {
+                replicas.push(node.id);
+                masters.push(master.address);
             }
         }
         masters.sort_unstable();
         masters.dedup();
 
-        let mut guards = Vec::from_iter(self.guard(SafetyTest::Files, &superseded, &[]));
-        if let Some(guard) = self.guard(SafetyTest::MasterUptime, &replicas, &[]) {
-            let checks = self.on_each(&masters, &[argv!["info", "server"]]);
-            guards.push(Safeguard { checks, ..guard });
+        let mut guards = Vec::new();
+        if let Some(guard) = self.guard(SafetyTest::Files, &superseded, &[]) {
+            guards.push(guard);
+        }
+        if let Some(mut guard) = self.guard(SafetyTest::MasterUptime, &replicas, &[]) {
+            guard.checks = self.on_each(&masters, &[argv!["info", "server"]]);
+            guards.push(guard);
         }
         guards
     }
@@ -171,12 +192,18 @@ impl Diagnosis {
     /// Returns the master of a stopped replica, unless the shard has failed over since it stopped
     /// or is migrating a slot.
     fn unchanged_master(&self, replica: &ListedNode) -> Option<&ListedNode> {
-        let master = self.node(replica.master()?)?;
-        let mut entries = self.entries().filter(|entry| entry.id == replica.id);
-        let is_direct = entries.all(|entry| entry.master == Some(master.id));
-        let is_migrating =
-            self.entries().any(|entry| entry.id == master.id && !entry.open.is_empty());
-        (is_direct && !is_migrating && master.is_up && master.slots().is_some()).then_some(master)
+        let master = self.master_of(replica)?;
+        if !master.is_up || master.slots().is_none() {
+            return None;
+        }
+
+        let has_failed_over =
+            entries_for(&self.views, replica.id).any(|entry| entry.master != Some(master.id));
+        let is_migrating = entries_for(&self.views, master.id).any(|entry| !entry.open.is_empty());
+        if has_failed_over || is_migrating {
+            return None;
+        }
+        Some(master)
     }
 
     /// Returns true if INFO shows that `master` has been running since before `replica` stopped.

@@ -1,10 +1,12 @@
 //! Finds the shards that have no working master, and the ways to give them one.
 
+use std::cmp::Reverse;
 use std::net::SocketAddr;
 
+use crate::diagnosis::evidence::entries_for;
 use crate::diagnosis::reproduction::BLACKLIST_SECS;
 use crate::diagnosis::staging::{StandIn, absent_node};
-use crate::diagnosis::{Diagnosis, RemedyKind};
+use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
 use crate::remedy::{Action, FailoverMode};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
 use sim_store::id::NodeId;
@@ -66,55 +68,78 @@ impl Diagnosis {
     pub(super) fn broken_shards(&self) -> Vec<BrokenShard> {
         let mut shards = Vec::new();
         for master in self.shards().filter(|node| !node.is_up) {
-            let has_slots = |it: &ListedEntry| it.id == master.id && !it.slots.is_empty();
-            let mut views = self.views.iter().filter(|view| view.has_epochs());
-            let symptom = if views.any(|view| !view.entries.iter().any(has_slots)) {
-                MasterSymptom::PartlyForgotten
-            } else if self.entries().any(|it| it.id == master.id && it.flags.noaddr) {
-                MasterSymptom::Replaced
-            } else {
-                MasterSymptom::Failing
-            };
-            shards.push(self.broken(master.clone(), self.replicas(master.id).collect(), symptom));
+            let replicas = self.replicas(master.id).collect();
+            shards.push(self.broken_shard(master.clone(), replicas, self.symptom_of(master.id)));
         }
         shards.extend(self.unowned_shards());
         shards
     }
 
+    fn symptom_of(&self, master: NodeId) -> MasterSymptom {
+        for view in self.views.iter().filter(|view| view.has_epochs()) {
+            let is_listed_as_owner =
+                view.entries.iter().any(|entry| entry.id == master && !entry.slots.is_empty());
+            if !is_listed_as_owner {
+                return MasterSymptom::PartlyForgotten;
+            }
+        }
+        if entries_for(&self.views, master).any(|entry| entry.flags.noaddr) {
+            return MasterSymptom::Replaced;
+        }
+        MasterSymptom::Failing
+    }
+
     /// Attributes the unowned slots to forgotten masters, or to a failed master without slots.
     fn unowned_shards(&self) -> Vec<BrokenShard> {
-        let unowned = &self.survey.unowned;
-        if unowned.is_empty() || self.may_hide_owners() {
+        if self.survey.unowned.is_empty() || self.may_hide_owners() {
             return Vec::new();
         }
-        let nodes = || self.cluster().nodes.iter();
-        let orphans: Vec<&ListedNode> = nodes().filter(|node| node.facts.is_orphan).collect();
-        if orphans.is_empty() {
-            let dead =
-                nodes().filter(|it| !it.is_up && it.master().is_none() && it.slots().is_none());
-            let dead =
-                dead.filter(|it| self.is_shard_sized(unowned) || self.replicas(it.id).count() > 0);
-            let master = dead.max_by_key(|node| self.replicas(node.id).count());
-            let shard = master.map(|node| {
-                let role = ListedRole::Master(Box::new(unowned.clone()));
-                let master = ListedNode { role, ..node.clone() };
-                self.broken(master, self.replicas(node.id).collect(), MasterSymptom::Unassigned)
-            });
-            return shard.or_else(|| self.claimed_shard()).into_iter().collect();
+
+        let orphans: Vec<&ListedNode> =
+            self.cluster().nodes.iter().filter(|node| node.facts.is_orphan).collect();
+        if !orphans.is_empty() {
+            return self.forgotten_shards(&orphans);
         }
-        // The listings do not show which replica had which master, so estimate their number.
-        let slots: Vec<_> = unowned.iter().collect();
-        let usual = ((usize::from(SLOTS) - slots.len()) / self.shards().count().max(1)).max(1);
-        let count = ((slots.len() + usual / 2) / usual).clamp(1, orphans.len());
-        let mut ids = Seed(0).stream(Purpose::Identity, u64::MAX, 0);
-        let parts = slots.chunks(slots.len().div_ceil(count)).enumerate();
-        let shard = |(number, part): (usize, &[_])| {
-            let (id, slots) = (NodeId::random(&mut ids), part.iter().copied().collect());
-            let master = absent_node(orphans[number], id, number, slots);
-            let replicas = orphans.iter().copied().skip(number).step_by(count).collect();
-            self.broken(master, replicas, MasterSymptom::Forgotten)
-        };
-        parts.map(shard).collect()
+        Vec::from_iter(self.unassigned_shard().or_else(|| self.claimed_shard()))
+    }
+
+    /// Attributes the unowned slots to the failed master without slots that has the most replicas.
+    fn unassigned_shard(&self) -> Option<BrokenShard> {
+        let unowned = &self.survey.unowned;
+        let mut master = self
+            .cluster()
+            .nodes
+            .iter()
+            .filter(|node| !node.is_up && is_slotless_master(node))
+            .filter(|node| self.is_shard_sized(unowned) || self.has_replicas(node.id))
+            .max_by_key(|node| self.replicas(node.id).count())?
+            .clone();
+
+        master.role = ListedRole::Master(Box::new(unowned.clone()));
+        let replicas = self.replicas(master.id).collect();
+        Some(self.broken_shard(master, replicas, MasterSymptom::Unassigned))
+    }
+
+    /// Makes up the masters of `orphans`, and divides the unowned slots evenly among them.
+    fn forgotten_shards(&self, orphans: &[&ListedNode]) -> Vec<BrokenShard> {
+        // The listings do not show which replica had which master, so estimate the number of
+        // masters from the average size of the remaining shards.
+        let unowned: Vec<_> = self.survey.unowned.iter().collect();
+        let owned_count = usize::from(SLOTS) - unowned.len();
+        let average_size = (owned_count / self.shards().count().max(1)).max(1);
+        let rounded_estimate = (unowned.len() + average_size / 2) / average_size;
+        let master_count = rounded_estimate.clamp(1, orphans.len());
+
+        let mut rng = Seed(0).stream(Purpose::Identity, u64::MAX, 0);
+        let mut shards = Vec::new();
+        for (number, slots) in unowned.chunks(unowned.len().div_ceil(master_count)).enumerate() {
+            let id = NodeId::random(&mut rng);
+            let master = absent_node(orphans[number], id, number, slots.iter().copied().collect());
+            // The orphans are distributed round-robin.
+            let replicas = orphans.iter().copied().skip(number).step_by(master_count).collect();
+            shards.push(self.broken_shard(master, replicas, MasterSymptom::Forgotten));
+        }
+        shards
     }
 
     /// Returns the unowned slots as a forgotten shard, if a node outside the cluster has keys in them.
@@ -122,7 +147,7 @@ impl Diagnosis {
         let id = NodeId::random(&mut Seed(0).stream(Purpose::Identity, u64::MAX, 0));
         let like = ListedNode { config_epoch: 0, ..self.shards().next()?.clone() };
         let master = absent_node(&like, id, 0, self.survey.unowned.clone());
-        let shard = self.broken(master, Vec::new(), MasterSymptom::Forgotten);
+        let shard = self.broken_shard(master, Vec::new(), MasterSymptom::Forgotten);
         shard.claimant.is_some().then_some(shard)
     }
 
@@ -136,25 +161,32 @@ impl Diagnosis {
         !self.views.iter().any(|view| view.has_epochs()) || !self.survey.missing.is_empty()
     }
 
-    fn broken(
+    fn broken_shard(
         &self,
         master: ListedNode,
         replicas: Vec<&ListedNode>,
         symptom: MasterSymptom,
     ) -> BrokenShard {
         let slots = master.slots().cloned().unwrap_or_default();
+
+        // The best candidate has the greatest offset, and preferably has failover enabled.
         let (mut live, stopped): (Vec<ListedNode>, _) =
             replicas.into_iter().cloned().partition(|node| node.is_up);
-        let offset = |node: &ListedNode| {
-            let listed = self.entries().filter(|it| it.id == node.id).map(|it| it.details.offset);
-            listed.chain(node.facts.info.as_ref().map(|info| info.offset)).max().flatten()
-        };
-        live.sort_by_key(|node| (std::cmp::Reverse(offset(node)), node.never_takes_over));
-        let claims = |entry: &ListedEntry| slots.without(&entry.slots) != slots;
-        let claimant = self.outsiders.iter().position(|view| view.entries.iter().any(claims));
-        let claim = claimant.map(|number| self.outsiders[number].entries[0].clone());
-        let claimant = claimant.map(|number| StandIn::Outsider.address(number));
+        live.sort_by_key(|node| (Reverse(self.replication_offset(node)), node.never_takes_over));
+
+        let outsider = self.outsiders.iter().position(|view| {
+            view.entries.iter().any(|entry| !slots.intersection(&entry.slots).is_empty())
+        });
+        let claim = outsider.map(|number| self.outsiders[number].entries[0].clone());
+        let claimant = outsider.map(|number| StandIn::Outsider.address(number));
         BrokenShard { master, slots, live, stopped, symptom, claimant, claim }
+    }
+
+    /// Returns the greatest offset that a listing or INFO shows for a node.
+    fn replication_offset(&self, node: &ListedNode) -> Option<u64> {
+        let listed = entries_for(&self.views, node.id).filter_map(|entry| entry.details.offset);
+        let reported = node.facts.info.as_ref().and_then(|info| info.offset);
+        listed.chain(reported).max()
     }
 
     /// Returns the cluster as it was before the masters of `shards` failed.
@@ -163,8 +195,7 @@ impl Diagnosis {
         for shard in shards {
             cluster.nodes.retain(|node| node.id != shard.master.id);
             cluster.nodes.push(shard.master.clone());
-            let is_replica = |id| shard.live.iter().chain(&shard.stopped).any(|it| it.id == id);
-            for node in cluster.nodes.iter_mut().filter(|node| is_replica(node.id)) {
+            for node in cluster.nodes.iter_mut().filter(|node| shard.has_replica(node.id)) {
                 node.role = ListedRole::ReplicaOf(shard.master.id);
             }
         }
@@ -192,73 +223,70 @@ impl Diagnosis {
         shard: &BrokenShard,
         repair: ShardRepair,
     ) -> Option<(RemedyKind, Vec<Action>)> {
-        let can_vote = self.can_vote(shard);
-        let mode = if can_vote { FailoverMode::Force } else { FailoverMode::Takeover };
-        let via = self.entry_point();
-        let forget = || {
-            let forget = Action::ForgetEverywhere { via: via?, id: shard.master.id };
-            Some(Vec::from_iter((shard.symptom != MasterSymptom::Forgotten).then_some(forget)))
+        Some(match repair {
+            ShardRepair::Promote(index) => self.promote_replica(shard, index),
+            ShardRepair::PromoteEmpty => self.promote_replica(shard, 0),
+            ShardRepair::StartMaster => (RemedyKind::Start, self.start_master(shard)?),
+            ShardRepair::StartReplica(index) => {
+                (RemedyKind::StartReplica, shard.start_replica(index))
+            }
+            ShardRepair::Adopt => (RemedyKind::Adopt, self.adopt_claimant(shard)?),
+            ShardRepair::Reassign => (RemedyKind::Reassign, shard.reassign_to(self.entry_point()?)),
+        })
+    }
+
+    fn promote_replica(&self, shard: &BrokenShard, index: usize) -> (RemedyKind, Vec<Action>) {
+        let (kind, mode) = if self.can_vote(shard) {
+            (RemedyKind::Promote, FailoverMode::Force)
+        } else {
+            (RemedyKind::TakeOver, FailoverMode::Takeover)
         };
-        let (kind, mut actions) = match repair {
-            ShardRepair::PromoteEmpty => return self.repair(shard, ShardRepair::Promote(0)),
-            ShardRepair::Promote(at) => {
-                let kind = if can_vote { RemedyKind::Promote } else { RemedyKind::TakeOver };
-                (kind, vec![Action::Failover(shard.live[at].address, mode)])
-            }
-            ShardRepair::StartMaster => {
-                let master = shard.master.address;
-                let mut actions = vec![Action::Start(vec![master])];
-                if matches!(
-                    shard.symptom,
-                    MasterSymptom::Forgotten | MasterSymptom::PartlyForgotten
-                ) {
-                    let meet = Action::Meet { from: master, to: via? };
-                    actions.extend([
-                        Action::Sleep(BLACKLIST_SECS),
-                        meet,
-                        Action::Sleep(GOSSIP_SECS),
-                    ]);
-                }
-                (RemedyKind::Start, actions)
-            }
-            ShardRepair::StartReplica(at) => {
-                let replica = shard.stopped[at].address;
-                let promote = Action::Failover(replica, FailoverMode::Takeover);
-                (
-                    RemedyKind::StartReplica,
-                    vec![Action::Start(vec![replica]), Action::Sleep(GOSSIP_SECS), promote],
-                )
-            }
-            ShardRepair::Adopt => {
-                // A replica cannot forget its master, and would tell the claimant that the old ID
-                // owns the slots. The claimant would then become a replica and lose its keys.
-                let master = self.shards().find(|node| Some(node.address) == via)?.id;
-                let detach = |it: &ListedNode| Action::Replicate { node: it.address, master };
-                let mut actions: Vec<Action> = shard.live.iter().map(detach).collect();
-                actions.push(Action::Sleep(GOSSIP_SECS));
-                actions.extend(forget()?);
-                let meet = Action::Meet { from: shard.claimant?, to: via? };
-                actions.extend(match shard.unclaimed() {
-                    Some(slots) if slots.is_empty() => vec![meet],
-                    Some(slots) => vec![Action::AddSlots(shard.claimant?, Box::new(slots)), meet],
-                    None => {
-                        let cover = Action::Cover { via: via?, skips_failed_masters: true };
-                        vec![meet, Action::Sleep(GOSSIP_SECS), cover]
-                    }
-                });
-                return Some((RemedyKind::Adopt, actions));
-            }
-            ShardRepair::Reassign => {
-                let assign = Action::AddSlots(via?, Box::new(shard.slots.clone()));
-                (RemedyKind::Reassign, [forget()?, vec![assign]].concat())
-            }
-        };
-        if shard.symptom == MasterSymptom::Unassigned && repair != ShardRepair::Reassign {
-            let master = *actions.last()?.nodes().first()?;
-            let assign = Action::AddSlots(master, Box::new(shard.slots.clone()));
-            actions.extend([Action::Sleep(GOSSIP_SECS), assign]);
+
+        let replica = shard.live[index].address;
+        let mut actions = vec![Action::Failover(replica, mode)];
+        actions.extend(shard.restore_slots(replica));
+        (kind, actions)
+    }
+
+    fn start_master(&self, shard: &BrokenShard) -> Option<Vec<Action>> {
+        let master = shard.master.address;
+        let mut actions = vec![Action::Start(vec![master])];
+        if shard.is_forgotten_by_any() {
+            actions.push(Action::Sleep(BLACKLIST_SECS));
+            actions.push(Action::Meet { from: master, to: self.entry_point()? });
+            actions.push(Action::Sleep(GOSSIP_SECS));
         }
-        Some((kind, actions))
+        actions.extend(shard.restore_slots(master));
+        Some(actions)
+    }
+
+    /// Readmits a master that has kept its keys, but now runs outside the cluster under a new ID.
+    fn adopt_claimant(&self, shard: &BrokenShard) -> Option<Vec<Action>> {
+        let claimant = shard.claimant?;
+        let via = self.entry_point()?;
+        let other_master = self.shards().find(|node| node.address == via)?;
+
+        // A replica cannot forget its master, and would tell the claimant that the old ID owns the
+        // slots. The claimant would then become a replica and lose its keys.
+        let mut actions = Vec::new();
+        for replica in &shard.live {
+            actions.push(Action::Replicate { node: replica.address, master: other_master.id });
+        }
+        actions.push(Action::Sleep(GOSSIP_SECS));
+        actions.extend(shard.forget_master(via));
+
+        // The claimant only claims the slots in which it has keys, so the others need an owner.
+        let meet = Action::Meet { from: claimant, to: via };
+        match shard.unclaimed() {
+            Some(slots) if slots.is_empty() => actions.push(meet),
+            Some(slots) => actions.extend([Action::AddSlots(claimant, Box::new(slots)), meet]),
+            None => {
+                // They are too scattered for one command.
+                let cover = Action::Cover { via, skips_failed_masters: true };
+                actions.extend([meet, Action::Sleep(GOSSIP_SECS), cover]);
+            }
+        }
+        Some(actions)
     }
 }
 
@@ -271,11 +299,53 @@ impl BrokenShard {
     /// Returns the node whose copy a repair puts into service.
     pub(super) fn kept_by(&self, repair: ShardRepair) -> Option<&ListedNode> {
         match repair {
-            ShardRepair::Promote(at) => Some(&self.live[at]),
+            ShardRepair::Promote(index) => Some(&self.live[index]),
             ShardRepair::Adopt | ShardRepair::StartMaster => Some(&self.master),
-            ShardRepair::StartReplica(at) => Some(&self.stopped[at]),
+            ShardRepair::StartReplica(index) => Some(&self.stopped[index]),
             ShardRepair::PromoteEmpty | ShardRepair::Reassign => None,
         }
+    }
+
+    /// Returns true if some or all nodes have forgotten the master.
+    pub(super) fn is_forgotten_by_any(&self) -> bool {
+        matches!(self.symptom, MasterSymptom::Forgotten | MasterSymptom::PartlyForgotten)
+    }
+
+    fn has_replica(&self, id: NodeId) -> bool {
+        self.live.iter().chain(&self.stopped).any(|replica| replica.id == id)
+    }
+
+    fn start_replica(&self, index: usize) -> Vec<Action> {
+        let replica = self.stopped[index].address;
+        let mut actions = vec![
+            Action::Start(vec![replica]),
+            Action::Sleep(GOSSIP_SECS),
+            Action::Failover(replica, FailoverMode::Takeover),
+        ];
+        actions.extend(self.restore_slots(replica));
+        actions
+    }
+
+    fn reassign_to(&self, master: SocketAddr) -> Vec<Action> {
+        let mut actions = Vec::from_iter(self.forget_master(master));
+        actions.push(Action::AddSlots(master, Box::new(self.slots.clone())));
+        actions
+    }
+
+    /// Returns the action that removes the master from the cluster, if any node still lists it.
+    fn forget_master(&self, via: SocketAddr) -> Option<Action> {
+        if self.symptom == MasterSymptom::Forgotten {
+            return None;
+        }
+        Some(Action::ForgetEverywhere { via, id: self.master.id })
+    }
+
+    /// Returns the actions that give `new_master` the slots, if they were unassigned.
+    fn restore_slots(&self, new_master: SocketAddr) -> Vec<Action> {
+        if self.symptom != MasterSymptom::Unassigned {
+            return Vec::new();
+        }
+        vec![Action::Sleep(GOSSIP_SECS), Action::AddSlots(new_master, Box::new(self.slots.clone()))]
     }
 
     /// Returns the slots that the claimant lacks, unless they are too scattered for one command.

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use crate::diagnosis::Diagnosis;
 use sim_scenario::listing::ListedNode;
 
+/// The index of a shard's current master among its candidates.
+const CURRENT_MASTER: usize = 0;
+
 /// The candidate masters for each shard, and the one currently chosen.
 struct MasterPlacement<'p> {
     candidates: Vec<Vec<&'p ListedNode>>,
@@ -16,63 +19,94 @@ struct MasterPlacement<'p> {
 /// Returns the replicas to promote so that each host has at most `max_per_host` masters, using as
 /// few failovers as possible. Returns `None` if the limit cannot be met or is already met.
 pub(super) fn promotions(diagnosis: &Diagnosis, max_per_host: usize) -> Option<Vec<&ListedNode>> {
-    let candidates: Vec<Vec<&ListedNode>> = diagnosis
-        .shards()
-        .map(|master| {
-            let replicas = diagnosis.replicas(master.id);
-            let replicas = replicas.filter(|node| node.is_up && !node.never_takes_over);
-            std::iter::once(master).chain(replicas).collect()
-        })
-        .collect();
-    let chosen = vec![None; candidates.len()];
-    let mut placement = MasterPlacement { candidates, chosen, max_per_host };
+    let mut placement = MasterPlacement::new(diagnosis, max_per_host);
+
+    // Keep as many of the current masters as the limit allows.
+    let mut displaced = Vec::new();
     for shard in 0..placement.candidates.len() {
-        if placement.on(&placement.host(shard, 0)).len() < max_per_host {
-            placement.chosen[shard] = Some(0);
+        if placement.has_room_for(shard, CURRENT_MASTER) {
+            placement.chosen[shard] = Some(CURRENT_MASTER);
+        } else {
+            displaced.push(shard);
         }
     }
-    for shard in 0..placement.candidates.len() {
-        if placement.chosen[shard].is_none() && !placement.place(shard, &mut BTreeSet::new()) {
+
+    for shard in displaced {
+        let is_placed = placement.place(shard, &mut BTreeSet::new());
+        if !is_placed {
             return None;
         }
     }
-    let moved = placement.candidates.iter().zip(&placement.chosen);
-    let promoted: Vec<&ListedNode> = moved
-        .filter_map(|(nodes, chosen)| chosen.filter(|at| *at > 0).map(|at| nodes[at]))
-        .collect();
-    (!promoted.is_empty()).then_some(promoted)
+
+    let promoted = placement.chosen_replicas();
+    if promoted.is_empty() { None } else { Some(promoted) }
 }
 
-impl MasterPlacement<'_> {
+impl<'p> MasterPlacement<'p> {
+    fn new(diagnosis: &'p Diagnosis, max_per_host: usize) -> Self {
+        let mut candidates = Vec::new();
+        for master in diagnosis.shards() {
+            let mut nodes = vec![master];
+            nodes.extend(diagnosis.live_replicas(master.id).filter(|node| !node.never_takes_over));
+            candidates.push(nodes);
+        }
+        MasterPlacement { chosen: vec![None; candidates.len()], candidates, max_per_host }
+    }
+
+    fn chosen_replicas(&self) -> Vec<&'p ListedNode> {
+        let mut replicas = Vec::new();
+        for (candidates, &chosen) in self.candidates.iter().zip(&self.chosen) {
+            if let Some(index) = chosen
+                && index != CURRENT_MASTER
+            {
+                replicas.push(candidates[index]);
+            }
+        }
+        replicas
+    }
+
+    /// Returns the machine that a candidate runs on.
     fn host(&self, shard: usize, candidate: usize) -> String {
         self.candidates[shard][candidate].machine()
     }
 
     /// Returns the shards whose chosen master is on `host`.
-    fn on(&self, host: &str) -> Vec<usize> {
-        let is_on_host =
-            |shard: &usize| self.chosen[*shard].is_some_and(|at| self.host(*shard, at) == host);
-        (0..self.chosen.len()).filter(is_on_host).collect()
+    fn shards_on(&self, host: &str) -> Vec<usize> {
+        (0..self.chosen.len())
+            .filter(|&shard| self.chosen[shard].is_some_and(|node| self.host(shard, node) == host))
+            .collect()
+    }
+
+    fn has_room_for(&self, shard: usize, candidate: usize) -> bool {
+        self.shards_on(&self.host(shard, candidate)).len() < self.max_per_host
     }
 
     /// Places a shard's master along an augmenting path, moving other masters if necessary. `tried`
     /// holds the hosts already visited.
     fn place(&mut self, shard: usize, tried: &mut BTreeSet<String>) -> bool {
-        let candidates = 0..self.candidates[shard].len();
+        let candidate_count = self.candidates[shard].len();
+
         // Prefer a host with spare capacity, so that no other master has to move.
-        let has_room =
-            |candidate: &usize| self.on(&self.host(shard, *candidate)).len() < self.max_per_host;
-        if let Some(candidate) = candidates.clone().find(has_room) {
-            self.chosen[shard] = Some(candidate);
-            return true;
-        }
-        for candidate in candidates {
-            let host = self.host(shard, candidate);
-            if tried.insert(host.clone())
-                && self.on(&host).into_iter().any(|other| self.place(other, tried))
-            {
+        for candidate in 0..candidate_count {
+            if self.has_room_for(shard, candidate) {
                 self.chosen[shard] = Some(candidate);
                 return true;
+            }
+        }
+
+        // Otherwise, make room on a candidate's host by moving another shard's master away.
+        for candidate in 0..candidate_count {
+            let host = self.host(shard, candidate);
+            let is_first_visit = tried.insert(host.clone());
+            if !is_first_visit {
+                continue;
+            }
+            for other in self.shards_on(&host) {
+                let has_moved = self.place(other, tried);
+                if has_moved {
+                    self.chosen[shard] = Some(candidate);
+                    return true;
+                }
             }
         }
         false

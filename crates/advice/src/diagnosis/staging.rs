@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use crate::diagnosis::evidence::{author, endpoint_of};
+use crate::diagnosis::evidence::endpoint_of;
+use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, RemedyError};
 use crate::remedy::{self, Action, NodeAccess, Score, Shell};
 use crate::trial::{self, Run};
@@ -132,31 +133,21 @@ impl Diagnosis {
         if self.is_scaled_down() {
             scale_down(&mut cluster, involved);
         }
-        cluster.nodes.iter_mut().for_each(|node| node.is_up = true);
-        let mut unowned = SlotSet::full();
-        cluster.nodes.iter().filter_map(ListedNode::slots).for_each(|it| unowned.subtract(it));
-        assign(&mut cluster, &unowned, involved);
+        for node in &mut cluster.nodes {
+            node.is_up = true;
+        }
+        assign_unowned_slots(&mut cluster, involved);
 
-        let text = |text: String| Some(Located::new(text));
-        let (nodes, version) = (text(cluster.to_string()), text(self.version.to_owned()));
-        let table = Some(Located::new(ClusterTable { nodes, version, ..Default::default() }));
-        let outsiders = self.outsiders.iter().enumerate().filter_map(|(number, view)| {
-            let id = author(view).filter(|id| self.claims_of_outsider(*id).is_none())?;
-            Some((StandIn::Outsider.address(number), text(id.to_string())))
-        });
-        let extra: Vec<_> = outsiders.chain([(StandIn::NewServer.address(0), None)]).collect();
-        let extra = extra.into_iter().filter(|(address, _)| involved.contains(address));
-        let (addresses, node): (Vec<SocketAddr>, Vec<_>) = extra
-            .map(|(address, id)| {
-                let (ip, port) = (text(address.ip().to_string()), Located::new(address.port()));
-                (address, Located::new(NodeTable { ip, port, id, ..Default::default() }))
-            })
-            .unzip();
-        let mut file = ScenarioFile { cluster: table, node, ..Default::default() };
-        let is_kept = |it: &&Directive| !OVERRIDDEN.iter().any(|name| it.is(name));
-        file.config.0.extend(self.directives.0.iter().filter(is_kept).cloned());
-        file.config.0.extend([Directive::new("save", ""), Directive::new("appendonly", "no")]);
-        file.script.value.strict = Some(Located::new(false));
+        // A remedy may also involve servers that are not members yet.
+        let mut file = self.scenario_file(&cluster);
+        let mut joining = Vec::new();
+        for (address, id) in self.possible_new_members() {
+            if involved.contains(&address) {
+                file.node.push(Located::new(node_table(address, id)));
+                joining.push(address);
+            }
+        }
+
         let mut staging = Staging {
             script: ScriptBuilder::new(sim_scenario::load_settings(file)?),
             cluster,
@@ -165,30 +156,80 @@ impl Diagnosis {
             since_fault: Span::ZERO,
         };
         trial::begin(&mut staging.script);
-        staging.process(ProcessAction::Start, &addresses);
+        staging.process(ProcessAction::Start, &joining);
         Ok(staging)
+    }
+
+    /// Returns the empty outsiders with their IDs, and a new server, which has no ID yet.
+    fn possible_new_members(&self) -> impl Iterator<Item = (SocketAddr, Option<NodeId>)> {
+        let outsiders = self.empty_outsiders().map(|(address, id)| (address, Some(id)));
+        outsiders.chain([(StandIn::NewServer.address(0), None)])
+    }
+
+    /// Returns a scenario for `cluster` with the operator's version and settings, and no steps.
+    fn scenario_file(&self, cluster: &ListedCluster) -> ScenarioFile {
+        let table = ClusterTable {
+            nodes: Some(Located::new(cluster.to_string())),
+            version: Some(Located::new(self.version.to_owned())),
+            ..Default::default()
+        };
+        let mut file = ScenarioFile { cluster: Some(Located::new(table)), ..Default::default() };
+        file.script.value.strict = Some(Located::new(false));
+
+        for directive in &self.directives.0 {
+            if !OVERRIDDEN.iter().any(|name| directive.is(name)) {
+                file.config.0.push(directive.clone());
+            }
+        }
+        file.config.0.extend([Directive::new("save", ""), Directive::new("appendonly", "no")]);
+        file
     }
 }
 
-/// Gives `slots` to a master with slots, preferably one that is not involved in the problem.
-fn assign(cluster: &mut ListedCluster, slots: &SlotSet, involved: &[SocketAddr]) {
+fn node_table(address: SocketAddr, id: Option<NodeId>) -> NodeTable {
+    NodeTable {
+        ip: Some(Located::new(address.ip().to_string())),
+        port: Located::new(address.port()),
+        id: id.map(|id| Located::new(id.to_string())),
+        ..Default::default()
+    }
+}
+
+/// Gives all unowned slots to a master with slots, preferably one that is not involved.
+fn assign_unowned_slots(cluster: &mut ListedCluster, involved: &[SocketAddr]) {
+    let mut unowned = SlotSet::full();
+    for owned in cluster.nodes.iter().filter_map(ListedNode::slots) {
+        unowned.subtract(owned);
+    }
+
     let masters = cluster.nodes.iter_mut().filter(|node| node.slots().is_some());
     let master = masters.min_by_key(|node| involved.contains(&node.address));
     if let Some(ListedNode { role: ListedRole::Master(owned), .. }) = master {
-        owned.union_with(slots);
+        owned.union_with(&unowned);
     }
 }
 
 /// Removes healthy shards that are not involved. Enough remain for a quorum, if there was one.
 fn scale_down(cluster: &mut ListedCluster, involved: &[SocketAddr]) {
-    let shard = |node: &ListedNode| node.master().unwrap_or(node.id);
-    let is_needed = |node: &&ListedNode| !node.is_up || involved.contains(&node.address);
-    let mut kept: Vec<NodeId> = cluster.nodes.iter().filter(is_needed).map(shard).collect();
-    let masters = || cluster.nodes.iter().filter(|node| node.slots().is_some());
-    let spare = masters().filter(|node| !node.is_up).count() + 3;
-    let others = masters().map(|node| node.id).filter(|id| !kept.contains(id));
-    kept.extend(others.take(spare).collect::<Vec<_>>());
-    cluster.nodes.retain(|node| kept.contains(&shard(node)));
+    let needed =
+        cluster.nodes.iter().filter(|node| !node.is_up || involved.contains(&node.address));
+    let mut kept: Vec<NodeId> = needed.map(shard_of).collect();
+
+    let masters = cluster.nodes.iter().filter(|node| node.slots().is_some());
+    let failed_count = masters.clone().filter(|master| !master.is_up).count();
+    let voters: Vec<NodeId> = masters
+        .map(|master| master.id)
+        .filter(|id| !kept.contains(id))
+        .take(failed_count + MIN_MASTERS)
+        .collect();
+    kept.extend(voters);
+
+    cluster.nodes.retain(|node| kept.contains(&shard_of(node)));
+}
+
+/// Identifies a node's shard by the ID of its master.
+fn shard_of(node: &ListedNode) -> NodeId {
+    node.master().unwrap_or(node.id)
 }
 
 impl Staging {
@@ -214,7 +255,9 @@ impl Staging {
     }
 
     pub(super) fn send(&mut self, nodes: &[SocketAddr], words: &[String]) {
-        nodes.iter().for_each(|node| self.script.push(RedisCli::to(*node, words.to_vec())));
+        for node in nodes {
+            self.script.push(RedisCli::to(*node, words.to_vec()));
+        }
     }
 
     pub(super) fn mark_fault(&mut self) {
@@ -230,13 +273,19 @@ impl Staging {
     /// Waits until all nodes have flagged the nodes that stopped answering.
     pub(super) fn wait_for_detection(&mut self) {
         let timeout = self.script.plan.nodes.first().map_or(0, |node| node.config.node_timeout.0);
-        self.wait(timeout.unsigned_abs() / 500 + 2);
+        let two_timeouts_secs = timeout.unsigned_abs() / 500;
+        self.wait(two_timeouts_secs + 2);
     }
 
     /// Writes a key that is counted at the end.
     pub(super) fn write_key(&mut self, slot: Slot, suffix: &str) {
-        let owns = |node: &&ListedNode| node.slots().is_some_and(|slots| slots.contains(slot));
-        let owner: Vec<_> = self.cluster.nodes.iter().filter(owns).map(|it| it.address).collect();
+        let owner: Vec<_> = self
+            .cluster
+            .nodes
+            .iter()
+            .filter(|node| node.slots().is_some_and(|slots| slots.contains(slot)))
+            .map(|node| node.address)
+            .collect();
         self.send(&owner, &argv!["set", trial::key_in(slot) + suffix, 1]);
     }
 
@@ -264,25 +313,31 @@ impl Staging {
     /// Removes `slots` from the view of every node, starting with the masters, which would
     /// otherwise announce them again.
     pub(super) fn unassign(&mut self, slots: &SlotSet) {
-        let mut nodes = self.cluster.nodes.clone();
-        let owns = |node: &ListedNode| node.slots().is_some_and(|own| slots.without(own) != *slots);
-        nodes.sort_by_key(|node| !owns(node));
-        let nodes: Vec<SocketAddr> = nodes.iter().map(|node| node.address).collect();
-        let slots = slots.iter().map(|slot| slot.to_string());
-        self.send(
-            &nodes,
-            &argv!["cluster", "delslots"].into_iter().chain(slots).collect::<Vec<_>>(),
-        );
+        let (owners, others): (Vec<_>, Vec<_>) = self.cluster.nodes.iter().partition(|node| {
+            node.slots().is_some_and(|owned| !slots.intersection(owned).is_empty())
+        });
+        let addresses: Vec<_> = owners.iter().chain(&others).map(|node| node.address).collect();
+
+        let mut words = argv!["cluster", "delslots"];
+        words.extend(slots.iter().map(|slot| slot.to_string()));
+        self.send(&addresses, &words);
     }
 
     fn plan(&self, actions: &[Action]) -> Result<Plan, RemedyError> {
-        let heals = self.is_partitioned && !actions.is_empty();
-        let heal = [Step::wait(Span::secs(10)), Fault::Heal.into()].into_iter().filter(|_| heals);
+        let mut sequel = Vec::new();
+
         // No client is sent to a claimant that stays outside the cluster, so it must not be judged.
-        let is_ignored = |address| !actions.iter().any(|it| it.nodes().contains(address));
-        let ignored = self.claimants.iter().filter(|(_, address)| is_ignored(address));
-        let sequel =
-            ignored.map(|(node, _)| Step::Process(ProcessAction::Kill, vec![*node])).chain(heal);
+        for (node, address) in &self.claimants {
+            let is_readmitted = actions.iter().any(|action| action.nodes().contains(address));
+            if !is_readmitted {
+                sequel.push(Step::Process(ProcessAction::Kill, vec![*node]));
+            }
+        }
+
+        if self.is_partitioned && !actions.is_empty() {
+            sequel.push(Step::wait(Span::secs(10)));
+            sequel.push(Fault::Heal.into());
+        }
         Ok(remedy::script_then(self.script.clone(), actions, sequel, HORIZON)?)
     }
 

@@ -76,9 +76,10 @@ pub(super) fn find(listings: &[NodeListing], signals: &[Signal]) -> Symptoms {
     }
 
     // A repeated ID starts a new listing, so the entries of one plan may be in several.
-    let mut addresses = BTreeMap::new();
-    for entry in listings.iter().filter(|it| it.is_planned).flat_map(|it| &it.entries) {
-        let first = *addresses.entry(entry.id).or_insert(entry);
+    let plans = listings.iter().filter(|listing| listing.is_planned);
+    let mut first_by_id = BTreeMap::new();
+    for entry in plans.flat_map(|plan| &plan.entries) {
+        let first = *first_by_id.entry(entry.id).or_insert(entry);
         if name(first) != name(entry) {
             found.push((Symptom::SharedId, format!("{} and {}", name(first), name(entry))));
         }
@@ -113,16 +114,22 @@ pub(super) fn of_signal(signal: &Signal, signals: &[Signal]) -> Option<Symptom> 
         SignalKind::DamagedEntry { flags, has_slots } => of_flags(*flags, *has_slots, false)?,
         SignalKind::ConnectionFailed(host, port) => {
             let redirect = SignalKind::Redirected(host.clone(), *port);
-            signals.iter().find(|other| other.kind == redirect)?;
+            if !signals.iter().any(|other| other.kind == redirect) {
+                return None;
+            }
             Symptom::UnreachableRedirect
         }
         _ => return None,
     })
 }
 
+/// Returns the symptoms in one listing, each with the name of the affected node.
 fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
-    let peers =
-        Vec::from_iter(listing.entries.iter().filter(|it| !it.flags.myself && !it.flags.handshake));
+    let peers: Vec<&ListedEntry> = listing
+        .entries
+        .iter()
+        .filter(|entry| !entry.flags.myself && !entry.flags.handshake)
+        .collect();
     let has_remote_peer =
         peers.iter().any(|peer| matches!(peer.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback()));
     let has_all_owners = assigned_slots(listing).len() == SLOTS;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::diagnosis::evidence::author;
 use crate::diagnosis::{Diagnosis, Problem};
 use sim_scenario::listing::NodeListing;
 use sim_store::id::NodeId;
@@ -10,49 +11,41 @@ use sim_store::slot::SlotSet;
 impl Diagnosis {
     /// Finds nodes with missing peers, and slots whose owner differs between listings.
     pub(super) fn disagreements(&self) -> Vec<Problem> {
-        let known: Vec<BTreeSet<NodeId>> = self
-            .views
-            .iter()
-            .map(|view| view.entries.iter().map(|entry| entry.id).collect())
-            .collect();
-        let mut troubles = self.two_owners();
-        for (at, view) in self.views.iter().enumerate().filter(|(_, view)| view.has_epochs()) {
-            let nodes = self.cluster().nodes.iter().filter(|node| node.is_up);
-            let unknown: Vec<NodeId> =
-                nodes.map(|node| node.id).filter(|id| !known[at].contains(id)).collect();
+        let mut problems = self.two_owners();
+        for view in self.views.iter().filter(|view| view.has_epochs()) {
+            let known: BTreeSet<NodeId> = view.entries.iter().map(|entry| entry.id).collect();
+            let unknown = self.ids(|node| node.is_up && !known.contains(&node.id));
             if !unknown.is_empty() {
-                let myself = view.entries.iter().find(|entry| entry.flags.myself);
-                let myself = myself.map(|entry| entry.id);
-                troubles.push(Problem::Stranger { asked: myself, unknown });
+                problems.push(Problem::Stranger { asked: author(view), unknown });
             }
         }
-        troubles
+        problems
     }
 
     /// Finds peers that one node flags as failing although they are not known to be down.
     pub(super) fn suspicions(&self) -> Vec<Problem> {
-        let mut troubles = Vec::new();
-        let explained = [self.moved(), self.unreachable()].concat();
+        let already_reported = [self.moved(), self.unreachable()].concat();
+
+        let mut problems = Vec::new();
         for view in &self.views {
-            let myself = view.entries.iter().find(|entry| entry.flags.myself).map(|entry| entry.id);
-            let suspects = view
+            let flagged = view
                 .entries
                 .iter()
-                .filter(|entry| entry.flags.failing() && !explained.contains(&entry.id))
+                .filter(|entry| entry.flags.failing() && !already_reported.contains(&entry.id))
                 .map(|entry| entry.id)
                 .filter(|id| self.node(*id).is_some_and(|node| node.is_up));
-            let (reached, unsure): (Vec<NodeId>, Vec<NodeId>) =
-                suspects.partition(|id| self.is_reached(*id));
-            troubles.extend(
-                (!unsure.is_empty())
-                    .then_some(Problem::Suspected { asked: myself, suspects: unsure }),
-            );
-            troubles.extend(
-                (!reached.is_empty())
-                    .then_some(Problem::CutLink { asked: myself, others: reached }),
-            );
+
+            // If another node reaches the peer, only the link from this node is broken.
+            let (reached, suspects): (Vec<_>, Vec<_>) =
+                flagged.partition(|id| self.is_reached(*id));
+            if !suspects.is_empty() {
+                problems.push(Problem::Suspected { asked: author(view), suspects });
+            }
+            if !reached.is_empty() {
+                problems.push(Problem::CutLink { asked: author(view), others: reached });
+            }
         }
-        troubles
+        problems
     }
 
     /// Returns true if the listing of any other node shows the node as healthy.
@@ -67,45 +60,55 @@ impl Diagnosis {
     }
 
     /// Returns the name of the node that produced a listing.
-    fn listing_name(&self, at: usize, view: &NodeListing) -> String {
-        let myself = view.entries.iter().find(|entry| entry.flags.myself);
-        myself.map_or_else(|| format!("listing {}", at + 1), |entry| self.name(entry.id))
+    fn listing_name(&self, index: usize, view: &NodeListing) -> String {
+        match author(view) {
+            Some(id) => self.name(id),
+            None => format!("listing {}", index + 1),
+        }
     }
 
+    /// Returns one problem for each set of competing owners.
     fn two_owners(&self) -> Vec<Problem> {
-        let mut listed: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
-        for entry in self.views.iter().flat_map(|view| &view.entries) {
-            listed.entry(entry.id).or_default().union_with(&entry.slots);
+        let mut problems = Vec::new();
+        for (owners, slots) in self.disputed_slots() {
+            let claims = owners.into_iter().map(|id| (id, self.supporters(id, &slots))).collect();
+            problems.push(Problem::TwoOwners { slots, claims });
         }
+        problems
+    }
+
+    /// Returns the slots that are listed with more than one owner, grouped by those owners.
+    fn disputed_slots(&self) -> BTreeMap<Vec<NodeId>, SlotSet> {
+        let mut slots_by_owner: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
+        for entry in self.entries() {
+            slots_by_owner.entry(entry.id).or_default().union_with(&entry.slots);
+        }
+
         let mut seen = SlotSet::default();
-        let mut contested = SlotSet::default();
-        for slots in listed.values() {
-            contested.union_with(&seen.intersection(slots));
+        let mut seen_twice = SlotSet::default();
+        for slots in slots_by_owner.values() {
+            seen_twice.union_with(&seen.intersection(slots));
             seen.union_with(slots);
         }
 
-        // Report one problem for each set of competing owners.
         let mut disputed: BTreeMap<Vec<NodeId>, SlotSet> = BTreeMap::new();
-        for slot in contested.iter() {
-            let owners = listed.iter().filter(|(_, slots)| slots.contains(slot));
-            disputed.entry(owners.map(|(id, _)| *id).collect()).or_default().insert(slot);
+        for slot in seen_twice.iter() {
+            let claims = slots_by_owner.iter().filter(|(_, slots)| slots.contains(slot));
+            let owners = claims.map(|(id, _)| *id).collect();
+            disputed.entry(owners).or_default().insert(slot);
         }
-        let claims = |owners: Vec<NodeId>, slots: &SlotSet| {
-            let supporters = |owner: NodeId| {
-                let views = self.views.iter().enumerate();
-                let lists_owner = |view: &NodeListing| {
-                    let mut entries = view.entries.iter().filter(|entry| entry.id == owner);
-                    entries.any(|entry| !slots.intersection(&entry.slots).is_empty())
-                };
-                views
-                    .filter(|(_, view)| lists_owner(view))
-                    .map(|(at, view)| self.listing_name(at, view))
-                    .collect()
-            };
-            owners.into_iter().map(|owner| (owner, supporters(owner))).collect()
-        };
-        let trouble =
-            |(owners, slots)| Problem::TwoOwners { claims: claims(owners, &slots), slots };
-        disputed.into_iter().map(trouble).collect()
+        disputed
+    }
+
+    /// Returns the names of the listings that assign any of `slots` to `owner`.
+    fn supporters(&self, owner: NodeId, slots: &SlotSet) -> Vec<String> {
+        let mut names = Vec::new();
+        for (index, view) in self.views.iter().enumerate() {
+            let mut entries = view.entries.iter().filter(|entry| entry.id == owner);
+            if entries.any(|entry| !slots.intersection(&entry.slots).is_empty()) {
+                names.push(self.listing_name(index, view));
+            }
+        }
+        names
     }
 }

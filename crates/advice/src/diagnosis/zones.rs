@@ -28,33 +28,41 @@ pub enum ZoneRisk {
 
 impl Diagnosis {
     pub(super) fn zone_problems(&self) -> Vec<Problem> {
-        let count = self.shards().count();
+        let total = self.shards().count();
         let mut problems = Vec::new();
         for zone in self.cluster().zones() {
-            let is_inside = |node: &ListedNode| node.facts.zone.as_ref() == Some(&zone);
-            let masters: Vec<&ListedNode> = self.shards().filter(|it| is_inside(it)).collect();
-            let mut report = |kind, masters: &[&ListedNode]| {
-                let masters = masters.iter().map(|node| node.id).collect();
-                problems.push(Problem::Zone(ZoneProblem { kind, zone: zone.clone(), masters }));
-            };
-            if self.cluster().nodes.iter().all(is_inside) {
-                report(ZoneRisk::AllNodes, &masters);
+            let mut masters: Vec<_> = self.shards().filter(|node| is_in(node, &zone)).collect();
+            if self.cluster().nodes.iter().all(|node| is_in(node, &zone)) {
+                problems.push(zone_problem(ZoneRisk::AllNodes, &zone, &masters));
                 continue;
             }
-            if count >= MIN_MASTERS && count - masters.len() < majority(count) {
-                report(ZoneRisk::Quorum, &masters);
+
+            let survivors = total - masters.len();
+            if total >= MIN_MASTERS && survivors < majority(total) {
+                problems.push(zone_problem(ZoneRisk::Quorum, &zone, &masters));
             }
-            // A shard on a single machine, or without replicas, is already reported as such.
-            let is_confined = |master: &&ListedNode| {
-                let mut replicas = self.replicas(master.id);
-                replicas.clone().all(is_inside)
-                    && replicas.any(|it| it.machine() != master.machine())
-            };
-            let confined: Vec<&ListedNode> = masters.into_iter().filter(is_confined).collect();
-            if !confined.is_empty() {
-                report(ZoneRisk::WholeShards, &confined);
+
+            masters.retain(|master| self.is_confined_to(master, &zone));
+            if !masters.is_empty() {
+                problems.push(zone_problem(ZoneRisk::WholeShards, &zone, &masters));
             }
         }
         problems
     }
+
+    /// Returns true if all replicas of `master` are in `zone`. A shard on a single machine, or
+    /// without replicas, does not count, because it is already reported as such.
+    fn is_confined_to(&self, master: &ListedNode, zone: &str) -> bool {
+        self.replicas(master.id).all(|replica| is_in(replica, zone))
+            && self.replicas(master.id).any(|replica| replica.machine() != master.machine())
+    }
+}
+
+fn is_in(node: &ListedNode, zone: &str) -> bool {
+    node.facts.zone.as_deref() == Some(zone)
+}
+
+fn zone_problem(kind: ZoneRisk, zone: &str, masters: &[&ListedNode]) -> Problem {
+    let masters = masters.iter().map(|master| master.id).collect();
+    Problem::Zone(ZoneProblem { kind, zone: zone.to_owned(), masters })
 }

@@ -1,0 +1,99 @@
+use super::shards::ShardRepair;
+use super::*;
+use crate::remedy::{Action, FailoverMode};
+
+const SEPARATE_HOSTS: [u8; 6] = [1, 2, 3, 4, 5, 6];
+
+fn id(node: usize) -> NodeId {
+    (node + 1).to_string().repeat(40).parse().unwrap()
+}
+
+/// Returns node 0's listing of the masters 0 to 2 and their replicas 3 to 5, with extra flags.
+fn listing(hosts: [u8; 6], flags: &[(usize, &str)]) -> String {
+    let mut text = String::new();
+    for (node, slots) in ["0-5460", "5461-10922", "10923-16383", "", "", ""].iter().enumerate() {
+        let mut role = match node {
+            0 => "myself,master".to_owned(),
+            1 | 2 => "master".to_owned(),
+            _ => "slave".to_owned(),
+        };
+        for (_, flag) in flags.iter().filter(|(flagged, _)| *flagged == node) {
+            role += &format!(",{flag}");
+        }
+
+        let master = if node < 3 { "-".to_owned() } else { id(node - 3).to_string() };
+        let address = format!("10.0.0.{}:700{node}@1700{node}", hosts[node]);
+        let epoch = node % 3 + 1;
+        text += &format!("{} {address} {role} {master} 0 0 {epoch} connected {slots}\n", id(node));
+    }
+    text
+}
+
+fn read(text: &str) -> Diagnosis {
+    Diagnosis::read(&[(0, text)]).unwrap()
+}
+
+#[test]
+fn a_healthy_cluster_has_no_problems() {
+    assert_eq!(read(&listing(SEPARATE_HOSTS, &[])).troubles(), []);
+}
+
+#[test]
+fn a_failed_master_is_classified_by_the_obstacle_to_its_failover() {
+    for (other_flag, expected) in [
+        ((5, "fail"), Problem::NotReplacedYet(vec![id(1)])),
+        ((4, "fail"), Problem::NoHeir(vec![id(1)])),
+        ((4, "nofailover"), Problem::HeldBack(vec![id(1)])),
+        ((2, "fail"), Problem::NoMajority { down: vec![id(1), id(2)], of: 3 }),
+    ] {
+        let diagnosis = read(&listing(SEPARATE_HOSTS, &[(1, "fail"), other_flag]));
+        assert_eq!(diagnosis.service(), [expected]);
+    }
+}
+
+#[test]
+fn a_promotion_only_bypasses_the_vote_without_a_quorum() {
+    for (other_failure, mode) in [(5, FailoverMode::Force), (2, FailoverMode::Takeover)] {
+        let diagnosis = read(&listing(SEPARATE_HOSTS, &[(1, "fail"), (other_failure, "fail")]));
+        let shard = &diagnosis.broken_shards()[0];
+
+        let (_, actions) = diagnosis.repair(shard, ShardRepair::Promote(0)).unwrap();
+        assert_eq!(actions, [Action::Failover(diagnosis.node(id(4)).unwrap().address, mode)]);
+    }
+}
+
+#[test]
+fn spreading_moves_another_master_to_make_room() {
+    let diagnosis = read(&listing([1, 1, 2, 1, 2, 3], &[]));
+    let promoted = spread::promotions(&diagnosis, 1).unwrap();
+    assert_eq!(Vec::from_iter(promoted.iter().map(|node| node.id)), [id(4), id(5)]);
+
+    let on_two_hosts = read(&listing([1, 1, 2, 2, 2, 1], &[]));
+    assert!(spread::promotions(&on_two_hosts, 1).is_none());
+}
+
+#[test]
+fn one_mark_shows_both_ends_of_a_migration() {
+    let marked = format!("0-5460 [7->-{}]", id(1));
+    let diagnosis = read(&listing(SEPARATE_HOSTS, &[]).replace("0-5460", &marked));
+
+    let open = OpenSlotMove { slot: Slot::new(7).unwrap(), from: Some(id(0)), to: Some(id(1)) };
+    assert_eq!(diagnosis.open_slots(), [Problem::OpenSlots(vec![open])]);
+}
+
+#[test]
+fn a_gap_in_the_slots_is_attributed_to_the_preceding_owner() {
+    let diagnosis = read(&listing(SEPARATE_HOSTS, &[]).replace("5461-10922", "5461-10920"));
+
+    let owners = diagnosis.former_owners();
+    assert_eq!(owners[&diagnosis.node(id(1)).unwrap().address].len(), 2);
+}
+
+#[test]
+fn one_swap_separates_two_masters_from_their_replicas() {
+    let findings = read(&listing([1, 2, 3, 1, 2, 4], &[])).findings();
+
+    assert_eq!(findings[0].trouble, Problem::ReplicasOnItsHost(id(0)));
+    assert_eq!(findings[0].remedy.as_ref().unwrap().commands.len(), 2);
+    assert_eq!(findings[1].deferral, Some(Deferral::Covered));
+}
