@@ -92,11 +92,16 @@ static CATALOGUE: LazyLock<MessageCatalogue> = LazyLock::new(|| {
 type PatternIndex = BTreeMap<&'static [u8], Vec<(&'static str, MessageClass)>>;
 
 static INDEX: LazyLock<PatternIndex> = LazyLock::new(|| {
-    let mut patterns: Vec<_> =
-        CATALOGUE.routine.iter().map(|it| (it.as_str(), MessageClass::Routine)).collect();
-    for topic in topics() {
-        patterns.extend(topic.patterns.iter().map(|it| (it.as_str(), MessageClass::Known(topic))));
+    let mut patterns = Vec::new();
+    for pattern in &CATALOGUE.routine {
+        patterns.push((pattern.as_str(), MessageClass::Routine));
     }
+    for topic in topics() {
+        for pattern in &topic.patterns {
+            patterns.push((pattern.as_str(), MessageClass::Known(topic)));
+        }
+    }
+    // The longest matching pattern wins.
     patterns.sort_by_key(|(pattern, _)| Reverse(pattern.len()));
 
     let mut index = PatternIndex::new();
@@ -112,7 +117,7 @@ pub(super) fn topics() -> &'static [LogTopic] {
 }
 
 pub(super) fn topic(name: &str) -> &'static LogTopic {
-    topics().iter().find(|it| it.name == name).expect("callers pass names from the catalogue")
+    topics().iter().find(|topic| topic.name == name).expect("callers pass names from the catalogue")
 }
 
 /// Returns the details of a topic that apply to any of its `lines`.
@@ -121,16 +126,25 @@ pub(super) fn details<'t>(
     lines: impl Iterator<Item = &'t str>,
 ) -> Vec<&'static str> {
     let lines: Vec<String> = lines.map(canonical).collect();
-    let occurs = |pattern: &String| lines.iter().any(|line| is_match(&format!("*{pattern}"), line));
-    let details = CATALOGUE.detail.iter().filter(|it| it.topics.contains(&topic.name));
-    details.filter(|it| it.when.iter().any(occurs)).map(|it| it.text.as_str()).collect()
+    CATALOGUE
+        .detail
+        .iter()
+        .filter(|detail| detail.topics.contains(&topic.name))
+        .filter(|detail| detail.when.iter().any(|pattern| occurs_in(&lines, pattern)))
+        .map(|detail| detail.text.as_str())
+        .collect()
+}
+
+fn occurs_in(lines: &[String], pattern: &str) -> bool {
+    let unanchored = format!("*{pattern}");
+    lines.iter().any(|line| is_match(&unanchored, line))
 }
 
 /// Classifies the message of a server's log record.
 pub(super) fn classify(message: &str, level: LogLevel) -> MessageClass {
     let text = canonical(message);
     let threads = ["replica bio thread: ", "<dual channel> ", "dual channel replication: "];
-    let text = threads.iter().find_map(|it| text.strip_prefix(it)).unwrap_or(&text);
+    let text = threads.iter().find_map(|thread| text.strip_prefix(thread)).unwrap_or(&text);
     if let Some(class) = look_up(text) {
         return class;
     }
@@ -153,15 +167,19 @@ pub(super) fn classify_text(line: &str) -> MessageClass {
         return MessageClass::Known(topic("crash"));
     }
 
+    // Drop one word of the prefix at a time, until the rest is a known message.
     let mut rest = text.as_str();
     let mut may_start = true;
     for _ in 0..PREFIX_WORDS {
-        match look_up(rest).filter(|_| may_start) {
+        if may_start && let Some(class) = look_up(rest) {
             // A wrapper's error can quote a routine message. Bitnami marks its notices as WARN.
-            Some(MessageClass::Routine) if is_alarming(&text.replace("warn ==>", "")) => {}
-            Some(class) => return class,
-            None => {}
+            let is_quoted_in_error =
+                class == MessageClass::Routine && is_alarming(&text.replace("warn ==>", ""));
+            if !is_quoted_in_error {
+                return class;
+            }
         }
+
         let Some((word, after)) = rest.split_once(' ') else { break };
         // After a plain word, the message would be part of a sentence.
         may_start = !word.chars().all(char::is_alphabetic);
@@ -180,7 +198,7 @@ pub(super) fn is_decoration(text: &str) -> bool {
     const LOGOS: [&str; 9] =
         ["_.-", "-._", "_._", ".-`", "(    '", "|###", "+###", "###+", ".+^+."];
     !text.contains(char::is_alphanumeric)
-        || (LOGOS.iter().any(|it| text.contains(it)) && !is_alarming(&text.to_lowercase()))
+        || (LOGOS.iter().any(|logo| text.contains(logo)) && !is_alarming(&text.to_lowercase()))
 }
 
 pub(super) fn is_alarming(lowercase: &str) -> bool {
@@ -202,6 +220,8 @@ fn canonical(message: &str) -> String {
 
 fn look_up(text: &str) -> Option<MessageClass> {
     let text = text.trim_start_matches(|c: char| !c.is_alphanumeric());
+
+    // In a pattern, a leading `0` stands for any number.
     let after_number = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let numbered = (after_number.len() < text.len()).then(|| format!("0{after_number}"));
     let text = numbered.as_deref().unwrap_or(text);
@@ -210,6 +230,7 @@ fn look_up(text: &str) -> Option<MessageClass> {
     candidates.iter().find(|(pattern, _)| is_match(pattern, text)).map(|(_, class)| *class)
 }
 
+/// Matches the start of `text`. In `pattern`, `*` stands for any text and a final `$` for the end.
 fn is_match(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.trim_end_matches('$').split('*');
     let after_start = parts.next().and_then(|start| text.strip_prefix(start));

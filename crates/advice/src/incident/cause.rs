@@ -7,6 +7,12 @@ use crate::incident::log::{NodeLog, ProcessEnd};
 use crate::incident::reader::LogEntry;
 use crate::incident::silence;
 
+/// A replica retries once a second, so a refusal that is this recent is still current.
+const RETRY_INTERVAL_MAX: i64 = 1_200;
+/// The number of a replica's last lines that are searched for a refusal.
+const RECENT_LINES: usize = 20;
+const EXIT_QUOTES_MAX: usize = 3;
+
 /// The cause of a failure, and the kind of evidence for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureCause {
@@ -45,166 +51,227 @@ impl<'l> CauseFinding<'l> {
         log: usize,
         entries: impl IntoIterator<Item = &'l LogEntry>,
     ) -> Self {
-        let evidence = entries.into_iter().map(|entry| Sign { log, entry }).collect();
+        Self::with_evidence(cause, entries.into_iter().map(|entry| Sign { log, entry }).collect())
+    }
+
+    /// Creates the finding for the end of a process in `log`, which has the index `index`.
+    fn of_exit(cause: FailureCause, end: &ProcessEnd<'l>, log: &'l NodeLog, index: usize) -> Self {
+        let last_lines = log.between(end.onset().at, end.last.at);
+        let mut evidence: Vec<&LogEntry> = last_lines
+            .iter()
+            .filter(|entry| entry.fact.announces_exit())
+            .take(EXIT_QUOTES_MAX)
+            .collect();
+        if end.reason.is_none() {
+            evidence.push(end.last);
+        }
+        evidence.extend(end.restart.first());
+
+        CauseFinding {
+            restart: end.restart,
+            needs_whole_log: end.reason.is_none() && end.restart.is_empty(),
+            ..CauseFinding::new(cause, index, evidence)
+        }
+    }
+
+    fn with_evidence(cause: FailureCause, evidence: Vec<Sign<'l>>) -> Self {
         CauseFinding { cause, evidence, restart: &[], needs_whole_log: false, has_survived: false }
     }
 }
 
 pub(super) fn find<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> CauseFinding<'l> {
-    let own = episode.node.log.filter(|log| !logs[*log].is_mixed());
-    let by_own_log = || own.and_then(|log| by_own_log(episode, logs, log));
-    let found = manual(episode, logs).or_else(by_own_log);
-    let mut finding = found.unwrap_or_else(|| {
-        let kept_link =
-            episode.replicas.iter().any(|log| has_kept_link(episode, &logs[*log], *log));
-        let cause = match episode.link_loss {
-            Some(_) => FailureCause::Exited,
-            None if kept_link && !is_refused(episode, logs) => FailureCause::Silent,
-            None => FailureCause::Unknown,
-        };
-        CauseFinding::new(cause, 0, [])
-    });
-    finding.evidence.extend(episode.link_loss.into_iter().flat_map(<[Sign<'_>; 2]>::from));
+    let mut finding = manual_failover(episode, logs)
+        .or_else(|| by_own_log(episode, logs))
+        .unwrap_or_else(|| CauseFinding::with_evidence(by_replicas(episode, logs), Vec::new()));
+    if let Some(link) = episode.link_loss {
+        finding.evidence.extend([link.lost, link.refused]);
+    }
     finding
+}
+
+/// Narrows down the cause by the state of the replicas' connections.
+fn by_replicas(episode: &Episode<'_>, logs: &[NodeLog]) -> FailureCause {
+    if episode.link_loss.is_some() {
+        return FailureCause::Exited;
+    }
+    let kept_link = episode.replicas.iter().any(|&log| has_kept_link(episode, &logs[log], log));
+    if kept_link && !is_refused(episode, logs) {
+        return FailureCause::Silent;
+    }
+    FailureCause::Unknown
 }
 
 /// Returns true if a replica was still connected to its master when it logged the FAIL flag.
 fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, index: usize) -> bool {
-    let earlier = log.between(episode.at - DETECTION_MAX, episode.at);
-    let is_lost = earlier.iter().any(|it| it.fact == LogFact::MasterLost);
-    let mut since_sync = log.before(episode.at).take_while(|it| it.fact != LogFact::Synced);
-    let is_reconnecting = since_sync.any(|it| matches!(it.fact, LogFact::Connecting(_)));
-    if is_lost || is_reconnecting || episode.fails.iter().all(|it| it.log != index) {
+    if !episode.is_flagged_by(index) {
         return false;
     }
 
-    let has_context = earlier.first().is_some_and(|it| it.at < episode.at - 1_000)
-        && earlier[1..].iter().all(|it| !it.follows_gap);
+    let earlier = log.between(episode.at - DETECTION_MAX, episode.at);
+    let is_lost = earlier.iter().any(|entry| entry.fact == LogFact::MasterLost);
+    let is_reconnecting =
+        since_last_sync(log, episode.at).any(|entry| matches!(entry.fact, LogFact::Connecting(_)));
+    if is_lost || is_reconnecting {
+        return false;
+    }
+
+    // The absence of those lines only counts if the log covers the time before the flag.
+    let starts_early = earlier.first().is_some_and(|entry| entry.at < episode.at - 1_000);
+    if starts_early && earlier[1..].iter().all(|entry| !entry.follows_gap) {
+        return true;
+    }
+
     // A promoted replica closes a link that is still open.
-    let end = episode.promotion.map_or(episode.at, |it| it.entry.at + 50);
+    let end = episode.promotion.map_or(episode.at, |promotion| promotion.entry.at + 50);
     let later = log.between(episode.at, end);
-    has_context
-        || later.iter().any(|it| it.fact == LogFact::MasterLost && it.writer == Writer::Master)
+    later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.writer == Writer::Master)
+}
+
+/// Returns a replica's lines from `at` back to its last successful sync.
+fn since_last_sync(log: &NodeLog, at: i64) -> impl Iterator<Item = &LogEntry> {
+    log.before(at).take_while(|entry| entry.fact != LogFact::Synced)
 }
 
 /// Returns true if a replica's connection was refused when the node was flagged.
 fn is_refused(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
-    let is_current = |it: &LogEntry| it.fact == LogFact::Refused && it.until > episode.at - 1_200;
-    let refuses = |log: &usize| {
-        let recent = logs[*log].before(episode.at).take_while(|it| it.fact != LogFact::Synced);
-        recent.take(20).any(is_current)
-    };
-    episode.link_loss.is_some() || episode.replicas.iter().any(refuses)
+    if episode.link_loss.is_some() {
+        return true;
+    }
+    episode
+        .replicas
+        .iter()
+        .flat_map(|&replica| since_last_sync(&logs[replica], episode.at).take(RECENT_LINES))
+        .any(|entry| {
+            entry.fact == LogFact::Refused && entry.until > episode.at - RETRY_INTERVAL_MAX
+        })
 }
 
-fn manual<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
-    if !episode.fails.is_empty() || episode.link_loss.is_some_and(|it| it.0.entry.at < episode.at) {
+/// Recognises a failover that was requested while the master was still running.
+fn manual_failover<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
+    let had_exited = episode.link_loss.is_some_and(|link| link.lost.entry.at < episode.at);
+    if episode.is_flagged() || had_exited {
         return None;
     }
-    let request = episode.election.iter().find(|it| {
-        matches!(
-            it.entry.fact,
-            LogFact::ManualAccepted | LogFact::Takeover | LogFact::ManualTimedOut
-        )
-    });
-    let own = episode.node.log.into_iter().flat_map(|log| {
-        let near = logs[log].between(episode.at - 10_000, episode.at + 1_000).iter();
-        near.filter(|it| matches!(it.fact, LogFact::ManualRequested(_) | LogFact::Signal))
-            .map(move |entry| Sign { log, entry })
-    });
-    let mut evidence: Vec<Sign<'l>> = request.copied().into_iter().chain(own).collect();
-    if evidence.iter().all(|it| it.entry.fact == LogFact::Signal) {
-        // A master only votes without a FAIL flag in a manual failover.
-        let is_forced = |vote: &&Sign<'_>| {
-            let mut earlier = logs[vote.log].before(vote.entry.at).map(|it| &it.fact);
-            let since = earlier.find(|it| matches!(it, LogFact::Fail(_) | LogFact::Ready));
-            matches!(vote.entry.fact, LogFact::Vote { .. })
-                && since == Some(&LogFact::Ready)
-                && logs[vote.log]
-                    .between(vote.entry.at - 3_000, vote.entry.at)
-                    .iter()
-                    .all(|it| it.fact != LogFact::Ready)
-        };
-        evidence = vec![*episode.election.iter().find(is_forced)?];
+
+    // Both the replica and the master log the request.
+    let mut evidence = Vec::new();
+    evidence.extend(episode.election_lines(LogFact::is_manual_failover).next());
+    if let Some(log) = episode.node.log {
+        for entry in logs[log].between(episode.at - 10_000, episode.at + 1_000) {
+            if matches!(entry.fact, LogFact::ManualRequested(_) | LogFact::Signal) {
+                evidence.push(Sign { log, entry });
+            }
+        }
     }
-    Some(CauseFinding { evidence, ..CauseFinding::new(FailureCause::Manual, 0, []) })
+
+    let has_request = evidence.iter().any(|sign| sign.entry.fact != LogFact::Signal);
+    if !has_request {
+        let vote = episode.votes().find(|vote| is_forced_vote(&logs[vote.log], vote.entry.at))?;
+        evidence = vec![vote];
+    }
+    Some(CauseFinding::with_evidence(FailureCause::Manual, evidence))
 }
 
-fn by_own_log<'l>(
-    episode: &Episode<'l>,
-    logs: &'l [NodeLog],
-    index: usize,
-) -> Option<CauseFinding<'l>> {
+/// Returns true if a master voted without a FAIL flag, which it only does in a manual failover.
+fn is_forced_vote(voter: &NodeLog, voted_at: i64) -> bool {
+    let latest = voter
+        .before(voted_at)
+        .find(|entry| matches!(entry.fact, LogFact::Fail(_) | LogFact::Ready));
+    let has_no_flag_since_start = latest.is_some_and(|entry| entry.fact == LogFact::Ready);
+    has_no_flag_since_start && !voter.has_between(&LogFact::Ready, voted_at - 3_000, voted_at)
+}
+
+/// Derives the cause from the failed node's log, trying the most direct evidence first.
+fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
+    let index = episode.node.log?;
     let log = &logs[index];
-    let (at, onset, slack) = (episode.at, episode.onset(), log.slack());
-    let is_refused = is_refused(episode, logs);
-    let ends = log.process_ends();
-    let end = ends.iter().find(|end| {
-        let ready = end
-            .restart
-            .iter()
-            .take(50)
-            .find(|it| it.fact == LogFact::Ready)
-            .or(end.restart.first());
-        end.reason.unwrap_or(end.last).at <= at + slack
-            && ready.is_none_or(|it| it.at >= onset - slack)
-    });
-    let end = end.filter(|it| !it.is_inconclusive());
-    let minority = silence::isolation(episode, log);
-    let exit = |cause, end: &ProcessEnd<'l>| {
-        let own = log.between(end.reason.unwrap_or(end.last).at, end.last.at).iter();
-        let marks = own.filter(|it| {
-            matches!(it.fact, LogFact::Signal | LogFact::Shutdown | LogFact::Crash | LogFact::Exit)
-        });
-        let last = end.reason.is_none().then_some(end.last);
-        let evidence = marks.take(3).chain(last).chain(end.restart.first());
-        let needs_whole_log = end.reason.is_none() && end.restart.is_empty();
-        Some(CauseFinding {
-            restart: end.restart,
-            needs_whole_log,
-            ..CauseFinding::new(cause, index, evidence)
-        })
-    };
-    match (end, minority) {
-        (Some(end), _) if end.reason.is_some_and(|it| it.fact == LogFact::Crash) => {
-            exit(FailureCause::CrashReport, end)
-        }
-        (Some(end), minority)
-            if end
-                .reason
-                .is_some_and(|it| minority.is_none() || it.at <= onset + slack && is_refused) =>
-        {
-            exit(FailureCause::Stopped, end)
-        }
-        (_, Some(entry))
-            if !is_refused && (!episode.fails.is_empty() || episode.promotion.is_some()) =>
-        {
-            let reason = log
-                .between(entry.at, entry.at + 5)
-                .iter()
-                .filter(|it| it.fact == LogFact::Minority);
-            Some(CauseFinding::new(FailureCause::CutOff, index, [entry].into_iter().chain(reason)))
-        }
-        (Some(end), _) if !end.restart.is_empty() && end.reason.is_none() => {
-            exit(if is_refused { FailureCause::Killed } else { FailureCause::Vanished }, end)
-        }
-        (Some(end), None) if is_refused => {
-            // The shutdown may be in another file of this node, or beyond the end of this one.
-            let has_stray_shutdown = logs.iter().any(|other| {
-                let near = other.between(onset - DETECTION_MAX, at + other.slack());
-                other.ids().next().is_none()
-                    && near
-                        .iter()
-                        .any(|it| it.fact == LogFact::Shutdown && it.writer == Writer::Master)
-            });
-            let is_whole = !log.is_truncated && !has_stray_shutdown && episode.clears.is_empty();
-            let has_synced = episode.replicas.iter().any(|it| {
-                let later = logs[*it].between(onset, at + DETECTION_MAX);
-                episode.promotion.is_none() && later.iter().any(|it| it.fact == LogFact::Synced)
-            });
-            exit(FailureCause::Killed, end).filter(|_| is_whole && !has_synced)
-        }
-        (_, None) if !is_refused => silence::survival(episode, log, index),
-        _ => None,
+    if log.is_mixed() {
+        return None;
     }
+    let end = process_end_during(episode, log);
+    let isolation = silence::isolation(episode, log);
+    let is_port_closed = is_refused(episode, logs);
+
+    // The process logged why it ended.
+    if let Some(end) = &end
+        && let Some(reason) = end.reason
+    {
+        if reason.fact == LogFact::Crash {
+            return Some(CauseFinding::of_exit(FailureCause::CrashReport, end, log, index));
+        }
+        let stopped_first = is_port_closed && reason.at <= episode.onset() + log.slack();
+        if isolation.is_none() || stopped_first {
+            return Some(CauseFinding::of_exit(FailureCause::Stopped, end, log, index));
+        }
+    }
+
+    // The process kept running, but lost contact with the majority.
+    let have_peers_reacted = episode.is_flagged() || episode.promotion.is_some();
+    if let Some(state_change) = isolation
+        && have_peers_reacted
+        && !is_port_closed
+    {
+        return Some(cut_off(state_change, log, index));
+    }
+
+    // The process started again without having logged a shutdown.
+    if let Some(end) = &end
+        && end.reason.is_none()
+        && !end.restart.is_empty()
+    {
+        let cause = if is_port_closed { FailureCause::Killed } else { FailureCause::Vanished };
+        return Some(CauseFinding::of_exit(cause, end, log, index));
+    }
+
+    if isolation.is_some() {
+        return None;
+    }
+    if !is_port_closed {
+        return silence::survival(episode, log, index);
+    }
+
+    // The port closed and the log just ends, which only shows a kill if no lines are missing.
+    let end = end?;
+    if log.is_truncated || may_have_later_lines(episode, logs) {
+        return None;
+    }
+    Some(CauseFinding::of_exit(FailureCause::Killed, &end, log, index))
+}
+
+fn cut_off<'l>(state_change: &'l LogEntry, log: &'l NodeLog, index: usize) -> CauseFinding<'l> {
+    let following = log.between(state_change.at, state_change.at + 5);
+    let mut evidence = vec![state_change];
+    evidence.extend(following.iter().filter(|entry| entry.fact == LogFact::Minority));
+    CauseFinding::new(FailureCause::CutOff, index, evidence)
+}
+
+/// Returns the end of the process whose downtime overlaps the episode, unless it is inconclusive.
+fn process_end_during<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<ProcessEnd<'l>> {
+    let slack = log.slack();
+    log.process_ends()
+        .into_iter()
+        .find(|end| {
+            end.onset().at <= episode.at + slack && end.back_at() >= episode.onset() - slack
+        })
+        .filter(|end| !end.is_inconclusive())
+}
+
+/// Returns true if other logs suggest that the failed node wrote lines beyond the end of its log.
+fn may_have_later_lines(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
+    let onset = episode.onset();
+
+    // A file without an ID may be another part of this node's log.
+    let has_stray_shutdown = logs
+        .iter()
+        .filter(|log| !log.has_id())
+        .flat_map(|log| log.between(onset - DETECTION_MAX, episode.at + log.slack()))
+        .any(|entry| entry.fact == LogFact::Shutdown && entry.writer == Writer::Master);
+
+    // A node that came back must have logged its startup.
+    let has_resynced = episode.replicas.iter().any(|&replica| {
+        logs[replica].has_between(&LogFact::Synced, onset, episode.at + DETECTION_MAX)
+    });
+    let is_back = !episode.clears.is_empty() || (has_resynced && episode.promotion.is_none());
+
+    has_stray_shutdown || is_back
 }

@@ -30,22 +30,7 @@ impl LineChunks {
     /// Reads the next piece into `bytes`. Returns `None` at the end of the input.
     pub(super) fn advance(&mut self, input: &mut dyn BufRead) -> io::Result<Option<ChunkKind>> {
         let follows_cr = self.bytes.ends_with(b"\r");
-        self.bytes.clear();
-        let mut has_end = false;
-        while !has_end && self.bytes.len() < LINE_BYTES {
-            let buffer = match input.fill_buf() {
-                Ok([]) => break,
-                Ok(buffer) => buffer,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error),
-            };
-            let buffer = &buffer[..buffer.len().min(LINE_BYTES - self.bytes.len())];
-            let end = buffer.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
-            let length = end.map_or(buffer.len(), |end| end + 1);
-            self.bytes.extend_from_slice(&buffer[..length]);
-            input.consume(length);
-            has_end = end.is_some();
-        }
+        let has_end = self.fill(input)?;
 
         // The zero bytes are those of UTF-16.
         let kind = match self.bytes[..] {
@@ -57,6 +42,29 @@ impl LineChunks {
         };
         self.is_open = !has_end;
         Ok(Some(kind))
+    }
+
+    /// Reads through the next CR or LF, or up to the size limit. Returns true in the first case.
+    fn fill(&mut self, input: &mut dyn BufRead) -> io::Result<bool> {
+        self.bytes.clear();
+        let mut has_end = false;
+        while !has_end && self.bytes.len() < LINE_BYTES {
+            let buffer = match input.fill_buf() {
+                Ok([]) => break,
+                Ok(buffer) => buffer,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) => return Err(error),
+            };
+
+            let room = LINE_BYTES - self.bytes.len();
+            let buffer = &buffer[..buffer.len().min(room)];
+            let end = buffer.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+            let length = end.map_or(buffer.len(), |end| end + 1);
+            self.bytes.extend_from_slice(&buffer[..length]);
+            input.consume(length);
+            has_end = end.is_some();
+        }
+        Ok(has_end)
     }
 
     pub(super) fn text(&self) -> Cow<'_, str> {

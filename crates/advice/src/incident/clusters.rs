@@ -14,94 +14,106 @@ pub(super) fn check(
     logs: &[NodeLog],
     listing: Option<&ListedCluster>,
 ) -> Result<Vec<usize>, LogError> {
-    let has =
-        |log: usize, test: fn(&LogFact) -> bool| logs[log].entries.iter().any(|it| test(&it.fact));
-    for log in logs {
-        if log.entries.iter().any(|it| it.writer == Writer::Sentinel) {
-            return Err(LogError::Sentinel(log.name.clone()));
-        }
+    if let Some(log) = logs.iter().find(|log| is_sentinel(log)) {
+        return Err(LogError::Sentinel(log.name.clone()));
     }
-    let groups = groups(logs);
-    let names = |group: &[usize]| group.iter().map(|log| logs[*log].name.clone()).collect();
-    let is_witness = |log: &usize| has(*log, |it| matches!(it, LogFact::Fail(_)));
+
+    // Logs that share IDs form a group. Only one group should have seen a failure.
     let (failing, quiet): (Vec<_>, Vec<_>) =
-        groups.into_iter().partition(|it| it.iter().any(is_witness));
+        groups(logs).into_iter().partition(|group| failure_time(logs, group).is_some());
     let main = match &failing[..] {
-        [] => return Ok(Vec::new()),
         [main] => main,
-        [first, second, ..] => {
-            // Excerpts from one cluster may well mention different nodes.
-            let has_startup =
-                |group: &[usize]| group.iter().any(|log| logs[*log].ids().next().is_some());
-            if has_startup(first) && has_startup(second) {
-                return Err(LogError::TwoClusters(names(first), names(second)));
-            }
-            return Ok(Vec::new());
+        // Mere excerpts from one cluster may well mention different nodes.
+        [first, second, ..] if has_startup(logs, first) && has_startup(logs, second) => {
+            return Err(LogError::TwoClusters(names(logs, first), names(logs, second)));
         }
+        _ => return Ok(Vec::new()),
     };
-    let mut flagged = main
-        .iter()
-        .flat_map(|log| &logs[*log].entries)
-        .filter(|it| matches!(it.fact, LogFact::Fail(_)));
-    if let Some(listing) = listing {
-        let listed: BTreeSet<NodeId> = listing.nodes.iter().map(|it| it.id).collect();
-        let logged: BTreeSet<NodeId> = main.iter().flat_map(|log| mentioned(&logs[*log])).collect();
-        // A listing may lack the failed node and its successor, but hardly a third node.
-        if logged.len() > 2 && listed.is_disjoint(&logged) {
-            return Err(LogError::ForeignListing);
-        }
+    if listing.is_some_and(|listing| is_foreign(listing, logs, main)) {
+        return Err(LogError::ForeignListing);
     }
-    let failed_at = flagged.next().map_or(0, |it| it.at);
-    let is_uninvolved = |log: &usize| {
-        !has(*log, |it| {
-            matches!(
-                it,
-                LogFact::StateFail
-                    | LogFact::Shutdown
-                    | LogFact::Crash
-                    | LogFact::Follows(_)
-                    | LogFact::Vote { .. }
-                    | LogFact::Won(_)
-            )
-        }) && logs[*log].process_ends().len() < 2
-    };
-    let strays: Vec<usize> =
-        quiet.into_iter().filter(|it| it.iter().all(is_uninvolved)).flatten().collect();
-    // A member logs a FAIL message if it is running, and is named in one if it is not.
-    let was_up =
-        |log: &&usize| logs[**log].ids().next().is_some() && logs[**log].entries[0].at < failed_at;
-    let foreign: Vec<usize> = strays.iter().filter(was_up).copied().collect();
+
+    let unrelated: Vec<usize> = quiet
+        .into_iter()
+        .filter(|group| group.iter().all(|&log| is_uneventful(&logs[log])))
+        .flatten()
+        .collect();
+
+    // A member logs a FAIL message if it is running, and is named in one if it is not. So a node
+    // that started before the failure, but is unrelated to it, is probably not a member.
+    let failed_at = failure_time(logs, main).unwrap_or(0);
+    let mut foreign = unrelated.clone();
+    foreign.retain(|&log| logs[log].has_id() && logs[log].entries[0].at < failed_at);
     if foreign.len() > 2 {
-        return Err(LogError::TwoClusters(names(main), names(&foreign)));
+        return Err(LogError::TwoClusters(names(logs, main), names(logs, &foreign)));
     }
-    Ok(strays)
+    Ok(unrelated)
+}
+
+fn names(logs: &[NodeLog], group: &[usize]) -> Vec<String> {
+    group.iter().map(|&log| logs[log].name.clone()).collect()
+}
+
+fn has_startup(logs: &[NodeLog], group: &[usize]) -> bool {
+    group.iter().any(|&log| logs[log].has_id())
+}
+
+/// Returns the time of the first FAIL flag in the first log of `group` that has one.
+fn failure_time(logs: &[NodeLog], group: &[usize]) -> Option<i64> {
+    let mut entries = group.iter().flat_map(|&log| &logs[log].entries);
+    entries.find(|entry| matches!(entry.fact, LogFact::Fail(_))).map(|entry| entry.at)
+}
+
+fn is_foreign(listing: &ListedCluster, logs: &[NodeLog], group: &[usize]) -> bool {
+    let logged: BTreeSet<NodeId> = group.iter().flat_map(|&log| mentioned(&logs[log])).collect();
+    // A listing may lack the failed node and its successor, but hardly a third node.
+    logged.len() > 2 && !listing.nodes.iter().any(|node| logged.contains(&node.id))
+}
+
+/// Returns true if a log shows no outage, failover or restart.
+fn is_uneventful(log: &NodeLog) -> bool {
+    use LogFact::{Crash, Follows, Shutdown, StateFail, Vote, Won};
+    let has_event = log.facts().any(|fact| {
+        matches!(fact, StateFail | Shutdown | Crash | Follows(_) | Vote { .. } | Won(_))
+    });
+    !has_event && log.process_ends().len() < 2
+}
+
+fn is_sentinel(log: &NodeLog) -> bool {
+    log.entries.iter().any(|entry| entry.writer == Writer::Sentinel)
 }
 
 pub(super) fn is_standalone(log: &NodeLog) -> bool {
-    log.entries.iter().any(|it| it.fact == LogFact::Standalone)
-        && !log.entries.iter().any(|it| matches!(it.fact, LogFact::Port(_)))
+    log.facts().any(|fact| *fact == LogFact::Standalone)
+        && !log.facts().any(|fact| matches!(fact, LogFact::Port(_)))
 }
 
 fn mentioned(log: &NodeLog) -> BTreeSet<NodeId> {
-    log.entries.iter().flat_map(|it| fact::ids(&it.text)).collect()
+    log.entries.iter().flat_map(|entry| fact::ids(&entry.text)).collect()
 }
 
 /// Groups the logs that share a node, shard or replication ID.
 fn groups(logs: &[NodeLog]) -> Vec<Vec<usize>> {
+    // Each log starts in its own group, which is merged into that of any earlier log with its IDs.
     let mut group_of: Vec<usize> = (0..logs.len()).collect();
-    let mut first_log = BTreeMap::new();
+    let mut first_log_by_id = BTreeMap::new();
     for (index, log) in logs.iter().enumerate() {
         for id in mentioned(log) {
-            let (old, new) = (group_of[index], group_of[*first_log.entry(id).or_insert(index)]);
-            if old != new {
-                group_of.iter_mut().filter(|it| **it == old).for_each(|it| *it = new);
+            let first_log = *first_log_by_id.entry(id).or_insert(index);
+            let source = group_of[index];
+            let target = group_of[first_log];
+            if source == target {
+                continue;
+            }
+            for group in group_of.iter_mut().filter(|group| **group == source) {
+                *group = target;
             }
         }
     }
+
     let mut groups: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    group_of
-        .into_iter()
-        .enumerate()
-        .for_each(|(log, group)| groups.entry(group).or_default().push(log));
+    for (log, group) in group_of.into_iter().enumerate() {
+        groups.entry(group).or_default().push(log);
+    }
     groups.into_values().collect()
 }

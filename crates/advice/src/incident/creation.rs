@@ -22,15 +22,19 @@ pub(super) struct CreationScan {
 }
 
 impl CreationScan {
-    /// Reads a line. Returns true if it is part of the planned layout, which looks like a listing
-    /// but may never have been applied.
-    pub(super) fn is_plan(&mut self, text: &str) -> bool {
+    /// Tracks the start and the end of the planned layout.
+    pub(super) fn advance(&mut self, text: &str) {
         if text.contains(PLAN_START) {
             self.is_in_plan = true;
-        } else if PLAN_ENDS.iter().any(|it| text.contains(it)) {
+        } else if PLAN_ENDS.iter().any(|marker| text.contains(marker)) {
             self.is_in_plan = false;
         }
-        self.is_in_plan && PLAN_LINES.iter().any(|it| text.contains(it))
+    }
+
+    /// Returns true if the current line is part of the planned layout, which looks like a listing
+    /// but may never have been applied.
+    pub(super) fn is_plan(&self, text: &str) -> bool {
+        self.is_in_plan && PLAN_LINES.iter().any(|marker| text.contains(marker))
     }
 }
 

@@ -1,174 +1,254 @@
 //! Adds elections, votes and promotions to the episodes. These lines name the candidate at most, so
 //! the failed master has to be inferred.
 
-use crate::incident::episode::{DETECTION_MAX, Episode, EpisodeFinder, Sign};
+use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, Episode, EpisodeFinder, Sign};
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
-use crate::incident::reader::LogEntry;
 use sim_store::id::NodeId;
+
+/// An election may seem to precede the FAIL flag by this many milliseconds.
+const CLOCK_ERROR: i64 = 200;
+/// The lines of one round of votes are less than this many milliseconds apart.
+const ROUND_MAX: i64 = 1_000;
+
+impl<'l> Episode<'l> {
+    /// Returns true if the node is flagged as FAIL at `at`, and has not been replaced.
+    fn awaits_election(&self, at: i64) -> bool {
+        self.is_flagged()
+            && self.promotion.is_none()
+            && self.at <= at + CLOCK_ERROR
+            && at < self.cleared_at()
+    }
+
+    /// Returns true if the episode began shortly before `at`, and has not ended by then.
+    fn is_ongoing(&self, at: i64) -> bool {
+        self.promotion.is_none()
+            && (self.at..self.cleared_at()).contains(&at)
+            && at - self.at < DETECTION_MAX
+    }
+
+    /// Returns true if `sign` continues a replica's recent attempt to fail over without a FAIL flag.
+    fn is_continued_by(&self, sign: Sign<'_>) -> bool {
+        if self.is_flagged() || self.promotion.is_some() {
+            return false;
+        }
+        let Some(last) = self.election.iter().rfind(|line| line.log == sign.log) else {
+            return false;
+        };
+        last.entry.fact != LogFact::ManualTimedOut
+            && sign.entry.at - last.entry.until < DETECTION_MAX
+    }
+
+    /// Returns true if the episode has a line from the round in which a master sent `reply`.
+    fn has_round_of(&self, reply: Sign<'_>, candidate: &NodeKey) -> bool {
+        let mut nearby =
+            self.election.iter().filter(|line| (reply.entry.at - line.entry.at).abs() < ROUND_MAX);
+        nearby.any(|line| match (&line.entry.fact, &reply.entry.fact) {
+            (LogFact::ElectionStarted(requested), LogFact::Vote { epoch, .. }) => {
+                requested == epoch && candidate.log.is_none_or(|log| log == line.log)
+            }
+            (LogFact::ElectionStarted(_), _) => candidate.log == Some(line.log),
+            (LogFact::Vote { to, .. }, _) => candidate.id == Some(*to),
+            _ => false,
+        })
+    }
+
+    /// Records a candidate that a third node's log names, with any line that shows its promotion.
+    fn add_candidate(&mut self, candidate: NodeKey, promotion: Option<Sign<'l>>) {
+        // If the candidate has a log, only that log decides whether it won.
+        if self.promotion.is_none() && candidate.log.is_none() {
+            self.promotion = promotion;
+            self.successor = candidate;
+        } else if self.successor.log.is_some() && self.successor.is(&candidate) {
+            self.successor.id = candidate.id;
+        }
+    }
+}
+
+/// Returns true for the lines that a replica logs about its own attempt to fail over.
+fn is_candidate_line(fact: &LogFact) -> bool {
+    use LogFact::{DataTooOld, ElectionScheduled, ElectionStarted, TooFewVotes, Won};
+    // A win is logged twice. Only the first line, which has no epoch, is used.
+    matches!(fact, ElectionScheduled | ElectionStarted(_) | Won(0) | TooFewVotes | DataTooOld)
+        || fact.is_manual_failover()
+}
+
+/// Returns the candidate that a line of a voter or of another third node is about.
+fn named_candidate(fact: &LogFact) -> Option<NodeId> {
+    match *fact {
+        LogFact::Vote { to, .. } | LogFact::VoteDenied { to, .. } => Some(to),
+        LogFact::FailedOver { new, .. } => Some(new),
+        _ => None,
+    }
+}
 
 impl<'l> EpisodeFinder<'l> {
     /// Returns the episode of the failed master that an election at `at` is about.
-    fn contested(&self, master: &NodeKey, candidate: Option<usize>, at: i64) -> Option<usize> {
-        let is_open = |it: &Episode<'_>| {
-            it.promotion.is_none()
-                && it.at <= at + 200
-                && at < it.cleared_at()
-                && !it.fails.is_empty()
-        };
-        let is_possible = |it: &Episode<'_>| {
-            let is_own = candidate.is_some() && it.node.log == candidate;
-            is_open(it)
-                && !is_own
-                && it.node.same(master) != Some(false)
-                && it.is_master(self.logs) != Some(false)
-        };
-        self.only(|it| is_open(it) && it.node.same(master) == Some(true))
-            .or_else(|| {
-                self.only(|it| {
-                    is_open(it) && candidate.is_some_and(|log| it.replicas.contains(&log))
-                })
-            })
-            .or_else(|| self.only(|it| is_possible(it) && at - it.at < 3_000))
-            .or_else(|| {
-                self.only(|it| is_possible(it) && at - it.at < 3_000 && !it.returned_as_replica())
-            })
-            .or_else(|| self.only(|it| is_possible(it) && at - it.at < DETECTION_MAX))
+    fn contested(&self, master: &NodeKey, candidate_log: Option<usize>, at: i64) -> Option<usize> {
+        let by_name = self.only(|episode| episode.awaits_election(at) && episode.node.is(master));
+        if by_name.is_some() {
+            return by_name;
+        }
+
+        if let Some(log) = candidate_log {
+            let by_replica =
+                self.only(|episode| episode.awaits_election(at) && episode.replicas.contains(&log));
+            if by_replica.is_some() {
+                return by_replica;
+            }
+        }
+
+        self.contested_by_time(master, candidate_log, at)
     }
 
-    pub(super) fn add_elections(&mut self) {
-        use LogFact::{
-            DataTooOld, ElectionScheduled, ElectionStarted, ManualAccepted, ManualTimedOut,
+    /// Returns the only recent failure that may have caused an election at `at`.
+    fn contested_by_time(
+        &self,
+        master: &NodeKey,
+        candidate_log: Option<usize>,
+        at: i64,
+    ) -> Option<usize> {
+        let fits_within = |episode: &Episode<'_>, delay_max: i64| {
+            let is_candidate_itself = candidate_log.is_some() && episode.node.log == candidate_log;
+            episode.awaits_election(at)
+                && at - episode.at < delay_max
+                && !is_candidate_itself
+                && episode.node.may_be(master)
+                && episode.may_be_master(self.logs)
         };
-        use LogFact::{Takeover, TooFewVotes, Won};
-        let signs = self.signs(|it| {
-            matches!(
-                it.fact,
-                ElectionScheduled | ElectionStarted(_) | Won(0) | TooFewVotes | DataTooOld
-            ) || matches!(it.fact, ManualAccepted | Takeover | ManualTimedOut)
-        });
-        for sign in signs {
-            let (log, at) = (&self.logs[sign.log], sign.entry.at);
-            let old_master = log.between(at, at + 5_000).iter().find_map(|it| match it.fact {
-                LogFact::OldMaster(id) => Some(id),
-                _ => None,
-            });
-            let master = NodeKey { id: old_master, ..NodeKey::of_address(log.master_at(at - 1)) };
-            let master = self.identities.complete(master);
-            let continued = self.episodes.iter().rposition(|it| {
-                let last = it.election.iter().rfind(|it| it.log == sign.log);
-                let is_recent = |last: &Sign<'_>| {
-                    last.entry.fact != ManualTimedOut && at - last.entry.until < DETECTION_MAX
-                };
-                it.fails.is_empty() && it.promotion.is_none() && last.is_some_and(is_recent)
-            });
-            let found = self.contested(&master, Some(sign.log), at).or(continued);
-            let index = found.unwrap_or_else(|| self.begin(master.clone(), at));
+
+        // An election normally follows within seconds. If several failures fit, rule out the nodes
+        // that may have been replicas all along. If none fits, look further back.
+        self.only(|episode| fits_within(episode, ELECTION_DELAY_MAX))
+            .or_else(|| {
+                self.only(|episode| {
+                    fits_within(episode, ELECTION_DELAY_MAX) && !episode.returned_as_replica()
+                })
+            })
+            .or_else(|| self.only(|episode| fits_within(episode, DETECTION_MAX)))
+    }
+
+    /// Adds each line of a candidate to the episode of its master, starting one if necessary.
+    pub(super) fn add_elections(&mut self) {
+        for sign in self.signs(|entry| is_candidate_line(&entry.fact)) {
+            let master = self.master_of_candidate(sign);
+            let existing = self
+                .contested(&master, Some(sign.log), sign.entry.at)
+                .or_else(|| self.latest(|episode| episode.is_continued_by(sign)));
+            let index = match existing {
+                Some(index) => index,
+                None => self.begin(master.clone(), sign.entry.at),
+            };
             self.identify(index, &master);
+
             let episode = &mut self.episodes[index];
-            episode.replicas.extend((!episode.replicas.contains(&sign.log)).then_some(sign.log));
+            episode.add_replica(sign.log);
             episode.election.push(sign);
-            if matches!(sign.entry.fact, Won(_) | Takeover) {
+            if matches!(sign.entry.fact, LogFact::Won(_) | LogFact::Takeover) {
                 episode.promotion = Some(sign);
                 episode.successor = self.identities.complete(NodeKey::of_log(sign.log));
             }
         }
     }
 
+    fn master_of_candidate(&self, sign: Sign<'_>) -> NodeKey {
+        let log = &self.logs[sign.log];
+        let at = sign.entry.at;
+
+        // A Valkey replica logs the ID of its old master once it has won.
+        let id = log.between(at, at + 5_000).iter().find_map(|entry| match entry.fact {
+            LogFact::OldMaster(id) => Some(id),
+            _ => None,
+        });
+        self.identities.complete(NodeKey { id, ..NodeKey::of_address(log.master_at(at - 1)) })
+    }
+
     /// Adds the voters' lines, which also reveal elections by replicas whose logs are missing.
     pub(super) fn add_votes(&mut self) {
-        let signs = self.signs(|it| {
-            matches!(
-                it.fact,
-                LogFact::Vote { .. } | LogFact::VoteDenied { .. } | LogFact::FailedOver { .. }
-            )
-        });
-        for sign in signs {
-            let at = sign.entry.at;
-            let (LogFact::Vote { to, .. }
-            | LogFact::VoteDenied { to, .. }
-            | LogFact::FailedOver { new: to, .. }) = sign.entry.fact
-            else {
-                continue;
-            };
+        for sign in self.signs(|entry| named_candidate(&entry.fact).is_some()) {
+            let Some(id) = named_candidate(&sign.entry.fact) else { continue };
             if self.is_belated(sign) {
                 continue;
             }
-            let candidate = self.identities.complete(NodeKey::of_id(to));
-            let known = self.only(|episode| {
-                let is_near = |it: &Sign<'_>| (at - it.entry.at).abs() < 1_000;
-                episode.election.iter().filter(|it| is_near(it)).any(|it| {
-                    match (&it.entry.fact, &sign.entry.fact) {
-                        (LogFact::ElectionStarted(own), LogFact::Vote { epoch, .. }) => {
-                            own == epoch && candidate.log.is_none_or(|log| log == it.log)
-                        }
-                        (LogFact::Vote { to: other, .. }, _) => *other == to,
-                        (LogFact::ElectionStarted(_), _) => candidate.log == Some(it.log),
-                        _ => false,
-                    }
-                })
-            });
-            let index = match sign.entry.fact {
-                LogFact::FailedOver { old, .. } => {
-                    self.episodes.iter().rposition(|it| it.node.id == Some(old) && it.at <= at)
-                }
-                LogFact::Vote { .. } => {
-                    let found =
-                        known.or_else(|| self.contested(&NodeKey::default(), candidate.log, at));
-                    let is_ambiguous = self.episodes.iter().any(|it| {
-                        it.at <= at
-                            && at < it.cleared_at()
-                            && at - it.at < DETECTION_MAX
-                            && it.promotion.is_none()
-                    });
-                    found.or_else(|| (!is_ambiguous).then(|| self.begin(NodeKey::default(), at)))
-                }
-                _ => known,
-            };
-            let Some(index) = index else { continue };
-            let is_confirmed = self.is_promotion(sign, to);
+
+            let candidate = self.identities.complete(NodeKey::of_id(id));
+            let Some(index) = self.find_or_begin_election(sign, &candidate) else { continue };
+            let promotion = self.proof_of_promotion(sign, id);
+
             let episode = &mut self.episodes[index];
             if !matches!(sign.entry.fact, LogFact::FailedOver { .. }) {
                 episode.election.push(sign);
             }
-            if episode.promotion.is_none() && candidate.log.is_none() {
-                episode.promotion = is_confirmed;
-                episode.successor = candidate;
-            } else if episode.successor.log.is_some()
-                && episode.successor.same(&candidate) == Some(true)
-            {
-                episode.successor.id = Some(to);
-            }
+            episode.add_candidate(candidate, promotion);
         }
+    }
+
+    /// Returns the episode that a third node's line about `candidate` belongs to.
+    fn find_or_begin_election(&mut self, sign: Sign<'l>, candidate: &NodeKey) -> Option<usize> {
+        let at = sign.entry.at;
+        if let LogFact::FailedOver { old, .. } = sign.entry.fact {
+            return self.latest(|episode| episode.node.id == Some(old) && episode.at <= at);
+        }
+        if let Some(index) = self.only(|episode| episode.has_round_of(sign, candidate)) {
+            return Some(index);
+        }
+
+        // A denied vote is only added to an election that is already known.
+        if !sign.entry.fact.is_vote() {
+            return None;
+        }
+        if let Some(index) = self.contested(&NodeKey::default(), candidate.log, at) {
+            return Some(index);
+        }
+
+        // The vote only reveals a new episode if it cannot be about an existing one.
+        if self.episodes.iter().any(|episode| episode.is_ongoing(at)) {
+            return None;
+        }
+        Some(self.begin(NodeKey::default(), at))
     }
 
     /// Returns true for a vote in an earlier election. A stalled Valkey master grants one to its own
     /// replica when it resumes.
     fn is_belated(&self, vote: Sign<'_>) -> bool {
-        let LogFact::Vote { epoch, .. } = vote.entry.fact else { return false };
-        let mut earlier = self.episodes.iter().flat_map(|it| &it.election).map(|it| it.entry);
-        let has_followed = |it: &LogEntry| matches!(it.fact, LogFact::Follows(_));
-        self.logs[vote.log].between(vote.entry.at, vote.entry.at + 25).iter().any(has_followed)
-            || earlier.any(|it| {
-                let is_same = matches!(it.fact, LogFact::ElectionStarted(other) | LogFact::Vote { epoch: other, .. } if other == epoch);
-                is_same && it.at < vote.entry.at - 900
-            })
+        let LogFact::Vote { epoch: vote_epoch, .. } = vote.entry.fact else { return false };
+        let at = vote.entry.at;
+
+        // The voter steps down right afterwards.
+        let following = self.logs[vote.log].between(at, at + 25);
+        if following.iter().any(|entry| matches!(entry.fact, LogFact::Follows(_))) {
+            return true;
+        }
+
+        // The election for the same epoch took place well before.
+        let lines = self.episodes.iter().flat_map(|episode| &episode.election);
+        lines.filter(|line| line.entry.at < at - 900).any(|line| match line.entry.fact {
+            LogFact::ElectionStarted(epoch) | LogFact::Vote { epoch, .. } => epoch == vote_epoch,
+            _ => false,
+        })
     }
 
     /// Returns a line that shows that the candidate in `sign` became a master.
-    fn is_promotion(&self, sign: Sign<'l>, candidate: NodeId) -> Option<Sign<'l>> {
-        let at = sign.entry.at;
-        match sign.entry.fact {
-            LogFact::FailedOver { .. } => Some(sign),
-            LogFact::Vote { .. } => self.logs.iter().enumerate().find_map(|(log, lines)| {
-                let later = lines.between(at, at + DETECTION_MAX).iter();
-                let mut later = later.filter(|it| {
-                    it.fact == LogFact::Follows(candidate)
-                        || (log == sign.log && it.fact == LogFact::StateOk && it.at < at + 500)
-                });
-                later.next().map(|entry| Sign { log, entry })
-            }),
-            _ => None,
+    fn proof_of_promotion(&self, sign: Sign<'l>, candidate: NodeId) -> Option<Sign<'l>> {
+        if matches!(sign.entry.fact, LogFact::FailedOver { .. }) {
+            return Some(sign);
         }
+        if !sign.entry.fact.is_vote() {
+            return None;
+        }
+
+        let voted_at = sign.entry.at;
+        for (index, log) in self.logs.iter().enumerate() {
+            for entry in log.between(voted_at, voted_at + DETECTION_MAX) {
+                let follows_candidate = entry.fact == LogFact::Follows(candidate);
+                let voter_recovers = index == sign.log
+                    && entry.fact == LogFact::StateOk
+                    && entry.at < voted_at + 500;
+                if follows_candidate || voter_recovers {
+                    return Some(Sign { log: index, entry });
+                }
+            }
+        }
+        None
     }
 }

@@ -4,17 +4,30 @@ use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
+use crate::incident::single;
+use sim_store::id::NodeId;
 
 /// Only this many of the latest signs of each kind are examined.
 pub(super) const SIGNS_MAX: usize = 300;
 /// The longest plausible time from a failure to its detection, in milliseconds.
 pub(super) const DETECTION_MAX: i64 = 120_000;
+/// The longest time after its detection that lines are attributed to a failure.
+pub(super) const EPISODE_MAX: i64 = 5 * DETECTION_MAX;
+/// The first replica normally requests votes within this time of the FAIL flag.
+pub(super) const ELECTION_DELAY_MAX: i64 = 3_000;
 
 /// An entry and the index of its log.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sign<'l> {
     pub(super) log: usize,
     pub(super) entry: &'l LogEntry,
+}
+
+/// A replica's loss of its link, and the refusal that followed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LinkLoss<'l> {
+    pub(super) lost: Sign<'l>,
+    pub(super) refused: Sign<'l>,
 }
 
 #[derive(Debug, Default)]
@@ -25,8 +38,7 @@ pub(super) struct Episode<'l> {
     /// The first line of each log that flags the node as FAIL.
     pub(super) fails: Vec<Sign<'l>>,
     pub(super) clears: Vec<Sign<'l>>,
-    /// A replica's loss of its link, and the refusal that followed.
-    pub(super) link_loss: Option<(Sign<'l>, Sign<'l>)>,
+    pub(super) link_loss: Option<LinkLoss<'l>>,
     /// The logs of the node's replicas.
     pub(super) replicas: Vec<usize>,
     /// The lines about elections, votes and promotions.
@@ -39,43 +51,92 @@ pub(super) struct Episode<'l> {
     pub(super) minority: Vec<Sign<'l>>,
 }
 
-impl Episode<'_> {
+impl<'l> Episode<'l> {
     pub(super) fn onset(&self) -> i64 {
-        self.link_loss.map_or(self.at, |(lost, _)| lost.entry.at.min(self.at))
+        self.link_loss.map_or(self.at, |link| link.lost.entry.at.min(self.at))
     }
 
     pub(super) fn cleared_at(&self) -> i64 {
-        self.clears.first().map_or(i64::MAX, |it| it.entry.at)
+        self.clears.first().map_or(i64::MAX, |clear| clear.entry.at)
+    }
+
+    /// Returns true if any log flags the node as FAIL.
+    pub(super) fn is_flagged(&self) -> bool {
+        !self.fails.is_empty()
+    }
+
+    pub(super) fn is_flagged_by(&self, log: usize) -> bool {
+        self.fails.iter().any(|fail| fail.log == log)
+    }
+
+    /// Returns true if nodes lost the majority, but no particular node is known to have failed.
+    pub(super) fn is_majority_loss(&self) -> bool {
+        self.node == NodeKey::default() && self.election.is_empty() && self.link_loss.is_none()
+    }
+
+    pub(super) fn election_lines(
+        &self,
+        is_wanted: fn(&LogFact) -> bool,
+    ) -> impl Iterator<Item = Sign<'l>> {
+        self.election.iter().copied().filter(move |sign| is_wanted(&sign.entry.fact))
+    }
+
+    pub(super) fn votes(&self) -> impl Iterator<Item = Sign<'l>> {
+        self.election_lines(LogFact::is_vote)
+    }
+
+    pub(super) fn add_replica(&mut self, log: usize) {
+        if !self.replicas.contains(&log) {
+            self.replicas.push(log);
+        }
+    }
+
+    /// Returns true if a FAIL flag for the same node belongs to this episode, not to a new one.
+    fn includes_flag(&self, fail: Sign<'_>) -> bool {
+        let at = fail.entry.at;
+        if self.is_flagged_by(fail.log) {
+            return at < self.cleared_at() && at <= self.at + EPISODE_MAX;
+        }
+        // A node that was itself unreachable may get an old FAIL message after the recovery.
+        at < self.cleared_at().saturating_add(900)
     }
 
     /// Returns true if this log cannot be the failed node's own.
     pub(super) fn has_witness(&self, log: usize) -> bool {
-        let votes = self.election.iter().filter(|it| matches!(it.entry.fact, LogFact::Vote { .. }));
         self.replicas.contains(&log)
-            || self.fails.iter().chain(&self.clears).chain(votes).any(|it| it.log == log)
+            || self.is_flagged_by(log)
+            || self.clears.iter().any(|clear| clear.log == log)
+            || self.votes().any(|vote| vote.log == log)
     }
 
     /// Returns whether the node was a master, if the logs show it.
     pub(super) fn is_master(&self, logs: &[NodeLog]) -> Option<bool> {
-        let as_master =
-            |it: &Sign<'_>| matches!(it.entry.fact, LogFact::FailCleared { is_replica: false, .. });
-        if !self.replicas.is_empty()
-            || !self.election.is_empty()
-            || self.promotion.is_some()
-            || self.clears.iter().any(as_master)
-        {
+        let has_failover = !self.election.is_empty() || self.promotion.is_some();
+        if has_failover || !self.replicas.is_empty() || self.returned_as_master() {
             return Some(true);
         }
+
         // "Replica is reachable again" proves nothing: an old master may have been demoted by then.
-        let own =
-            self.node.log.map(|log| &logs[log]).filter(|it| it.is_aligned || self.fails.is_empty());
-        own?.is_master_at(self.onset())
+        // That leaves the node's own log, if it is on the same clock as the episode.
+        let log = &logs[self.node.log?];
+        if self.is_flagged() && !log.is_aligned {
+            return None;
+        }
+        log.is_master_at(self.onset())
+    }
+
+    pub(super) fn may_be_master(&self, logs: &[NodeLog]) -> bool {
+        self.is_master(logs) != Some(false)
+    }
+
+    fn returned_as_master(&self) -> bool {
+        self.clears
+            .iter()
+            .any(|clear| matches!(clear.entry.fact, LogFact::FailCleared { is_replica: false, .. }))
     }
 
     pub(super) fn returned_as_replica(&self) -> bool {
-        let as_replica =
-            |it: &Sign<'_>| matches!(it.entry.fact, LogFact::FailCleared { is_replica: true, .. });
-        !self.clears.is_empty() && self.clears.iter().all(as_replica)
+        !self.clears.is_empty() && !self.returned_as_master()
     }
 }
 
@@ -104,12 +165,13 @@ impl<'l> EpisodeFinder<'l> {
     pub(super) fn signs(&mut self, is_wanted: impl Fn(&LogEntry) -> bool) -> Vec<Sign<'l>> {
         let mut signs = Vec::new();
         for (log, NodeLog { entries, .. }) in self.logs.iter().enumerate() {
-            let wanted = entries.iter().filter(|it| is_wanted(it)).map(|entry| Sign { log, entry });
+            let wanted =
+                entries.iter().filter(|entry| is_wanted(entry)).map(|entry| Sign { log, entry });
             let skipped = wanted.clone().count().saturating_sub(SIGNS_MAX);
             self.has_skipped |= skipped > 0;
             signs.extend(wanted.skip(skipped));
         }
-        signs.sort_by_key(|it| it.entry.at);
+        signs.sort_by_key(|sign| sign.entry.at);
         signs
     }
 
@@ -126,33 +188,39 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Returns the only episode that passes `test`.
     pub(super) fn only(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
-        let mut found = (0..self.episodes.len()).filter(|index| test(&self.episodes[*index]));
-        found.next().filter(|_| found.next().is_none())
+        single((0..self.episodes.len()).filter(|&index| test(&self.episodes[index])))
+    }
+
+    /// Returns the most recently added episode that passes `test`.
+    pub(super) fn latest(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
+        self.episodes.iter().rposition(test)
     }
 
     fn add_fail_flags(&mut self) {
-        for sign in
-            self.signs(|it| matches!(it.fact, LogFact::Fail(_) | LogFact::FailCleared { .. }))
-        {
-            let (LogFact::Fail(id) | LogFact::FailCleared { id, .. }) = sign.entry.fact else {
-                continue;
-            };
-            let latest = self.episodes.iter().rposition(|it| it.node.id == Some(id));
-            if sign.entry.fact != LogFact::Fail(id) {
-                latest.into_iter().for_each(|index| self.episodes[index].clears.push(sign));
-                continue;
+        let signs = self
+            .signs(|entry| matches!(entry.fact, LogFact::Fail(_) | LogFact::FailCleared { .. }));
+        for sign in signs {
+            match sign.entry.fact {
+                LogFact::Fail(id) => self.add_fail_flag(id, sign),
+                LogFact::FailCleared { id, .. } => {
+                    if let Some(index) = self.latest(|episode| episode.node.id == Some(id)) {
+                        self.episodes[index].clears.push(sign);
+                    }
+                }
+                _ => {}
             }
-            // A node that was itself unreachable may get an old FAIL message after the recovery.
-            let current = latest.filter(|index| {
-                let episode = &self.episodes[*index];
-                let is_repeated = episode.fails.iter().any(|it| it.log == sign.log);
-                let patience = if is_repeated { 0 } else { 900 };
-                sign.entry.at < episode.cleared_at().saturating_add(patience)
-                    && !(is_repeated && sign.entry.at > episode.at + 5 * DETECTION_MAX)
-            });
-            let index = current.unwrap_or_else(|| self.begin(NodeKey::of_id(id), sign.entry.at));
-            let fails = &mut self.episodes[index].fails;
-            fails.extend(fails.iter().all(|it| it.log != sign.log).then_some(sign));
+        }
+    }
+
+    fn add_fail_flag(&mut self, id: NodeId, fail: Sign<'l>) {
+        let index = match self.latest(|episode| episode.node.id == Some(id)) {
+            Some(index) if self.episodes[index].includes_flag(fail) => index,
+            _ => self.begin(NodeKey::of_id(id), fail.entry.at),
+        };
+
+        let episode = &mut self.episodes[index];
+        if !episode.is_flagged_by(fail.log) {
+            episode.fails.push(fail);
         }
     }
 }

@@ -89,8 +89,8 @@ const MESSAGES: &[(&str, FactParser)] = &[
     ("Node configuration loaded, I'm ", |rest| {
         Some(LogFact::Myself { id: id(rest)?, is_new: false })
     }),
-    ("No cluster configuration found, I'm ", |it| {
-        Some(LogFact::Myself { id: id(it)?, is_new: true })
+    ("No cluster configuration found, I'm ", |rest| {
+        Some(LogFact::Myself { id: id(rest)?, is_new: true })
     }),
     ("DB loaded from ", |_| Some(LogFact::Loaded)),
     ("Ready to accept connections", |_| Some(LogFact::Ready)),
@@ -154,7 +154,8 @@ const MESSAGES: &[(&str, FactParser)] = &[
         id(after(rest, "my old primary is ")?).map(LogFact::OldMaster)
     }),
     ("A failover occurred in shard ", |rest| {
-        let (old, new) = (id(after(rest, "; node ")?)?, id(after(rest, " to node ")?)?);
+        let old = id(after(rest, "; node ")?)?;
+        let new = id(after(rest, " to node ")?)?;
         Some(LogFact::FailedOver { old, new })
     }),
     ("Connecting to ", connecting),
@@ -194,7 +195,7 @@ const MESSAGES: &[(&str, FactParser)] = &[
 impl LogFact {
     pub(super) fn of(message: &str) -> LogFact {
         let first = message.as_bytes().first();
-        let mut candidates = MESSAGES.iter().filter(|(it, _)| it.as_bytes().first() == first);
+        let mut candidates = MESSAGES.iter().filter(|(start, _)| start.as_bytes().first() == first);
         let fact = candidates.find_map(|(start, parse)| parse(message.strip_prefix(start)?));
         fact.unwrap_or(LogFact::Other)
     }
@@ -208,6 +209,23 @@ impl LogFact {
             LogFact::Vote { .. } | LogFact::VoteDenied { .. } | LogFact::Won(_) => Writer::Master,
             _ => Writer::Unstated,
         }
+    }
+
+    pub(super) fn is_vote(&self) -> bool {
+        matches!(self, LogFact::Vote { .. })
+    }
+
+    pub(super) fn is_election_start(&self) -> bool {
+        matches!(self, LogFact::ElectionStarted(_))
+    }
+
+    /// Returns true for a replica's lines about CLUSTER FAILOVER.
+    pub(super) fn is_manual_failover(&self) -> bool {
+        matches!(self, LogFact::ManualAccepted | LogFact::Takeover | LogFact::ManualTimedOut)
+    }
+
+    pub(super) fn announces_exit(&self) -> bool {
+        matches!(self, LogFact::Signal | LogFact::Shutdown | LogFact::Crash | LogFact::Exit)
     }
 
     /// Returns true if a server can log this line many times in a row.

@@ -8,8 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::incident::fact::{self, LogFact};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
+use crate::incident::single;
 use sim_scenario::listing::ListedCluster;
 use sim_store::id::NodeId;
+
+const ID_LENGTH: usize = 40;
+/// The number of addresses that are looked for in the names of the logs.
+const ADDRESSES_MAX: usize = 1_000;
 
 /// The known names of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,9 +39,23 @@ impl NodeKey {
 
     /// Returns whether two keys name the same node, or `None` if they have no field in common.
     pub(super) fn same(&self, other: &NodeKey) -> Option<bool> {
-        let by_log = self.log.zip(other.log).map(|(a, b)| a == b);
-        let by_id = self.id.zip(other.id).map(|(a, b)| a == b);
-        by_log.or(by_id).or(self.address.as_ref().zip(other.address.as_ref()).map(|(a, b)| a == b))
+        if self.log.is_some() && other.log.is_some() {
+            return Some(self.log == other.log);
+        }
+        if self.id.is_some() && other.id.is_some() {
+            return Some(self.id == other.id);
+        }
+        Some(self.address.as_ref()? == other.address.as_ref()?)
+    }
+
+    /// Returns true if the keys are known to name the same node.
+    pub(super) fn is(&self, other: &NodeKey) -> bool {
+        self.same(other) == Some(true)
+    }
+
+    /// Returns true unless the keys are known to name different nodes.
+    pub(super) fn may_be(&self, other: &NodeKey) -> bool {
+        self.same(other) != Some(false)
     }
 
     pub(super) fn or(self, other: &NodeKey) -> NodeKey {
@@ -55,7 +74,15 @@ impl<K: Ord, V: PartialEq + Clone> Unambiguous<K, V> {
     }
 
     fn add(&mut self, key: K, value: V) {
-        self.0.entry(key).or_insert_with(|| Some(value.clone())).take_if(|old| *old != value);
+        let known = self.0.entry(key).or_insert_with(|| Some(value.clone()));
+        if *known != Some(value) {
+            *known = None;
+        }
+    }
+
+    /// Returns true if `key` was added, even if it has become ambiguous.
+    fn has_seen(&self, key: &K) -> bool {
+        self.0.contains_key(key)
     }
 
     fn get(&self, key: Option<&K>) -> Option<V> {
@@ -64,16 +91,19 @@ impl<K: Ord, V: PartialEq + Clone> Unambiguous<K, V> {
 }
 
 #[derive(Debug)]
-struct TwoWayMap<A, B>(Unambiguous<A, B>, Unambiguous<B, A>);
+struct TwoWayMap<A, B> {
+    forward: Unambiguous<A, B>,
+    backward: Unambiguous<B, A>,
+}
 
 impl<A: Ord + Clone, B: Ord + Clone> TwoWayMap<A, B> {
     fn new() -> Self {
-        TwoWayMap(Unambiguous::new(), Unambiguous::new())
+        TwoWayMap { forward: Unambiguous::new(), backward: Unambiguous::new() }
     }
 
     fn add(&mut self, a: A, b: B) {
-        self.0.add(a.clone(), b.clone());
-        self.1.add(b, a);
+        self.forward.add(a.clone(), b.clone());
+        self.backward.add(b, a);
     }
 }
 
@@ -91,126 +121,152 @@ impl Identities {
             id_address: TwoWayMap::new(),
             address_log: TwoWayMap::new(),
         };
-        let (mut voted, mut candidates) = (Unambiguous::new(), Unambiguous::new());
-        let mut requests = Unambiguous::new();
+
         for (index, log) in logs.iter().enumerate() {
-            for (position, entry) in log.entries.iter().enumerate() {
-                links.add_named_nodes(entry);
-                let mut next = log.entries[position + 1..].iter().take(6).map(|it| &it.fact);
-                match (&entry.fact, next.clone().next()) {
-                    // A node that lost its disk has a new ID, but its peers still use the old one.
-                    (LogFact::Myself { id, is_new: true }, _) => links.id_log.0.add(*id, index),
-                    (LogFact::Myself { id, .. }, _) => links.id_log.add(*id, index),
-                    (LogFact::Vote { to, epoch }, _) => voted.add(*epoch, *to),
-                    (LogFact::Won(epoch), _) => candidates.add(*epoch, index),
-                    (LogFact::ReplicaAsks(address), Some(LogFact::SyncMismatch(history))) => {
-                        requests.add(*history, (index, address.clone()));
+            links.add_stated_links(index, log);
+        }
+        links.add_election_winners(logs);
+        links.add_resyncs(logs);
+        if let Some(listing) = listing {
+            links.add_listing(logs, listing);
+        }
+        links.add_file_names(logs);
+        links
+    }
+
+    /// Adds the links that one log shows on its own.
+    fn add_stated_links(&mut self, index: usize, log: &NodeLog) {
+        for (position, entry) in log.entries.iter().enumerate() {
+            self.add_named_nodes(entry);
+            match entry.fact {
+                // A node that lost its disk has a new ID, but its peers still use the old one.
+                LogFact::Myself { id, is_new: true } => self.id_log.forward.add(id, index),
+                LogFact::Myself { id, is_new: false } => self.id_log.add(id, index),
+                // A replica logs the ID of its new master, and then connects to its address.
+                LogFact::Follows(master) => {
+                    let mut following = log.entries[position + 1..].iter().take(6);
+                    if let Some(address) = following.find_map(LogEntry::master_address) {
+                        self.id_address.add(master, address.to_owned());
                     }
-                    (LogFact::Follows(id), _) => {
-                        if let Some(LogFact::Connecting(to)) =
-                            next.find(|it| matches!(it, LogFact::Connecting(_)))
-                        {
-                            links.id_address.add(*id, to.clone());
-                        }
-                    }
-                    _ => {}
                 }
+                _ => {}
             }
         }
-        for (epoch, log) in &candidates.0 {
-            if let (Some(id), Some(log)) = (voted.get(Some(epoch)), log)
-                && !links.id_log.0.0.contains_key(&id)
-                && logs[*log].ids().next().is_none()
-            {
-                links.id_log.add(id, *log);
-            }
-        }
-        let mut addresses = BTreeSet::new();
+    }
+
+    /// Links the log that won the election of an epoch to the ID that the masters voted for.
+    fn add_election_winners(&mut self, logs: &[NodeLog]) {
+        let mut id_by_epoch = Unambiguous::new();
+        let mut log_by_epoch = Unambiguous::new();
         for (index, log) in logs.iter().enumerate() {
-            let mut master = None;
             for entry in &log.entries {
-                match (&entry.fact, master) {
-                    (LogFact::Connecting(address), _) => {
-                        master = Some(address);
-                        addresses.insert(address.clone());
-                    }
-                    (LogFact::SyncRequest { history, .. }, Some(master)) => {
-                        let Some((server, own)) = requests.get(Some(history)) else { continue };
-                        let is_reply = |it: &LogEntry| it.fact == LogFact::SyncMismatch(*history);
-                        if !log.is_aligned
-                            || logs[server]
-                                .between(entry.at - 500, entry.at + 500)
-                                .iter()
-                                .any(is_reply)
-                        {
-                            links.address_log.add(master.clone(), server);
-                            links.address_log.add(own, index);
-                        }
-                    }
+                match entry.fact {
+                    LogFact::Vote { to, epoch } => id_by_epoch.add(epoch, to),
+                    LogFact::Won(epoch) => log_by_epoch.add(epoch, index),
                     _ => {}
                 }
             }
         }
-        for node in listing.iter().flat_map(|it| &it.nodes) {
-            links.id_address.add(node.id, node.address.to_string().replace(['[', ']'], ""));
-            let host = node.host_name.as_deref().and_then(|it| it.split('.').next());
+
+        for (epoch, log) in log_by_epoch.0 {
+            let Some(log) = log else { continue };
+            let Some(id) = id_by_epoch.get(Some(&epoch)) else { continue };
+            let is_identified = self.id_log.forward.has_seen(&id) || logs[log].has_id();
+            if !is_identified {
+                self.id_log.add(id, log);
+            }
+        }
+    }
+
+    /// Links both ends of each rejected partial resync. The master and the replica log the same
+    /// replication ID, and each logs the address of the other.
+    fn add_resyncs(&mut self, logs: &[NodeLog]) {
+        let rejections = rejected_resyncs(logs);
+        for (replica_log, log) in logs.iter().enumerate() {
+            let mut current_master = None;
+            for entry in &log.entries {
+                if let Some(address) = entry.master_address() {
+                    current_master = Some(address);
+                }
+
+                let LogFact::SyncRequest { history, .. } = entry.fact else { continue };
+                let Some(master_address) = current_master else { continue };
+                let Some(rejection) = rejections.get(Some(&history)) else { continue };
+
+                // If the clocks are comparable, the two lines must also coincide.
+                let reply = LogFact::SyncMismatch(history);
+                let master = &logs[rejection.master_log];
+                if log.is_aligned && !master.has_between(&reply, entry.at - 500, entry.at + 500) {
+                    continue;
+                }
+                self.address_log.add(master_address.to_owned(), rejection.master_log);
+                self.address_log.add(rejection.replica_address, replica_log);
+            }
+        }
+    }
+
+    /// Links each listed ID to its address, and to the log that is named after its host or pod.
+    fn add_listing(&mut self, logs: &[NodeLog], listing: &ListedCluster) {
+        for node in &listing.nodes {
+            self.id_address.add(node.id, node.address.to_string().replace(['[', ']'], ""));
+
+            let host = node.host_name.as_deref().and_then(|name| name.split('.').next());
             let names = [host, node.facts.pod.as_deref()];
             if let Some(log) = names.into_iter().flatten().find_map(|name| named(logs, name)) {
-                links.id_log.add(node.id, log);
+                self.id_log.add(node.id, log);
             }
         }
-        addresses.extend(links.id_address.1.0.keys().cloned());
-        links.add_file_names(logs, &addresses);
-        links
     }
 
     /// Links the `ID (ADDRESS)` pairs that Valkey 9.1 logs.
     fn add_named_nodes(&mut self, entry: &LogEntry) {
-        for (at, _) in entry.text.match_indices(" (") {
-            let id = at.checked_sub(40).and_then(|start| entry.text.get(start..at)?.parse().ok());
-            let address = entry.text[at + 2..].split_once(')').and_then(|it| fact::address(it.0));
-            if let (Some(id), Some(address)) = (id, address.filter(|it| !it.starts_with(':'))) {
+        for (offset, separator) in entry.text.match_indices(" (") {
+            let Some(id) = trailing_id(&entry.text[..offset]) else { continue };
+            let rest = &entry.text[offset + separator.len()..];
+            let Some((inside, _)) = rest.split_once(')') else { continue };
+            if let Some(address) = fact::address(inside)
+                && !address.starts_with(':')
+            {
                 self.id_address.add(id, address);
             }
         }
     }
 
     /// Links logs by their port if all nodes share a host, or by a name that contains the address.
-    fn add_file_names(&mut self, logs: &[NodeLog], addresses: &BTreeSet<String>) {
-        for address in addresses.iter().take(1_000) {
-            let Some((host, port)) = address.rsplit_once(':') else { continue };
-            let by_port = || {
-                let has_port = |log: &NodeLog| {
-                    log.entries
-                        .iter()
-                        .any(|it| matches!(it.fact, LogFact::Port(own) if own.to_string() == port))
-                };
-                let mut listening = (0..logs.len()).filter(|index| has_port(&logs[*index]));
-                listening
-                    .next()
-                    .filter(|_| listening.next().is_none())
-                    .or_else(|| named(logs, port))
+    fn add_file_names(&mut self, logs: &[NodeLog]) {
+        let entries = logs.iter().flat_map(|log| &log.entries);
+        let mut addresses = BTreeSet::new();
+        addresses.extend(entries.filter_map(LogEntry::master_address));
+        addresses.extend(self.id_address.backward.0.keys().map(String::as_str));
+
+        for address in addresses.into_iter().take(ADDRESSES_MAX).map(str::to_owned) {
+            if self.address_log.forward.has_seen(&address) {
+                continue;
+            }
+            let log = match address.rsplit_once(':') {
+                Some(("127.0.0.1", port)) => listening_on(logs, port).or_else(|| named(logs, port)),
+                Some(_) => named(logs, &address),
+                None => None,
             };
-            let log = if host == "127.0.0.1" { by_port() } else { named(logs, address) };
-            if let Some(log) = log.filter(|_| !self.address_log.0.0.contains_key(address)) {
-                self.address_log.add(address.clone(), log);
+            if let Some(log) = log {
+                self.address_log.add(address, log);
             }
         }
     }
 
     /// Fills in the missing fields of a key.
     pub(super) fn complete(&self, mut key: NodeKey) -> NodeKey {
+        // The second pass follows the links of the field that the first one has found.
         for _ in 0..2 {
-            let NodeKey { id, address, log } = key;
-            let (by_id, by_address, by_log) = (id.as_ref(), address.as_ref(), log.as_ref());
-            key = NodeKey {
-                id: id.or(self.id_log.1.get(by_log)).or(self.id_address.1.get(by_address)),
-                log: log.or(self.id_log.0.get(by_id)).or(self.address_log.0.get(by_address)),
-                address: address
-                    .clone()
-                    .or(self.address_log.1.get(by_log))
-                    .or(self.id_address.0.get(by_id)),
+            let id = key.id.as_ref();
+            let address = key.address.as_ref();
+            let log = key.log.as_ref();
+            let linked = NodeKey {
+                id: self.id_log.backward.get(log).or(self.id_address.backward.get(address)),
+                log: self.id_log.forward.get(id).or(self.address_log.forward.get(address)),
+                address: self.address_log.backward.get(log).or(self.id_address.forward.get(id)),
             };
+            key = key.or(&linked);
         }
         key
     }
@@ -218,13 +274,76 @@ impl Identities {
 
 /// Returns the only log whose name contains `word` as a whole word.
 fn named(logs: &[NodeLog], word: &str) -> Option<usize> {
-    let has_word = |name: &str| {
-        name.match_indices(word).any(|(at, _)| {
-            !name[..at].ends_with(char::is_alphanumeric)
-                && !name[at + word.len()..].starts_with(char::is_alphanumeric)
-        })
-    };
-    let mut found = (0..logs.len())
-        .filter(|index| !logs[*index].name.contains('@') && has_word(&logs[*index].name));
-    found.next().filter(|_| found.next().is_none())
+    single((0..logs.len()).filter(|&index| {
+        // A name with `@` is that of one part of a file with several nodes.
+        let name = &logs[index].name;
+        !name.contains('@') && contains_word(name, word)
+    }))
+}
+
+fn contains_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(start, _)| {
+        !text[..start].ends_with(char::is_alphanumeric)
+            && !text[start + word.len()..].starts_with(char::is_alphanumeric)
+    })
+}
+
+/// Returns the only log whose server started on `port`.
+fn listening_on(logs: &[NodeLog], port: &str) -> Option<usize> {
+    single((0..logs.len()).filter(|&index| {
+        logs[index]
+            .facts()
+            .any(|fact| matches!(fact, LogFact::Port(logged) if logged.to_string() == port))
+    }))
+}
+
+fn trailing_id(text: &str) -> Option<NodeId> {
+    let start = text.len().checked_sub(ID_LENGTH)?;
+    text.get(start..)?.parse().ok()
+}
+
+#[derive(Clone, PartialEq)]
+struct RejectedResync {
+    master_log: usize,
+    replica_address: String,
+}
+
+/// Returns the partial resyncs that masters rejected, by the requested replication ID.
+fn rejected_resyncs(logs: &[NodeLog]) -> Unambiguous<NodeId, RejectedResync> {
+    let mut rejections = Unambiguous::new();
+    for (master_log, log) in logs.iter().enumerate() {
+        for pair in log.entries.windows(2) {
+            if let LogFact::ReplicaAsks(address) = &pair[0].fact
+                && let LogFact::SyncMismatch(history) = pair[1].fact
+            {
+                rejections
+                    .add(history, RejectedResync { master_log, replica_address: address.clone() });
+            }
+        }
+    }
+    rejections
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_with_two_values_stays_ambiguous() {
+        let mut map = Unambiguous::new();
+        for (value, expected) in [(1, Some(1)), (1, Some(1)), (2, None), (1, None)] {
+            map.add("key", value);
+            assert_eq!(map.get(Some(&"key")), expected);
+        }
+    }
+
+    #[test]
+    fn a_log_is_found_by_a_whole_and_unique_word() {
+        let logs = ["redis-10.log", "redis-1.log", "redis-2.log@7"]
+            .map(|name| NodeLog { name: name.to_owned(), ..NodeLog::default() });
+
+        assert_eq!(named(&logs, "redis-1"), Some(1));
+        assert_eq!(named(&logs, "redis"), None);
+        assert_eq!(named(&logs, "redis-2"), None);
+    }
 }

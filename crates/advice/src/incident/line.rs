@@ -1,6 +1,7 @@
 //! Finds a server's log record in a line, behind whatever a log collector has put before it.
 
 use std::borrow::Cow;
+use std::net::{IpAddr, SocketAddr};
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -73,6 +74,7 @@ pub(super) fn parse(line: &str) -> Option<ServerLine<'_>> {
 /// Parses `1:M 04 May 2026 03:12:21.410 * message`, and also returns the text before it. The pid,
 /// the role and the year are optional.
 fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
+    // The prefix is arbitrary, so look for a level mark between spaces and parse backwards from it.
     let bytes = line.as_bytes();
     for (mark, sign) in bytes.iter().enumerate().skip(2) {
         let level = match sign {
@@ -81,9 +83,10 @@ fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
             b'-' | b'.' => LogLevel::Verbose,
             _ => continue,
         };
-        if bytes[mark - 1] != b' ' || bytes.get(mark + 1).is_some_and(|it| *it != b' ') {
+        if bytes[mark - 1] != b' ' || bytes.get(mark + 1).is_some_and(|next| *next != b' ') {
             continue;
         }
+
         let Some((before, at)) = trailing_time(&line[..mark - 1]) else { continue };
         let (prefix, pid, writer) = trailing_process(before.trim_end());
 
@@ -95,6 +98,7 @@ fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
         if pid.is_none() && level == LogLevel::Verbose {
             continue;
         }
+
         let message = line[mark + 1..].trim_start().into();
         let record = ServerLine { label: label(prefix), pid, level, writer, at: Some(at), message };
         return Some((prefix, record));
@@ -112,7 +116,7 @@ fn trailing_time(text: &str) -> Option<(&str, i64)> {
 
 /// Splits `1:M`, `M`, or the `[1]` of Redis 2 and of Windows builds, from the end of `text`.
 fn trailing_process(text: &str) -> (&str, Option<u32>, Writer) {
-    if let Some((prefix, pid)) = text.strip_suffix(']').and_then(|it| it.rsplit_once('['))
+    if let Some((prefix, pid)) = text.strip_suffix(']').and_then(|rest| rest.rsplit_once('['))
         && let Ok(pid) = pid.parse()
     {
         return (prefix, Some(pid), Writer::Unstated);
@@ -149,15 +153,20 @@ fn signal_handler(line: &str) -> Option<ServerLine<'_>> {
 
 /// Parses `May  4 03:12:21 host redis[1]: message`, the result of `syslog-enabled yes`.
 fn syslog(line: &str) -> Option<ServerLine<'_>> {
-    let (head, message) =
-        line.split_once("]: ").or_else(|| Some((line.strip_suffix("]:")?, "")))?;
+    let (head, message) = match line.split_once("]: ") {
+        Some(parts) => parts,
+        None => (line.strip_suffix("]:")?, ""),
+    };
     let (prefix, pid) = head.rsplit_once('[')?;
     let words: Vec<&str> = prefix.split_whitespace().collect();
+
     let program = words.last()?;
     let is_server = program.contains("redis") || program.contains("valkey");
     if !is_server || program.contains("exporter") || prefix.contains("kernel:") {
         return None;
     }
+
+    // The time is in ISO 8601, or in the traditional format without a year.
     let at = match words[..] {
         [time, ..] if time.contains('T') => timestamp(time)?,
         [month, day, time, ..] => timestamp(&format!("{day} {month} {time}"))?,
@@ -175,28 +184,45 @@ fn syslog(line: &str) -> Option<ServerLine<'_>> {
 
 /// Returns the text that Docker or journald has wrapped in JSON, or else the line itself.
 pub(super) fn unwrapped(line: &str) -> Cow<'_, str> {
-    let object = line.find('{').and_then(|at| serde_json::from_str::<Value>(&line[at..]).ok());
-    let text = object.as_ref().and_then(|it| it["log"].as_str().or(it["MESSAGE"].as_str()));
-    text.map_or(line.into(), |text| without_colours(text.trim_end()).into_owned().into())
+    if let Some(start) = line.find('{')
+        && let Ok(object) = serde_json::from_str::<Value>(&line[start..])
+        && let Some(text) = first_string(&object, &["log", "MESSAGE"])
+    {
+        return without_colours(text.trim_end()).into_owned().into();
+    }
+    line.into()
+}
+
+/// Returns the first of these fields that is a string.
+fn first_string<'v>(object: &'v Value, fields: &[&str]) -> Option<&'v str> {
+    fields.iter().find_map(|field| object[field].as_str())
 }
 
 /// Parses Valkey's JSON format, or a line that Docker or journald has wrapped in JSON.
 fn json(prefix: &str, text: &str) -> Option<ServerLine<'static>> {
     let object: Value = serde_json::from_str(text).ok()?;
-    let field = |name: &str| object.get(name).and_then(Value::as_str);
-    if let (Some(role), Some(time)) = (field("role"), field("timestamp")) {
+
+    // Valkey's own format.
+    if let Some(role) = object["role"].as_str()
+        && let Some(time) = object["timestamp"].as_str()
+    {
         return Some(ServerLine {
             label: label(prefix),
-            pid: object.get("pid")?.as_u64()?.try_into().ok(),
-            level: level(field("level").unwrap_or_default()),
+            pid: object["pid"].as_u64()?.try_into().ok(),
+            level: level(object["level"].as_str().unwrap_or_default()),
             writer: writer(role),
             at: Some(timestamp(time)?),
-            message: field("message")?.to_owned().into(),
+            message: object["message"].as_str()?.to_owned().into(),
         });
     }
-    let inner = parse(["log", "MESSAGE", "message"].into_iter().find_map(field)?.trim_end())?;
-    let named = ["podName", "pod", "_HOSTNAME"].into_iter().find_map(field);
-    let label = named.map_or_else(|| label(prefix), str::to_owned);
+
+    // A collector's wrapper around a line in any format.
+    let wrapped = first_string(&object, &["log", "MESSAGE", "message"])?;
+    let inner = parse(wrapped.trim_end())?;
+    let label = match first_string(&object, &["podName", "pod", "_HOSTNAME"]) {
+        Some(name) => name.to_owned(),
+        None => label(prefix),
+    };
     Some(ServerLine { label, message: inner.message.into_owned().into(), ..inner })
 }
 
@@ -238,12 +264,10 @@ fn writer(role: &str) -> Writer {
 /// Parses the three formats of `log-timestamp-format`, and that of Redis 4 and older.
 fn timestamp(text: &str) -> Option<i64> {
     let at = if text.contains(' ') {
-        let time = DateTime::strptime("%d %b %Y %H:%M:%S%.f", text)
-            .ok()
-            .filter(|it| it.year() >= 1000)
-            .or_else(|| {
-                DateTime::strptime("%Y %d %b %H:%M:%S%.f", format!("{NO_YEAR} {text}")).ok()
-            })?;
+        let time = match DateTime::strptime("%d %b %Y %H:%M:%S%.f", text) {
+            Ok(time) if time.year() >= 1000 => time,
+            _ => DateTime::strptime("%Y %d %b %H:%M:%S%.f", format!("{NO_YEAR} {text}")).ok()?,
+        };
         TimeZone::UTC.to_timestamp(time).ok()?
     } else if text.contains('T') {
         text.parse().ok()?
@@ -255,24 +279,42 @@ fn timestamp(text: &str) -> Option<i64> {
 
 /// Returns the words of a prefix that name the source, without dates, times and pids.
 fn label(prefix: &str) -> String {
+    let words = prefix.split_whitespace().map(undecorated).filter(|word| names_source(word));
+    words.take(3).collect::<Vec<_>>().join(" ")
+}
+
+/// Strips the brackets, quotes and numbers that collectors put around a name.
+fn undecorated(word: &str) -> &str {
+    let mut word = word.trim_start_matches(['[', '"', '\'', '`']);
+
+    // `grep -n` puts the file name and the line number before the line.
+    if let Some((file, number)) = word.trim_end_matches(':').rsplit_once(':')
+        && file.contains(".log")
+        && number.parse::<u64>().is_ok()
+    {
+        word = file;
+    }
+
+    // Syslog writes `program[pid]:`.
+    if let Some((program, _)) = word.split_once('[') {
+        word = program;
+    }
+    word = word.trim_end_matches([']', ':', '|']);
+
+    // `kubectl logs --prefix` writes `[pod/name/container]`.
+    word.strip_prefix("pod/").and_then(|path| path.split('/').next()).unwrap_or(word)
+}
+
+fn names_source(word: &str) -> bool {
     const NOISE: &str = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat \
                          Sun UTC stdout stderr F P";
-    let words = prefix.split_whitespace().filter_map(|word| {
-        let word = word.trim_start_matches(['[', '"', '\'', '`']);
-        // `grep -n` puts the file name and the line number before the line.
-        let word = match word.trim_end_matches(':').rsplit_once(':') {
-            Some((file, number)) if file.contains(".log") && number.parse::<u64>().is_ok() => file,
-            _ => word,
-        };
-        let word = word.split('[').next()?.trim_end_matches([']', ':', '|']);
-        let word = word.strip_prefix("pod/").and_then(|it| it.split('/').next()).unwrap_or(word);
-        let is_time = word.chars().all(|c| c.is_ascii_digit() || "-+:.,/TZ>*│".contains(c));
-        let is_address = word.parse::<std::net::SocketAddr>().is_ok()
-            || word.parse::<std::net::IpAddr>().is_ok();
-        let is_noise = is_time || NOISE.split(' ').any(|noise| noise == word);
-        (is_address || !is_noise).then_some(word)
-    });
-    words.take(3).collect::<Vec<_>>().join(" ")
+
+    // An address would otherwise pass for a time.
+    if word.parse::<SocketAddr>().is_ok() || word.parse::<IpAddr>().is_ok() {
+        return true;
+    }
+    let is_time = word.chars().all(|c| c.is_ascii_digit() || "-+:.,/TZ>*│".contains(c));
+    !is_time && !NOISE.split(' ').any(|noise| noise == word)
 }
 
 /// Removes ANSI colour codes, which stern and Docker Compose add.

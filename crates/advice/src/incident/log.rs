@@ -1,6 +1,6 @@
 //! Sorts the lines of all files into one log per node, and finds the outages in each log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::fact::LogFact;
 use crate::incident::line::Writer;
@@ -12,6 +12,8 @@ const CONTAINER_PIDS: u32 = 100;
 /// The largest skew that is assumed for a log that shares no event with the others.
 pub(super) const UNKNOWN_SKEW: i64 = 90_000;
 const LOGS_PER_SOURCE: usize = 200;
+/// The number of lines after a start that are searched for the end of the startup.
+const STARTUP_LINES_MAX: usize = 50;
 
 #[derive(Debug, Default)]
 pub(super) struct NodeLog {
@@ -40,10 +42,73 @@ pub(super) struct ProcessEnd<'l> {
     pub(super) restart: &'l [LogEntry],
 }
 
-impl ProcessEnd<'_> {
+/// The facts about the current process, while a log is read in order.
+#[derive(Default)]
+struct ProcessState<'l> {
+    exit_reason: Option<&'l LogEntry>,
+    fatal_error_at: Option<i64>,
+    is_starting: bool,
+    /// The process has logged more than its banner.
+    has_run: bool,
+    has_served: bool,
+}
+
+impl<'l> ProcessState<'l> {
+    fn update(&mut self, entry: &'l LogEntry) {
+        match entry.fact {
+            LogFact::Shutdown | LogFact::Exit | LogFact::Crash | LogFact::Signal => {
+                self.exit_reason.get_or_insert(entry);
+            }
+            LogFact::ShutdownAborted => self.exit_reason = None,
+            LogFact::Starting => self.is_starting = true,
+            LogFact::Ready | LogFact::StateOk => {
+                self.is_starting = false;
+                self.has_served = true;
+                self.fatal_error_at = None;
+            }
+            _ if entry.is_fatal() => self.fatal_error_at = Some(entry.until),
+            _ => {}
+        }
+        self.has_run |= entry.fact != LogFact::Starting;
+    }
+
+    /// Returns true if `entry`, which is followed by `next`, is the last line of this process.
+    fn ends_with(&self, entry: &LogEntry, next: Option<&LogEntry>) -> bool {
+        if !self.has_run {
+            return false;
+        }
+        let Some(next) = next else { return true };
+        if next.pid != entry.pid {
+            return true;
+        }
+
+        let is_past_startup = self.has_served || self.exit_reason.is_some();
+        match next.fact {
+            // A log viewer may reorder the lines of one millisecond.
+            LogFact::Starting => next.at > entry.at || is_past_startup,
+            // Redis 3 logs no banner.
+            LogFact::Myself { .. } => is_past_startup,
+            _ => false,
+        }
+    }
+}
+
+impl<'l> ProcessEnd<'l> {
+    /// Returns the first line about the exit, or else the last line of the process.
+    pub(super) fn onset(&self) -> &'l LogEntry {
+        self.reason.unwrap_or(self.last)
+    }
+
+    /// Returns when the next process was ready or at least started, or `i64::MAX` if there is none.
+    pub(super) fn back_at(&self) -> i64 {
+        let mut startup = self.restart.iter().take(STARTUP_LINES_MAX);
+        let ready = startup.find(|entry| entry.fact == LogFact::Ready);
+        ready.or(self.restart.first()).map_or(i64::MAX, |entry| entry.at)
+    }
+
     /// Returns true if the lack of a shutdown is no evidence of a crash.
     pub(super) fn is_inconclusive(&self) -> bool {
-        let has_gap = self.restart.first().is_some_and(|it| it.follows_gap);
+        let has_gap = self.restart.first().is_some_and(|start| start.follows_gap);
         self.reason.is_none() && (self.has_fatal_error || has_gap)
     }
 }
@@ -56,6 +121,15 @@ impl NodeLog {
         })
     }
 
+    /// Returns true if the log includes a startup, where a node logs its own ID.
+    pub(super) fn has_id(&self) -> bool {
+        self.ids().next().is_some()
+    }
+
+    pub(super) fn facts(&self) -> impl Iterator<Item = &LogFact> {
+        self.entries.iter().map(|entry| &entry.fact)
+    }
+
     /// Returns how far this log's times may be from the common clock, in milliseconds.
     pub(super) fn slack(&self) -> i64 {
         if self.is_aligned { 500 } else { UNKNOWN_SKEW }
@@ -63,10 +137,15 @@ impl NodeLog {
 
     /// Returns the entries that start in this period.
     pub(super) fn between(&self, from: i64, to: i64) -> &[LogEntry] {
-        let rest = &self.entries[self.entries.partition_point(|it| it.at < from)..];
-        &rest[..rest.partition_point(|it| it.at <= to)]
+        let rest = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
+        &rest[..rest.partition_point(|entry| entry.at <= to)]
     }
 
+    pub(super) fn has_between(&self, fact: &LogFact, from: i64, to: i64) -> bool {
+        self.between(from, to).iter().any(|entry| entry.fact == *fact)
+    }
+
+    /// Returns the entries up to `at`, the latest first.
     pub(super) fn before(&self, at: i64) -> impl Iterator<Item = &LogEntry> {
         self.between(i64::MIN, at).iter().rev()
     }
@@ -74,11 +153,8 @@ impl NodeLog {
     /// Returns the address of the master that this node last connected to.
     pub(super) fn master_at(&self, at: i64) -> Option<&str> {
         self.before(at)
-            .take_while(|it| matches!(it.writer, Writer::Replica | Writer::Unstated))
-            .find_map(|it| match &it.fact {
-                LogFact::Connecting(address) => Some(address.as_str()),
-                _ => None,
-            })
+            .take_while(|entry| matches!(entry.writer, Writer::Replica | Writer::Unstated))
+            .find_map(LogEntry::master_address)
     }
 
     /// Returns whether the node was a master, if its role letter proves that. A replica also logs
@@ -90,6 +166,7 @@ impl NodeLog {
             _ => return None,
         }
 
+        // Search backwards for a line that shows whether the startup was complete.
         let mut has_crashed = false;
         for entry in self.before(at) {
             match entry.fact {
@@ -105,50 +182,26 @@ impl NodeLog {
         if has_crashed { None } else { Some(true) }
     }
 
+    /// Returns the end of each process in the log. The last process ends with the log.
     pub(super) fn process_ends(&self) -> Vec<ProcessEnd<'_>> {
         let mut ends = Vec::new();
-        let mut reason = None;
-        let mut has_run = false;
-        let mut was_starting = false;
-        let mut has_served = false;
-        let mut fatal_at = None;
-        for (index, last) in self.entries.iter().enumerate() {
-            match last.fact {
-                LogFact::Shutdown | LogFact::Exit | LogFact::Crash | LogFact::Signal => {
-                    reason = reason.or(Some(last))
-                }
-                LogFact::ShutdownAborted => reason = None,
-                LogFact::Starting => was_starting = true,
-                LogFact::Ready | LogFact::StateOk => {
-                    (was_starting, has_served, fatal_at) = (false, true, None)
-                }
-                _ if last.is_fatal() => fatal_at = Some(last.until),
-                _ => {}
+        let mut process = ProcessState::default();
+        for (index, entry) in self.entries.iter().enumerate() {
+            process.update(entry);
+            let following = &self.entries[index + 1..];
+            if !process.ends_with(entry, following.first()) {
+                continue;
             }
-            has_run |= last.fact != LogFact::Starting;
-            let restart = &self.entries[index + 1..];
-            let is_start = |next: &LogEntry| match next.fact {
-                _ if next.pid != last.pid => true,
-                // A log viewer may reorder the lines of one millisecond.
-                LogFact::Starting => next.at > last.at || has_served || reason.is_some(),
-                // Redis 3 logs no banner.
-                LogFact::Myself { .. } => has_served || reason.is_some(),
-                _ => false,
-            };
-            if has_run && restart.first().is_none_or(is_start) {
-                let was_master = last.writer == Writer::Master;
-                let has_fatal_error = fatal_at.take().is_some_and(|at| last.at - at < 1_000);
-                ends.push(ProcessEnd {
-                    last,
-                    reason: reason.take(),
-                    was_master,
-                    has_fatal_error,
-                    was_starting,
-                    restart,
-                });
-                has_served = false;
-                has_run = false;
-            }
+
+            ends.push(ProcessEnd {
+                last: entry,
+                reason: process.exit_reason,
+                was_master: entry.writer == Writer::Master,
+                has_fatal_error: process.fatal_error_at.is_some_and(|at| entry.at - at < 1_000),
+                was_starting: process.is_starting,
+                restart: following,
+            });
+            process = ProcessState { is_starting: process.is_starting, ..ProcessState::default() };
         }
         ends
     }
@@ -156,62 +209,74 @@ impl NodeLog {
     /// Returns each change to the cluster state `fail` that no FAIL flag explains, with the time at
     /// which the state or the role changed again.
     pub(super) fn minorities(&self) -> Vec<(&LogEntry, i64)> {
-        let changes =
-            self.entries.iter().enumerate().filter(|(_, it)| it.fact == LogFact::StateFail);
-        let unexplained = changes.filter_map(|(index, entry)| {
-            let near = self.between(entry.at - 250, entry.at + 5);
-            let has = |test: fn(&LogFact) -> bool| near.iter().any(|it| test(&it.fact));
-            let is_explained =
-                has(|it| matches!(it, LogFact::Fail(_) | LogFact::Uncovered | LogFact::Ready));
-            let is_end = |it: &&LogEntry| {
-                matches!(it.fact, LogFact::StateOk | LogFact::Follows(_) | LogFact::Starting)
-            };
-            let end = self.entries[index..].iter().take(1_000).find(is_end);
-            (!is_explained || has(|it| *it == LogFact::Minority))
-                .then(|| (entry, end.map_or(i64::MAX, |it| it.at)))
+        let mut minorities = Vec::new();
+        for (index, entry) in self.entries.iter().enumerate() {
+            if entry.fact != LogFact::StateFail || !self.is_due_to_minority(entry) {
+                continue;
+            }
+            let end = self.entries[index..].iter().take(1_000).find(|later| {
+                matches!(later.fact, LogFact::StateOk | LogFact::Follows(_) | LogFact::Starting)
+            });
+            minorities.push((entry, end.map_or(i64::MAX, |end| end.at)));
+        }
+        minorities
+    }
+
+    fn is_due_to_minority(&self, state_change: &LogEntry) -> bool {
+        let nearby = self.between(state_change.at - 250, state_change.at + 5);
+        let has_other_reason = nearby.iter().any(|entry| {
+            matches!(entry.fact, LogFact::Fail(_) | LogFact::Uncovered | LogFact::Ready)
         });
-        unexplained.collect()
+        !has_other_reason || nearby.iter().any(|entry| entry.fact == LogFact::Minority)
     }
 
     /// Returns true if the log has lines that one node cannot have written.
     pub(super) fn is_mixed(&self) -> bool {
-        self.entries.iter().any(|entry| {
-            let near = || self.between(entry.at, entry.at + 500).iter().take(50);
-            match entry.fact {
-                LogFact::ElectionStarted(own) => {
-                    near().any(|it| matches!(it.fact, LogFact::Vote { epoch, .. } if epoch == own))
-                }
-                LogFact::Fail(_) => {
-                    near().any(|it| it.fact == entry.fact && it.writer != entry.writer)
-                }
-                _ => false,
-            }
+        self.entries.iter().any(|entry| match entry.fact {
+            // A candidate does not vote in its own election.
+            LogFact::ElectionStarted(started) => self
+                .shortly_after(entry)
+                .any(|next| matches!(next.fact, LogFact::Vote { epoch, .. } if epoch == started)),
+            // A node does not log the same flag both as a master and as a replica.
+            LogFact::Fail(_) => self
+                .shortly_after(entry)
+                .any(|next| next.fact == entry.fact && next.writer != entry.writer),
+            _ => false,
         })
+    }
+
+    fn shortly_after(&self, entry: &LogEntry) -> impl Iterator<Item = &LogEntry> {
+        self.between(entry.at, entry.at + 500).iter().take(50)
     }
 }
 
 /// Splits sources that contain several nodes, and joins the files of one node.
 pub(super) fn assemble(sources: Vec<LogSource>) -> Vec<NodeLog> {
-    let mut logs: Vec<NodeLog> = Vec::new();
     let mut parts: Vec<NodeLog> = sources.into_iter().flat_map(split).collect();
     parts.sort_by_key(|part| part.entries[0].at);
-    let mut ids: Vec<BTreeSet<NodeId>> = Vec::new();
+
+    let mut logs: Vec<NodeLog> = Vec::new();
+    let mut ids_by_log: Vec<BTreeSet<NodeId>> = Vec::new();
     for mut part in parts {
-        let own: BTreeSet<NodeId> = part.ids().collect();
-        let earlier = logs.iter().zip(&ids).position(|(log, ids)| {
-            let is_before = log.entries.last().is_some_and(|it| it.at <= part.entries[0].at);
-            let is_same_pod = log.name == part.name && ids.is_empty();
-            is_before && (is_same_pod || !ids.is_disjoint(&own))
+        // A part continues an earlier log with the same node ID or, failing that, the same name.
+        let part_ids: BTreeSet<NodeId> = part.ids().collect();
+        let continued = logs.iter().zip(&ids_by_log).position(|(log, log_ids)| {
+            let is_before = log.entries.last().is_some_and(|last| last.at <= part.entries[0].at);
+            let is_same_pod = log.name == part.name && log_ids.is_empty();
+            is_before && (is_same_pod || !log_ids.is_disjoint(&part_ids))
         });
-        if let Some(index) = earlier {
+
+        if let Some(index) = continued {
             logs[index].entries.append(&mut part.entries);
             logs[index].is_truncated |= part.is_truncated;
-            ids[index].extend(own);
+            ids_by_log[index].extend(part_ids);
         } else {
             logs.push(part);
-            ids.push(own);
+            ids_by_log.push(part_ids);
         }
     }
+
+    // Restore the order of the input.
     logs.sort_by_key(|log| (log.entries[0].file, log.entries[0].line));
     logs
 }
@@ -219,71 +284,109 @@ pub(super) fn assemble(sources: Vec<LogSource>) -> Vec<NodeLog> {
 /// Returns the positions of the startups that have another port or stored ID than the one before.
 fn starts_of_other_nodes(entries: &[LogEntry]) -> BTreeSet<usize> {
     let mut positions = BTreeSet::new();
-    let mut banner: Option<&LogEntry> = None;
+    // The position of the first line of the startup that is in progress.
+    let mut startup = None;
     let mut last_port = None;
     let mut last_id = None;
+
     for entry in entries {
-        let mut differs = false;
+        let mut is_other_node = false;
         match entry.fact {
-            LogFact::Starting => banner = banner.or(Some(entry)),
-            LogFact::Ready => banner = None,
-            LogFact::Port(port) => differs = last_port.replace(port).is_some_and(|it| it != port),
+            LogFact::Starting if startup.is_none() => startup = Some(entry.position),
+            LogFact::Ready => startup = None,
+            LogFact::Port(port) => {
+                is_other_node = last_port.is_some_and(|last| last != port);
+                last_port = Some(port);
+            }
             LogFact::Myself { id, is_new } => {
-                differs = last_id.replace(id).is_some_and(|it| it != id && !is_new);
+                is_other_node = !is_new && last_id.is_some_and(|last| last != id);
+                last_id = Some(id);
             }
             _ => {}
         }
-        if differs {
-            positions.extend(banner.map(|it| it.position));
+
+        if is_other_node && let Some(position) = startup {
+            positions.insert(position);
         }
     }
     positions
 }
 
-/// Separates nodes by their pids, and by the jumps back in time that `cat` leaves between files.
+/// Returns one log for each node in a source.
 fn split(source: LogSource) -> Vec<NodeLog> {
-    let mut parts: Vec<Vec<LogEntry>> = Vec::new();
-    let last_use: std::collections::BTreeMap<u32, usize> =
-        source.entries.iter().map(|it| (it.pid, it.position)).collect();
-    let other_nodes = starts_of_other_nodes(&source.entries);
-    let mut current = 0;
-    for mut entry in source.entries {
-        let continues = |part: &Vec<LogEntry>| {
-            let last = &part[part.len() - 1];
-            let is_reused = entry.pid < CONTAINER_PIDS && entry.at < last.at - 100;
-            last.pid == entry.pid && !is_reused
-        };
-        let restarts = |part: &Vec<LogEntry>| {
-            let last = &part[part.len() - 1];
-            entry.fact == LogFact::Starting
-                && entry.at >= last.at
-                && last_use[&last.pid] < entry.position
-        };
-        let found = match parts.get(current) {
-            _ if other_nodes.contains(&entry.position) => None,
-            Some(part) if continues(part) || restarts(part) => Some(current),
-            _ if entry.pid < CONTAINER_PIDS => None,
-            _ => parts.iter().rposition(continues),
-        };
-        current = found.unwrap_or(parts.len()).min(LOGS_PER_SOURCE - 1);
-        if current == parts.len() {
-            parts.push(Vec::new());
-        }
-        // A clock that was set back must not reorder the lines.
-        entry.at = parts[current].last().map_or(entry.at, |last| last.at.max(entry.at));
-        parts[current].push(entry);
-    }
+    let parts = separate_nodes(source.entries);
     let is_shared = parts.len() > 1;
-    let logs = parts.into_iter().map(|entries| NodeLog {
-        name: if is_shared {
+    // Where a node's lines end in a shared file is a guess.
+    let is_truncated = source.is_truncated || source.signal.is_some() || is_shared;
+
+    let mut logs = Vec::new();
+    for entries in parts {
+        let name = if is_shared {
             format!("{}@{}", source.name, entries[0].line)
         } else {
             source.name.clone()
-        },
-        entries,
-        // Where a node's lines end in a shared file is a guess.
-        is_truncated: source.is_truncated || source.signal.is_some() || is_shared,
-        ..NodeLog::default()
-    });
-    logs.collect()
+        };
+        logs.push(NodeLog { name, entries, is_truncated, ..NodeLog::default() });
+    }
+    logs
+}
+
+/// Separates nodes by their pids, and by the jumps back in time that `cat` leaves between files.
+fn separate_nodes(entries: Vec<LogEntry>) -> Vec<Vec<LogEntry>> {
+    let last_position_by_pid: BTreeMap<u32, usize> =
+        entries.iter().map(|entry| (entry.pid, entry.position)).collect();
+    let other_nodes = starts_of_other_nodes(&entries);
+
+    let mut parts: Vec<Vec<LogEntry>> = Vec::new();
+    let mut current = 0;
+    for mut entry in entries {
+        let existing = if other_nodes.contains(&entry.position) {
+            None
+        } else {
+            find_part(&parts, current, &entry, &last_position_by_pid)
+        };
+
+        // Without a match, start a new part. Beyond the limit, all nodes share the last one.
+        current = existing.unwrap_or(parts.len()).min(LOGS_PER_SOURCE - 1);
+        if current == parts.len() {
+            parts.push(Vec::new());
+        }
+
+        // A clock that was set back must not reorder the lines.
+        if let Some(previous) = parts[current].last() {
+            entry.at = entry.at.max(previous.at);
+        }
+        parts[current].push(entry);
+    }
+    parts
+}
+
+/// Returns the part that `entry` continues. The previous line went to the part `current`.
+fn find_part(
+    parts: &[Vec<LogEntry>],
+    current: usize,
+    entry: &LogEntry,
+    last_position_by_pid: &BTreeMap<u32, usize>,
+) -> Option<usize> {
+    let previous = parts.get(current)?.last()?;
+    if is_same_process(previous, entry) {
+        return Some(current);
+    }
+
+    // A startup is a restart of the same node if the previous process never logs again.
+    let is_later_startup = entry.fact == LogFact::Starting && entry.at >= previous.at;
+    if is_later_startup && last_position_by_pid[&previous.pid] < entry.position {
+        return Some(current);
+    }
+
+    // Interleaved lines can only be told apart by pids that containers do not reuse.
+    if entry.pid < CONTAINER_PIDS {
+        return None;
+    }
+    parts.iter().rposition(|part| part.last().is_some_and(|last| is_same_process(last, entry)))
+}
+
+fn is_same_process(previous: &LogEntry, entry: &LogEntry) -> bool {
+    let is_pid_reused = entry.pid < CONTAINER_PIDS && entry.at < previous.at - 100;
+    previous.pid == entry.pid && !is_pid_reused
 }

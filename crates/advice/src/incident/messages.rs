@@ -24,6 +24,7 @@ pub struct ExplainedLines {
     pub has_ended: bool,
 }
 
+/// Returns the topics to report, given the lines that the reader has counted for each.
 pub(super) fn explain(
     mut tallies: BTreeMap<&'static str, LineTally>,
     logs: &[NodeLog],
@@ -31,12 +32,13 @@ pub(super) fn explain(
     incidents: &[LoggedIncident],
     views: &[NodeListing],
 ) -> Vec<ExplainedLines> {
-    // Stray text before a line passes for a prefix, and puts that line in a log of its own.
-    for log in logs.iter().filter(|it| {
-        it.entries.len() > 1 || logs.len() == 1 || it.name == files[it.entries[0].file]
-    }) {
+    // Add the problems that only show in the order of routine lines.
+    for log in logs {
+        if logs.len() > 1 && is_stray_line(log, files) {
+            continue;
+        }
         for (name, entry) in sequences::find(log, views) {
-            if incidents.iter().any(|it| covers(it, catalogue::topic(name), log, entry)) {
+            if is_covered(incidents, catalogue::topic(name), log, entry) {
                 continue;
             }
             tallies.entry(name).or_default().add(LineGroup {
@@ -51,38 +53,68 @@ pub(super) fn explain(
 
     let mut explained = Vec::new();
     for topic in catalogue::topics() {
-        let Some(lines) = tallies.remove(topic.name.as_str()) else { continue };
-        let entries = logs.iter().flat_map(|log| &log.entries).filter(|it| it.is_about(topic));
-        // Lines without a time, and lines that were dropped to save memory, have no context.
-        let has_context = entries.map(|it| it.count).sum::<u64>() == lines.count();
-        let has_ended = has_context && logs.iter().all(|log| has_ended(log, topic));
-
-        let is_covered = logs.iter().all(|log| {
-            let mut own = log.entries.iter().filter(|it| it.is_about(topic));
-            own.all(|entry| incidents.iter().any(|it| covers(it, topic, log, entry)))
-        });
-        if has_context && is_covered {
-            continue;
+        if let Some(lines) = tallies.remove(topic.name.as_str()) {
+            explained.extend(explain_topic(topic, lines, logs, incidents));
         }
-        if has_ended && logs.iter().all(|log| is_only_joining(log, topic)) {
-            continue;
-        }
-        let details = catalogue::details(topic, lines.groups().iter().map(|it| it.text.as_str()));
-        explained.push(ExplainedLines { topic, lines, details, has_ended });
     }
     explained
 }
 
+/// Stray text before a line passes for a prefix, and puts that line in a log of its own.
+fn is_stray_line(log: &NodeLog, files: &[String]) -> bool {
+    matches!(&log.entries[..], [only] if log.name != files[only.file])
+}
+
+/// Explains the lines of a topic, unless they are all part of an incident or of a normal startup.
+fn explain_topic(
+    topic: &'static LogTopic,
+    lines: LineTally,
+    logs: &[NodeLog],
+    incidents: &[LoggedIncident],
+) -> Option<ExplainedLines> {
+    // Lines without a time, and lines that were dropped to save memory, have no context.
+    let entries = logs.iter().flat_map(|log| entries_about(log, topic));
+    let has_context = entries.map(|entry| entry.count).sum::<u64>() == lines.count();
+
+    let are_all_covered = logs
+        .iter()
+        .all(|log| entries_about(log, topic).all(|entry| is_covered(incidents, topic, log, entry)));
+    if has_context && are_all_covered {
+        return None;
+    }
+
+    let has_ended = has_context && logs.iter().all(|log| has_ended(log, topic));
+    if has_ended && logs.iter().all(|log| is_only_joining(log, topic)) {
+        return None;
+    }
+
+    let details = catalogue::details(topic, lines.groups().iter().map(|group| group.text.as_str()));
+    Some(ExplainedLines { topic, lines, details, has_ended })
+}
+
+fn entries_about<'l>(log: &'l NodeLog, topic: &LogTopic) -> impl Iterator<Item = &'l LogEntry> {
+    log.entries.iter().filter(|entry| entry.is_about(topic))
+}
+
+fn is_covered(
+    incidents: &[LoggedIncident],
+    topic: &LogTopic,
+    log: &NodeLog,
+    entry: &LogEntry,
+) -> bool {
+    incidents.iter().any(|incident| covers(incident, topic, log, entry))
+}
+
 /// Returns true if `entry` is a usual step of this incident.
 fn covers(incident: &LoggedIncident, topic: &LogTopic, log: &NodeLog, entry: &LogEntry) -> bool {
-    let end = incident.evidence.last().map_or(incident.at, |it| it.at.max(incident.at));
+    let end = incident.evidence.last().map_or(incident.at, |quote| quote.at.max(incident.at));
     let is_near = entry.at >= incident.at - DETECTION_MAX && entry.until <= end + DETECTION_MAX;
     if topic.weight != TopicWeight::Failover || !is_near {
         return false;
     }
     match topic.subject {
         Some(TopicSubject::Writer) => {
-            incident.evidence.iter().any(|it| it.log == log.name)
+            incident.evidence.iter().any(|quote| quote.log == log.name)
                 && incident.node.log.as_ref() == Some(&log.name)
         }
         Some(TopicSubject::NamedNode) => {
@@ -93,13 +125,15 @@ fn covers(incident: &LoggedIncident, topic: &LogTopic, log: &NodeLog, entry: &Lo
 }
 
 fn has_ended(log: &NodeLog, topic: &LogTopic) -> bool {
-    let Some(last) = log.entries.iter().rposition(|it| it.is_about(topic)) else { return true };
+    let Some(last) = log.entries.iter().rposition(|entry| entry.is_about(topic)) else {
+        return true;
+    };
     let end = match topic.ends_with {
         Some(TopicEnd::Sync) => LogFact::Synced,
         Some(TopicEnd::StateOk) => LogFact::StateOk,
         None => return false,
     };
-    log.entries[last..].iter().any(|it| it.fact == end)
+    log.entries[last..].iter().any(|entry| entry.fact == end)
 }
 
 /// Returns true if the topic's lines only state why a starting node is not serving yet, which

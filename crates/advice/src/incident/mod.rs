@@ -33,6 +33,8 @@ mod silence;
 mod stack;
 mod surroundings;
 mod tally;
+#[cfg(test)]
+mod tests;
 
 pub use crate::incident::catalogue::{LogTopic, TopicEnd, TopicWeight};
 pub use crate::incident::cause::FailureCause;
@@ -55,6 +57,7 @@ use sim_store::id::NodeId;
 
 /// Only the latest incidents are reported.
 const INCIDENTS_MAX: usize = 50;
+const MINORITY_QUOTES_MAX: usize = 6;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -75,6 +78,13 @@ pub enum LogError {
 fn group(names: &[String]) -> String {
     let more = if names.len() > 3 { ", …" } else { "" };
     format!("({}{more})", names[..names.len().min(3)].join(", "))
+}
+
+/// Returns the item of an iterator that has exactly one.
+fn single<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    let first = items.next()?;
+    let second = items.next();
+    if second.is_none() { Some(first) } else { None }
 }
 
 /// A quoted log line.
@@ -173,35 +183,30 @@ impl LogAnalysis {
             not_understood.merge(tally);
         }
 
+        // Build one log per cluster node, on a common clock.
         order::normalise(&mut sources);
         let (standalone, mut logs): (Vec<_>, Vec<_>) =
             log::assemble(sources).into_iter().partition(clusters::is_standalone);
         let unrelated = clusters::check(&logs, listing)?;
         clocks::align(&mut logs);
+
+        // Reconstruct the incidents.
         let identities = Identities::of(&logs, listing);
         let finder = EpisodeFinder::run(&logs, &identities);
-        let skipped = finder.episodes.len().saturating_sub(INCIDENTS_MAX);
         let context =
             IncidentContext { files: &files, logs: &logs, all: &finder.episodes, listing };
-        let incidents: Vec<LoggedIncident> =
-            finder.episodes[skipped..].iter().filter_map(|it| context.incident(it)).collect();
-        let summaries = logs.iter().enumerate().map(|(index, log)| LogSummary {
-            name: log.name.clone(),
-            shift: log.shift,
-            is_aligned: log.is_aligned,
-            is_unrelated: unrelated.contains(&index)
-                && finder.episodes.iter().all(|it| it.node.log != Some(index)),
-            is_mixed: log.is_mixed(),
-        });
-        let is_partial = has_dropped || finder.has_skipped || skipped > 0;
-        let summaries = summaries.collect();
+        let incidents = context.latest_incidents();
+        let summaries = context.summaries(&unrelated);
+        let is_partial = has_dropped || finder.has_skipped || finder.episodes.len() > INCIDENTS_MAX;
 
+        // Explain the remaining messages, including those of standalone servers.
         let standalone_name = standalone.first().map(|log| log.name.clone());
         for log in standalone {
             notes.push(format!("{}.", LogError::Standalone(log.name.clone())));
             logs.push(log);
         }
         let explained = messages::explain(reader.known, &logs, &files, &incidents, views);
+
         let analysis = LogAnalysis {
             incidents,
             logs: summaries,
@@ -214,6 +219,7 @@ impl LogAnalysis {
             not_understood,
         };
         match standalone_name {
+            // A standalone server must not pass for a healthy cluster.
             Some(name) if analysis.is_all_clear() => Err(LogError::Standalone(name)),
             _ => Ok(analysis),
         }
@@ -229,7 +235,7 @@ impl LogAnalysis {
     #[must_use]
     pub fn is_otherwise_clear(&self) -> bool {
         self.not_understood.count() == 0
-            && self.explained.iter().all(|it| it.topic.weight == TopicWeight::Remark)
+            && self.explained.iter().all(|lines| lines.topic.weight == TopicWeight::Remark)
     }
 }
 
@@ -241,84 +247,78 @@ struct IncidentContext<'a> {
 }
 
 impl<'a> IncidentContext<'a> {
+    fn latest_incidents(&self) -> Vec<LoggedIncident> {
+        let skipped = self.all.len().saturating_sub(INCIDENTS_MAX);
+        self.all[skipped..].iter().filter_map(|episode| self.incident(episode)).collect()
+    }
+
+    fn summaries(&self, unrelated: &[usize]) -> Vec<LogSummary> {
+        let summaries = self.logs.iter().enumerate().map(|(index, log)| LogSummary {
+            name: log.name.clone(),
+            shift: log.shift,
+            is_aligned: log.is_aligned,
+            is_unrelated: unrelated.contains(&index)
+                && self.all.iter().all(|episode| episode.node.log != Some(index)),
+            is_mixed: log.is_mixed(),
+        });
+        summaries.collect()
+    }
+
+    /// Derives the cause and the outcome of an episode. Returns `None` if it shows no failure.
     fn incident(&self, episode: &Episode<'a>) -> Option<LoggedIncident> {
         let IncidentContext { logs, all, listing, .. } = *self;
         let cause = cause::find(episode, logs);
-        let finder = OutcomeFinder { episode, all, cause: &cause, logs, listing };
-        let (outcome, reasons) = finder.find();
-        let ready = finder.at_restart(|it| *it == LogFact::Ready);
-        let is_empty = ready.is_some() && finder.at_restart(|it| *it == LogFact::Loaded).is_none();
-        let wipe = finder.resync().filter(|it| is_empty && it.entry.fact == LogFact::FullSync);
-        let is_majority_loss = episode.node == NodeKey::default()
-            && episode.election.is_empty()
-            && episode.link_loss.is_none();
+
         // A master also steps down when its last slot is migrated, so that alone shows no failover.
-        let has_failover = !episode.fails.is_empty() || !episode.election.is_empty();
-        if cause.cause == FailureCause::Unknown && !has_failover && !is_majority_loss {
+        let has_failover = episode.is_flagged() || !episode.election.is_empty();
+        if cause.cause == FailureCause::Unknown && !has_failover && !episode.is_majority_loss() {
             return None;
         }
 
-        let mut signs = [&cause.evidence[..], &reasons].concat();
-        let marked = episode.fails.iter().find(|it| it.entry.text.starts_with("Marking"));
-        signs.extend(
-            marked.or(episode.fails.first()).into_iter().chain(episode.clears.first()).chain(&wipe),
-        );
-        let first =
-            |test: fn(&LogFact) -> bool| episode.election.iter().find(|it| test(&it.entry.fact));
-        signs.extend(first(|it| matches!(it, LogFact::ElectionStarted(_))));
-        signs.extend(first(|it| matches!(it, LogFact::Vote { .. })));
-        signs.extend(first(|it| matches!(it, LogFact::ManualAccepted)));
-        signs.extend(episode.minority.iter().take(if is_majority_loss { 6 } else { 0 }));
+        let finder = OutcomeFinder { episode, all, cause: &cause, logs, listing };
+        let (outcome, mut evidence) = finder.find();
+        let wipe = finder.resync_from_empty_master();
         let recovery = episode.fails.iter().find_map(|fail| finder.recovery(fail));
-        if outcome == FailoverOutcome::Unknown {
-            signs.extend(recovery);
-        }
-        let mut evidence: Vec<LogQuote> = signs.into_iter().map(|it| self.quote(it)).collect();
-        evidence.sort();
-        evidence.dedup();
 
-        let is_exit = |it: &&Sign<'_>| {
-            matches!(it.entry.fact, LogFact::Exit | LogFact::Crash | LogFact::MasterLost)
-        };
-        let back = ready
-            .filter(|it| logs[it.log].is_aligned)
-            .or(episode.clears.first().copied())
-            .or(finder.resync());
+        evidence.extend(&cause.evidence);
+        evidence.extend(milestones(episode));
+        evidence.extend(wipe);
+        if outcome == FailoverOutcome::Unknown {
+            evidence.extend(recovery);
+        }
+
         // One vote does not show which replica won.
         let is_winner_unknown = outcome == FailoverOutcome::Promoted && episode.promotion.is_none();
+        let successor =
+            if is_winner_unknown { LoggedNode::default() } else { self.node(&episode.successor) };
+
         Some(LoggedIncident {
             node: self.node(&episode.node),
             is_master: episode.is_master(logs),
             cause: cause.cause,
             outcome,
-            successor: if is_winner_unknown {
-                LoggedNode::default()
-            } else {
-                self.node(&episode.successor)
-            },
+            successor,
             at: episode.onset(),
-            exited_at: cause.evidence.iter().rfind(is_exit).map(|it| it.entry.at),
-            flagged_at: episode.fails.first().map(|it| it.entry.at),
-            promoted_at: episode
-                .promotion
-                .filter(|it| {
-                    !matches!(it.entry.fact, LogFact::Follows(_) | LogFact::FailedOver { .. })
-                })
-                .map(|it| it.entry.at),
-            back_at: back.map(|it| it.entry.at),
-            recovered_at: recovery.map(|it| it.entry.at),
+            exited_at: exited_at(&cause.evidence),
+            flagged_at: episode.fails.first().map(|sign| sign.entry.at),
+            promoted_at: promoted_at(episode),
+            back_at: finder.back_at(),
+            recovered_at: recovery.map(|sign| sign.entry.at),
             has_returned_as_replica: episode.returned_as_replica(),
             wiped_replica: wipe.is_some(),
-            is_majority_loss,
-            lacks_earlier_lines: episode.node.log.is_some_and(|log| {
-                let first = &logs[log].entries[0];
-                first.fact == LogFact::Starting && first.at > episode.onset()
-            }),
+            is_majority_loss: episode.is_majority_loss(),
+            lacks_earlier_lines: self.lacks_earlier_lines(episode),
             is_matched_by_time: episode.is_matched_by_time,
             needs_whole_log: cause.needs_whole_log,
             has_survived: cause.has_survived,
-            evidence,
+            evidence: self.sorted_quotes(evidence),
         })
+    }
+
+    fn lacks_earlier_lines(&self, episode: &Episode<'_>) -> bool {
+        let Some(log) = episode.node.log else { return false };
+        let first = &self.logs[log].entries[0];
+        first.fact == LogFact::Starting && first.at > episode.onset()
     }
 
     fn node(&self, key: &NodeKey) -> LoggedNode {
@@ -326,8 +326,53 @@ impl<'a> IncidentContext<'a> {
         LoggedNode { id: key.id, address: key.address.clone(), log }
     }
 
-    fn quote(&self, Sign { log, entry }: Sign<'_>) -> LogQuote {
-        let (file, log) = (self.files[entry.file].clone(), self.logs[log].name.clone());
-        LogQuote { at: entry.at, file, line: entry.line, log, text: entry.text.clone() }
+    fn sorted_quotes(&self, signs: Vec<Sign<'_>>) -> Vec<LogQuote> {
+        let mut quotes = Vec::new();
+        for Sign { log, entry } in signs {
+            quotes.push(LogQuote {
+                at: entry.at,
+                file: self.files[entry.file].clone(),
+                line: entry.line,
+                log: self.logs[log].name.clone(),
+                text: entry.text.clone(),
+            });
+        }
+        quotes.sort();
+        quotes.dedup();
+        quotes
+    }
+}
+
+/// Returns one line to quote for each stage of an episode.
+fn milestones<'l>(episode: &Episode<'l>) -> Vec<Sign<'l>> {
+    let mut signs = Vec::new();
+
+    // Prefer the node that reached the quorum to those that received its FAIL message.
+    let marked = episode.fails.iter().find(|fail| fail.entry.text.starts_with("Marking"));
+    signs.extend(marked.or(episode.fails.first()));
+    signs.extend(episode.clears.first());
+
+    signs.extend(episode.election_lines(|fact| *fact == LogFact::ManualAccepted).next());
+    signs.extend(episode.election_lines(LogFact::is_election_start).next());
+    signs.extend(episode.votes().next());
+    if episode.is_majority_loss() {
+        signs.extend(episode.minority.iter().take(MINORITY_QUOTES_MAX));
+    }
+    signs
+}
+
+fn exited_at(evidence: &[Sign<'_>]) -> Option<i64> {
+    let exit = evidence.iter().rfind(|sign| {
+        matches!(sign.entry.fact, LogFact::Exit | LogFact::Crash | LogFact::MasterLost)
+    })?;
+    Some(exit.entry.at)
+}
+
+fn promoted_at(episode: &Episode<'_>) -> Option<i64> {
+    let entry = episode.promotion?.entry;
+    match entry.fact {
+        // Other nodes may log these long after the promotion.
+        LogFact::Follows(_) | LogFact::FailedOver { .. } => None,
+        _ => Some(entry.at),
     }
 }

@@ -1,6 +1,7 @@
 //! Puts the lines of each source in order of time, and supplies missing years.
 
 use jiff::Timestamp;
+use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use crate::incident::fact::LogFact;
@@ -34,30 +35,41 @@ fn reverse(source: &mut LogSource) {
 
 /// Moves lines without a year next to those that have one, or else across New Year if they span it.
 fn supply_years(sources: &mut [LogSource]) {
-    let times = || sources.iter().flat_map(|it| &it.entries).map(|it| it.at);
-    let has_month = |months: &[i8]| {
-        let times = times().filter_map(|at| Timestamp::from_millisecond(at).ok());
-        times.map(|at| TimeZone::UTC.to_datetime(at).month()).any(|it| months.contains(&it))
-    };
-    let reference = match times().find(|at| has_year(*at)) {
-        None if has_month(&[11, 12]) && !has_month(&[4, 5, 6, 7, 8]) => times().max(),
-        dated => dated,
-    };
-    let Some(reference) = reference else { return };
-
-    for entry in sources.iter_mut().flat_map(|it| &mut it.entries).filter(|it| !has_year(it.at)) {
-        let at = in_nearest_year(entry.at, reference).unwrap_or(entry.at);
-        entry.until += at - entry.at;
-        entry.at = at;
+    let Some(reference) = reference_time(sources) else { return };
+    for entry in sources.iter_mut().flat_map(|source| &mut source.entries) {
+        if !has_year(entry.at)
+            && let Some(at) = in_nearest_year(entry.at, reference)
+        {
+            entry.until += at - entry.at;
+            entry.at = at;
+        }
     }
 }
 
+/// Returns a time that the lines without a year should be close to, if they need to move.
+fn reference_time(sources: &[LogSource]) -> Option<i64> {
+    let times = sources.iter().flat_map(|source| &source.entries).map(|entry| entry.at);
+    if let Some(dated) = times.clone().find(|at| has_year(*at)) {
+        return Some(dated);
+    }
+
+    // Logs from the end of a year, but not from its middle, may continue in the next year.
+    let mut months = times.clone().filter_map(civil_time).map(DateTime::month);
+    let has_year_end = months.clone().any(|month| month >= 11);
+    let may_span_new_year = has_year_end && !months.any(|month| (4..=8).contains(&month));
+    if may_span_new_year { times.max() } else { None }
+}
+
+fn civil_time(at: i64) -> Option<DateTime> {
+    Some(TimeZone::UTC.to_datetime(Timestamp::from_millisecond(at).ok()?))
+}
+
 fn in_nearest_year(at: i64, reference: i64) -> Option<i64> {
-    let time = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(at).ok()?);
-    let year = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(reference).ok()?).year();
+    let time = civil_time(at)?;
+    let year = civil_time(reference)?.year();
     let candidates = (year - 1..=year + 1).filter_map(|year| {
         let moved = time.with().year(year).build().ok()?;
         TimeZone::UTC.to_timestamp(moved).ok()
     });
-    candidates.map(|it| it.as_millisecond()).min_by_key(|it| (it - reference).abs())
+    candidates.map(Timestamp::as_millisecond).min_by_key(|at| (at - reference).abs())
 }

@@ -1,218 +1,343 @@
 //! Adds the signs that do not name a node by its ID to the episodes: refused connections, and the
 //! outages in a master's own log.
 
-use crate::incident::episode::{DETECTION_MAX, Episode, EpisodeFinder, SIGNS_MAX, Sign};
+use crate::incident::episode::{DETECTION_MAX, Episode, EpisodeFinder, LinkLoss, SIGNS_MAX, Sign};
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
 use crate::incident::line::Writer;
+use crate::incident::log::NodeLog;
+use crate::incident::reader::LogEntry;
+
+/// The lines that different nodes log for one exit are less than this many milliseconds apart.
+const SAME_EXIT: i64 = 1_000;
+/// The time by which a node's loss of the majority may differ from the reaction of its peers.
+const MINORITY_LAG: i64 = 10_000;
+
+/// A period in which, according to its own log, a node was down or in a minority.
+#[derive(Clone, Copy)]
+struct OwnOutage<'l> {
+    start: Sign<'l>,
+    /// False if `start` is merely the last line before the outage.
+    is_start_logged: bool,
+    end: i64,
+}
+
+impl OwnOutage<'_> {
+    fn is_minority(&self) -> bool {
+        self.start.entry.fact == LogFact::StateFail
+    }
+
+    /// Returns true if `other` is the outage of another node at about the same time.
+    fn coincides_with(&self, other: &OwnOutage<'_>) -> bool {
+        self.start.log != other.start.log
+            && (self.start.entry.at - other.start.entry.at).abs() < DETECTION_MAX
+    }
+
+    fn overlaps(&self, episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
+        let slack = logs[self.start.log].slack();
+        let lag = if self.is_minority() { MINORITY_LAG } else { 0 };
+        self.start.entry.at <= episode.at + slack + lag && self.end >= episode.onset() - slack
+    }
+
+    /// Returns true if the time and the kind of this outage fit the episode.
+    fn may_explain(&self, episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
+        use LogFact::{Crash, Shutdown, Signal, StateFail};
+
+        // A node that is cut off gets flagged as FAIL, and does not refuse connections.
+        if self.is_minority() && (episode.link_loss.is_some() || !episode.is_flagged()) {
+            return false;
+        }
+
+        let has_exact_start =
+            matches!(self.start.entry.fact, StateFail | Signal | Shutdown | Crash);
+        if has_exact_start && self.start.entry.at < episode.onset() - DETECTION_MAX {
+            return false;
+        }
+        self.overlaps(episode, logs) && episode.may_be_master(logs)
+    }
+}
+
+/// Returns the latest exits of masters in each log.
+fn master_exits(logs: &[NodeLog]) -> Vec<OwnOutage<'_>> {
+    let mut exits = Vec::new();
+    for (index, log) in logs.iter().enumerate() {
+        let mut ends = log.process_ends();
+        ends.retain(|end| end.was_master && !end.was_starting && !end.is_inconclusive());
+        // The mere end of a log is not an exit.
+        ends.retain(|end| end.reason.is_some() || !end.restart.is_empty());
+
+        for end in ends.iter().rev().take(SIGNS_MAX) {
+            exits.push(OwnOutage {
+                start: Sign { log: index, entry: end.onset() },
+                is_start_logged: end.reason.is_some(),
+                end: end.back_at(),
+            });
+        }
+    }
+    exits
+}
+
+/// Returns the latest losses of the majority in each log, in order of time.
+fn minorities(logs: &[NodeLog]) -> Vec<OwnOutage<'_>> {
+    let mut outages = Vec::new();
+    for (index, log) in logs.iter().enumerate() {
+        for (entry, end) in log.minorities().into_iter().rev().take(SIGNS_MAX) {
+            let start = Sign { log: index, entry };
+            outages.push(OwnOutage { start, is_start_logged: true, end });
+        }
+    }
+    outages.sort_by_key(|outage| outage.start.entry.at);
+    outages
+}
+
+/// Returns the refused reconnection that follows `lost`, unless the replica closed the link itself.
+fn refusal_after<'l>(log: &'l NodeLog, lost: &LogEntry) -> Option<&'l LogEntry> {
+    let nearby = log.between(lost.at - 20, lost.at + 2_500);
+    let mut simultaneous = nearby.iter().filter(|entry| entry.at <= lost.at + 20);
+    if simultaneous.any(|entry| matches!(entry.fact, LogFact::Follows(_) | LogFact::MasterTimeout))
+    {
+        return None;
+    }
+    nearby.iter().find(|entry| entry.fact == LogFact::Refused && entry.position > lost.position)
+}
+
+impl Episode<'_> {
+    /// Returns true if the episode began between `lost_at` and `deadline`, and has no other exit.
+    fn may_follow_link_loss(&self, lost_at: i64, deadline: i64) -> bool {
+        let is_in_period = self.at > lost_at - SAME_EXIT && self.at <= deadline;
+        is_in_period
+            && self.link_loss.is_none_or(|link| (link.lost.entry.at - lost_at).abs() < SAME_EXIT)
+    }
+
+    /// Returns true if the failed node has no log yet, and `log` is not that of one of its peers.
+    fn may_adopt(&self, log: usize) -> bool {
+        self.node.log.is_none() && !self.has_witness(log)
+    }
+}
 
 impl<'l> EpisodeFinder<'l> {
+    /// Adds the replication links that broke because the master's process exited.
     pub(super) fn add_link_losses(&mut self) {
-        for lost in self.signs(|it| it.fact == LogFact::MasterLost && it.writer == Writer::Replica)
-        {
-            let (log, at) = (&self.logs[lost.log], lost.entry.at);
-            let near = log.between(at - 20, at + 2_500);
-            let is_voluntary = near.iter().any(|it| {
-                it.at <= at + 20 && matches!(it.fact, LogFact::Follows(_) | LogFact::MasterTimeout)
-            });
-            let refused = near
-                .iter()
-                .find(|it| it.fact == LogFact::Refused && it.position > lost.entry.position);
-            let Some(entry) = refused.filter(|_| !is_voluntary) else { continue };
-            let master = self.identities.complete(NodeKey::of_address(log.master_at(entry.at)));
-            let later = log.between(at, at + DETECTION_MAX);
-            let synced = later
-                .iter()
-                .find(|it| it.fact == LogFact::Synced)
-                .map_or(at + DETECTION_MAX, |it| it.at);
-            // The old ID of a master that came back with a new one is flagged after the resync.
-            let is_near = |it: &Episode<'_>| {
-                it.at > at - 1_000 && it.at <= (synced + 30_000).min(at + DETECTION_MAX)
+        let losses = self
+            .signs(|entry| entry.fact == LogFact::MasterLost && entry.writer == Writer::Replica);
+        for lost in losses {
+            let log = &self.logs[lost.log];
+            let Some(refusal) = refusal_after(log, lost.entry) else { continue };
+            let refused = Sign { log: lost.log, entry: refusal };
+
+            let master = self.identities.complete(NodeKey::of_address(log.master_at(refusal.at)));
+            let index = match self.episode_of_link_loss(lost, &master) {
+                Some(index) => index,
+                None => self.begin(master.clone(), lost.entry.at),
             };
-            let is_same = |it: &Episode<'_>| {
-                it.node.same(&master) == Some(true) || it.replicas.contains(&lost.log)
-            };
-            let is_free = |it: &Episode<'_>| {
-                it.link_loss.is_none_or(|(other, _)| (other.entry.at - at).abs() < 1_000)
-            };
-            let found = self.episodes.iter().position(|it| {
-                is_near(it)
-                    && is_same(it)
-                    && is_free(it)
-                    && (!it.fails.is_empty() || it.at <= synced)
-            });
-            let found = found.or_else(|| {
-                self.only(|it| {
-                    let is_possible =
-                        it.node.same(&master).is_none() && it.is_master(self.logs) != Some(false);
-                    is_near(it)
-                        && it.at <= synced
-                        && !it.fails.is_empty()
-                        && is_possible
-                        && is_free(it)
-                })
-            });
-            let index = found.unwrap_or_else(|| self.begin(master.clone(), at));
             self.identify(index, &master);
+
             let episode = &mut self.episodes[index];
-            episode.link_loss.get_or_insert((lost, Sign { log: lost.log, entry }));
-            episode.replicas.extend((!episode.replicas.contains(&lost.log)).then_some(lost.log));
+            episode.link_loss.get_or_insert(LinkLoss { lost, refused });
+            episode.add_replica(lost.log);
         }
-        for episode in self.episodes.iter_mut().filter(|it| it.node.address.is_some()) {
+        self.add_replicas_by_address();
+    }
+
+    /// Returns the episode in which a replica lost its link to `master`.
+    fn episode_of_link_loss(&self, lost: Sign<'_>, master: &NodeKey) -> Option<usize> {
+        // The episode must begin while the link is down.
+        let lost_at = lost.entry.at;
+        let horizon = lost_at + DETECTION_MAX;
+        let later = self.logs[lost.log].between(lost_at, horizon);
+        let resync = later.iter().find(|entry| entry.fact == LogFact::Synced);
+        let down_until = resync.map_or(horizon, |entry| entry.at);
+
+        for (index, episode) in self.episodes.iter().enumerate() {
+            // The old ID of a master that came back with a new one is flagged after the resync.
+            let grace = if episode.is_flagged() { 30_000 } else { 0 };
+            if !episode.may_follow_link_loss(lost_at, horizon.min(down_until + grace)) {
+                continue;
+            }
+            if episode.node.is(master) || episode.replicas.contains(&lost.log) {
+                return Some(index);
+            }
+        }
+
+        // No episode is known to be about this master, so accept the only one that may be.
+        self.only(|episode| {
+            episode.is_flagged()
+                && episode.may_follow_link_loss(lost_at, down_until)
+                && episode.node.same(master).is_none()
+                && episode.may_be_master(self.logs)
+        })
+    }
+
+    /// Adds the logs of the nodes that were replicating from a failed node's address.
+    fn add_replicas_by_address(&mut self) {
+        for episode in self.episodes.iter_mut().filter(|episode| episode.node.address.is_some()) {
             for (index, log) in self.logs.iter().enumerate() {
-                let is_replica = log.master_at(episode.at - 1) == episode.node.address.as_deref();
-                episode
-                    .replicas
-                    .extend((is_replica && !episode.replicas.contains(&index)).then_some(index));
+                if log.master_at(episode.at - 1) == episode.node.address.as_deref() {
+                    episode.add_replica(index);
+                }
             }
         }
     }
 
+    /// Adds the exits, demotions and losses of the majority that nodes log about themselves.
     pub(super) fn add_own_outages(&mut self) {
-        let demotions =
-            self.signs(|it| matches!(it.fact, LogFact::Follows(_)) && it.writer == Writer::Master);
-        demotions.iter().for_each(|sign| self.match_demotion(*sign));
-        let (mut exits, mut minorities) = (Vec::new(), Vec::new());
-        for (log, lines) in self.logs.iter().enumerate() {
-            let ends = lines.process_ends().into_iter().rev();
-            let ends = ends.filter(|it| it.was_master && !it.was_starting && !it.is_inconclusive());
-            for end in
-                ends.filter(|it| it.reason.is_some() || !it.restart.is_empty()).take(SIGNS_MAX)
-            {
-                let back = end
-                    .restart
-                    .iter()
-                    .take(50)
-                    .find(|it| it.fact == LogFact::Ready)
-                    .or(end.restart.first());
-                let from = Sign { log, entry: end.reason.unwrap_or(end.last) };
-                exits.push((from, end.reason.is_some(), back.map_or(i64::MAX, |it| it.at)));
-            }
-            let own = lines.minorities().into_iter().rev().take(SIGNS_MAX);
-            minorities.extend(own.map(|(entry, end)| (Sign { log, entry }, end)));
-        }
-        for &(sign, is_dated, back) in &exits {
-            let rivals = exits.iter().filter(|it| {
-                (it.0.entry.at - sign.entry.at).abs() < DETECTION_MAX && it.0.log != sign.log
-            });
-            let is_alone = rivals
-                .clone()
-                .all(|rival| self.episodes.iter().any(|it| it.node.log == Some(rival.0.log)));
-            if !self.match_outage(sign, back, is_alone) {
-                self.begin(NodeKey::of_log(sign.log), if is_dated { sign.entry.at } else { back });
-            }
-        }
-        minorities.sort_by_key(|it| it.0.entry.at);
-        for &(sign, end) in minorities.iter().filter(|it| it.0.entry.writer == Writer::Master) {
-            let is_rival = |it: &&(Sign<'_>, i64)| {
-                it.0.log != sign.log
-                    && it.0.entry.writer == Writer::Master
-                    && (it.0.entry.at - sign.entry.at).abs() < DETECTION_MAX
-            };
-            self.match_outage(sign, end, !minorities.iter().any(|it| is_rival(&it)));
-        }
-        for sign in demotions {
-            let mut promotions = self.episodes.iter().filter_map(|it| it.promotion);
-            if promotions.any(|it| std::ptr::eq(it.entry, sign.entry)) {
-                continue;
-            }
+        let demotions = self.signs(LogEntry::is_demotion);
+        let minorities = minorities(self.logs);
 
-            let at = sign.entry.at;
-            let own = self
-                .episodes
-                .iter_mut()
-                .filter(|it| it.node.log == Some(sign.log) && it.at <= at + 500);
-            let latest = own
-                .max_by_key(|it| it.at)
-                .filter(|it| it.promotion.is_some() || at < it.cleared_at().saturating_add(5_000));
-            let is_after_start = self.logs[sign.log]
-                .between(at - 5_000, at)
-                .iter()
-                .any(|it| it.fact == LogFact::Ready);
-            let episode = match latest
-                .filter(|it| !it.fails.is_empty() || is_after_start || at - it.at < 10_000)
-            {
-                Some(episode) => episode,
-                None => {
-                    let minority = minorities.iter().find(|it| it.0.log == sign.log && it.1 == at);
-                    let index = self
-                        .begin(NodeKey::of_log(sign.log), minority.map_or(at, |it| it.0.entry.at));
-                    &mut self.episodes[index]
-                }
-            };
-            if let (None, LogFact::Follows(id)) = (episode.promotion, &sign.entry.fact) {
-                episode.promotion = Some(sign);
-                episode.successor = self.identities.complete(NodeKey::of_id(*id));
+        // First find out which logs belong to the failed nodes.
+        for &demotion in &demotions {
+            self.match_demotion(demotion);
+        }
+        self.add_exits();
+        self.match_minorities(&minorities);
+
+        // Then add the lines, which start new episodes if they fit none.
+        for demotion in demotions {
+            self.add_demotion(demotion, &minorities);
+        }
+        for minority in minorities {
+            self.add_minority(minority.start);
+        }
+    }
+
+    fn add_exits(&mut self) {
+        let exits = master_exits(self.logs);
+        for exit in &exits {
+            // An exit whose log already belongs to an episode does not compete with this one.
+            let mut rivals = exits.iter().filter(|other| other.coincides_with(exit));
+            let is_alone = rivals.all(|rival| {
+                self.episodes.iter().any(|episode| episode.node.log == Some(rival.start.log))
+            });
+
+            let is_matched = self.match_outage(exit, is_alone);
+            if !is_matched {
+                let at = if exit.is_start_logged { exit.start.entry.at } else { exit.end };
+                self.begin(NodeKey::of_log(exit.start.log), at);
             }
         }
-        for (sign, _) in minorities {
-            let at = sign.entry.at;
-            let slack = self.logs[sign.log].slack();
-            let is_near =
-                |it: &Episode<'_>| it.onset() - 10_000 - slack <= at && at <= it.at + DETECTION_MAX;
-            match self.episodes.iter().rposition(is_near) {
-                Some(index) => self.episodes[index].minority.push(sign),
-                None => {
-                    let index = self.begin(NodeKey::default(), at);
-                    self.episodes[index].minority.push(sign);
-                }
-            }
+    }
+
+    fn match_minorities(&mut self, minorities: &[OwnOutage<'l>]) {
+        let of_masters =
+            minorities.iter().filter(|outage| outage.start.entry.writer == Writer::Master);
+        for outage in of_masters.clone() {
+            let is_alone = !of_masters.clone().any(|other| other.coincides_with(outage));
+            self.match_outage(outage, is_alone);
         }
+    }
+
+    /// Records an old master's demotion as proof that its successor was promoted.
+    fn add_demotion(&mut self, demotion: Sign<'l>, minorities: &[OwnOutage<'l>]) {
+        let LogFact::Follows(successor) = demotion.entry.fact else { return };
+        let mut promotions = self.episodes.iter().filter_map(|episode| episode.promotion);
+        let is_recorded = promotions.any(|proof| std::ptr::eq(proof.entry, demotion.entry));
+        if is_recorded {
+            return;
+        }
+
+        let index = match self.episode_of_demotion(demotion) {
+            Some(index) => index,
+            None => {
+                // If the demotion ended a time in the minority, the episode began with that.
+                let minority = minorities.iter().find(|outage| {
+                    outage.start.log == demotion.log && outage.end == demotion.entry.at
+                });
+                let start = minority.map_or(demotion, |outage| outage.start);
+                self.begin(NodeKey::of_log(demotion.log), start.entry.at)
+            }
+        };
+
+        let episode = &mut self.episodes[index];
+        if episode.promotion.is_none() {
+            episode.promotion = Some(demotion);
+            episode.successor = self.identities.complete(NodeKey::of_id(successor));
+        }
+    }
+
+    /// Returns the latest episode of a demoted master, if the demotion can be its result.
+    fn episode_of_demotion(&self, demotion: Sign<'_>) -> Option<usize> {
+        let at = demotion.entry.at;
+        let (index, episode) = self
+            .episodes
+            .iter()
+            .enumerate()
+            .filter(|(_, episode)| episode.node.log == Some(demotion.log) && episode.at <= at + 500)
+            .max_by_key(|(_, episode)| episode.at)?;
+
+        let ended_without_failover =
+            episode.promotion.is_none() && at >= episode.cleared_at().saturating_add(5_000);
+        if ended_without_failover {
+            return None;
+        }
+
+        let is_recent = at - episode.at < 10_000;
+        let has_just_started = self.logs[demotion.log].has_between(&LogFact::Ready, at - 5_000, at);
+        if episode.is_flagged() || is_recent || has_just_started { Some(index) } else { None }
+    }
+
+    fn add_minority(&mut self, sign: Sign<'l>) {
+        let at = sign.entry.at;
+        let lead = MINORITY_LAG + self.logs[sign.log].slack();
+        let nearby =
+            self.latest(|episode| episode.onset() - lead <= at && at <= episode.at + DETECTION_MAX);
+        let index = match nearby {
+            Some(index) => index,
+            None => self.begin(NodeKey::default(), at),
+        };
+        self.episodes[index].minority.push(sign);
     }
 
     /// Identifies the log of an old master by the line in which it follows its successor.
-    fn match_demotion(&mut self, sign: Sign<'l>) {
-        let LogFact::Follows(id) = sign.entry.fact else { return };
-        let own = self.identities.complete(NodeKey::of_log(sign.log));
+    fn match_demotion(&mut self, demotion: Sign<'l>) {
+        let LogFact::Follows(id) = demotion.entry.fact else { return };
+        let old_master = self.identities.complete(NodeKey::of_log(demotion.log));
         let successor = self.identities.complete(NodeKey::of_id(id));
-        let at = sign.entry.at + self.logs[sign.log].slack();
-        let is_possible = |it: &Episode<'_>| {
-            it.node.log.is_none()
-                && it.at <= at
-                && !it.has_witness(sign.log)
-                && it.node.same(&own) != Some(false)
+
+        let deadline = demotion.entry.at + self.logs[demotion.log].slack();
+        let may_be_about_old_master = |episode: &Episode<'_>| {
+            episode.at <= deadline
+                && episode.may_adopt(demotion.log)
+                && episode.node.may_be(&old_master)
         };
-        let found = self
-            .episodes
-            .iter()
-            .rposition(|it| is_possible(it) && it.successor.same(&successor) == Some(true));
-        let found = found.or_else(|| {
-            self.only(|it| {
-                is_possible(it) && it.promotion.is_some() && it.successor.same(&successor).is_none()
-            })
-        });
-        found.into_iter().for_each(|index| self.identify(index, &own));
+
+        // Prefer an episode with the same successor. Otherwise, accept the only failover whose
+        // winner may be that node.
+        let mut found = self
+            .latest(|episode| may_be_about_old_master(episode) && episode.successor.is(&successor));
+        if found.is_none() {
+            found = self.only(|episode| {
+                may_be_about_old_master(episode)
+                    && episode.promotion.is_some()
+                    && episode.successor.may_be(&successor)
+            });
+        }
+
+        if let Some(index) = found {
+            self.identify(index, &old_master);
+        }
     }
 
-    /// Returns true if the outage from `sign` to `end` belongs to an episode. If `is_alone`, no other
-    /// log has a similar outage, so an episode without a log may adopt this one.
-    fn match_outage(&mut self, sign: Sign<'l>, end: i64, is_alone: bool) -> bool {
-        let own = self.identities.complete(NodeKey::of_log(sign.log));
-        let (from, slack) = (sign.entry.at, self.logs[sign.log].slack());
-        let lateness = if sign.entry.fact == LogFact::StateFail { 10_000 } else { 0 };
-        let overlaps =
-            |it: &Episode<'_>| from <= it.at + slack + lateness && end >= it.onset() - slack;
-        if self.episodes.iter().any(|it| it.node.log == Some(sign.log) && overlaps(it)) {
+    /// Returns true if `outage` belongs to an episode. If `is_alone`, no other log has a similar
+    /// outage, so an episode without a log may adopt this one.
+    fn match_outage(&mut self, outage: &OwnOutage<'l>, is_alone: bool) -> bool {
+        let log = outage.start.log;
+        let mut of_node = self.episodes.iter().filter(|episode| episode.node.log == Some(log));
+        if of_node.any(|episode| outage.overlaps(episode, self.logs)) {
             return true;
         }
-        let is_dated = matches!(
-            sign.entry.fact,
-            LogFact::StateFail | LogFact::Signal | LogFact::Shutdown | LogFact::Crash
-        );
-        let found = self.only(|it| {
-            let is_recent = !is_dated || from >= it.onset() - DETECTION_MAX;
-            let fits = sign.entry.fact != LogFact::StateFail
-                || (it.link_loss.is_none() && !it.fails.is_empty());
-            let is_possible =
-                it.node.log.is_none() && it.node.same(&own).is_none() && !it.has_witness(sign.log);
-            is_possible
-                && overlaps(it)
-                && is_recent
-                && fits
-                && it.is_master(self.logs) != Some(false)
+        if !is_alone {
+            return false;
+        }
+
+        let node = self.identities.complete(NodeKey::of_log(log));
+        let found = self.only(|episode| {
+            episode.may_adopt(log)
+                && episode.node.same(&node).is_none()
+                && outage.may_explain(episode, self.logs)
         });
-        let Some(index) = found.filter(|_| is_alone) else { return false };
-        self.identify(index, &own);
+        let Some(index) = found else { return false };
+
+        self.identify(index, &node);
         self.episodes[index].is_matched_by_time = true;
         true
     }

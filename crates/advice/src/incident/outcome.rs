@@ -1,17 +1,19 @@
 //! Decides whether a replica was promoted and, if not, which step of the failover was missing.
 
+use std::collections::BTreeSet;
+
 use crate::incident::cause::{CauseFinding, FailureCause};
-use crate::incident::episode::{DETECTION_MAX, Episode, Sign};
+use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, Episode, Sign};
 use crate::incident::fact::LogFact;
 use crate::incident::line::Writer;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
-use sim_scenario::listing::{ListedCluster, ListedNode};
+use sim_scenario::listing::ListedCluster;
 
 /// A replica logs why it cannot fail over only after the node timeout plus this many milliseconds.
 const COMPLAINT_DELAY: i64 = 5_000;
-/// The first replica normally requests votes within this time of the FAIL flag.
-const ELECTION_DELAY_MAX: i64 = 3_000;
+/// The number of lines of one kind that are quoted as evidence.
+const QUOTES_MAX: usize = 3;
 const DEFAULT_NODE_TIMEOUT: i64 = 15_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,69 +55,68 @@ impl<'l> OutcomeFinder<'_, 'l> {
         if let Some(promotion) = episode.promotion {
             return (FailoverOutcome::Promoted, vec![promotion]);
         }
-        if episode.is_master(self.logs) == Some(false) {
+        if !episode.may_be_master(self.logs) {
             return (FailoverOutcome::NotNeeded, Vec::new());
         }
-        let is_forgotten =
-            |it: &LogEntry| matches!(it.fact, LogFact::Forgot(id) if episode.node.id == Some(id));
-        let forgotten = self
-            .first(0..self.logs.len(), is_forgotten)
-            .map(|it| (FailoverOutcome::Forgotten, vec![it]));
-        let found = self.failed_election().or(forgotten);
-        let found = found.or_else(|| {
-            if episode.fails.is_empty() { self.not_flagged() } else { self.no_election() }
-        });
-        found.or_else(|| self.slots_taken_over()).unwrap_or((FailoverOutcome::Unknown, Vec::new()))
+
+        self.failed_election()
+            .or_else(|| self.forgotten())
+            .or_else(|| if episode.is_flagged() { self.no_election() } else { self.not_flagged() })
+            .or_else(|| episode.fails.iter().find_map(|fail| self.slots_taken_over(fail)))
+            .unwrap_or((FailoverOutcome::Unknown, Vec::new()))
+    }
+
+    fn forgotten(&self) -> Option<Explained<'l>> {
+        let id = self.episode.node.id?;
+        let sign = self.first(0..self.logs.len(), |entry| entry.fact == LogFact::Forgot(id))?;
+        Some((FailoverOutcome::Forgotten, vec![sign]))
     }
 
     /// Recognises a promotion in the log of a third node: a vote or an outage shows that the failed
     /// node had slots, and it then returns without them.
-    fn slots_taken_over(&self) -> Option<Explained<'l>> {
-        self.episode.fails.iter().find_map(|fail| {
-            let clear = self.episode.clears.iter().find(|it| it.log == fail.log)?;
-            let LogFact::FailCleared { kept_slots: false, is_replica, .. } = clear.entry.fact
-            else {
-                return None;
-            };
-            let vote = self.episode.election.iter().copied().find(|it| {
-                matches!(it.entry.fact, LogFact::Vote { .. }) && it.entry.at <= clear.entry.at
-            });
+    fn slots_taken_over(&self, fail: &Sign<'l>) -> Option<Explained<'l>> {
+        let clear = self.episode.clears.iter().find(|clear| clear.log == fail.log)?;
+        let LogFact::FailCleared { kept_slots: false, is_replica, .. } = clear.entry.fact else {
+            return None;
+        };
 
-            let evidence = if is_replica {
-                // The node may have been a replica all along, and the vote about another master.
-                vote.filter(|it| self.is_sole_reason_for(it.entry))
-            } else {
-                self.recovery(fail).or(vote)
-            };
-            Some((FailoverOutcome::Promoted, vec![evidence?, *clear]))
-        })
+        let vote = self.episode.votes().find(|vote| vote.entry.at <= clear.entry.at);
+        let evidence = if is_replica {
+            // The node may have been a replica all along, and the vote about another master.
+            vote.filter(|vote| self.is_sole_reason_for(vote.entry))?
+        } else {
+            self.recovery(fail).or(vote)?
+        };
+        Some((FailoverOutcome::Promoted, vec![evidence, *clear]))
     }
 
     /// Returns true if the vote directly follows this FAIL flag, and no other node was flagged.
     fn is_sole_reason_for(&self, vote: &LogEntry) -> bool {
-        let flagged = self
-            .all
-            .iter()
-            .filter(|it| !it.fails.is_empty() && (it.at..it.cleared_at()).contains(&vote.at));
+        let flagged = self.all.iter().filter(|other| {
+            other.is_flagged() && (other.at..other.cleared_at()).contains(&vote.at)
+        });
         vote.at - self.episode.at < ELECTION_DELAY_MAX && flagged.count() == 1
     }
 
     /// Returns the change to the state `ok` if the cluster went down after this FAIL flag, and
     /// recovered while the flag was still set.
     pub(super) fn recovery(&self, fail: &Sign<'l>) -> Option<Sign<'l>> {
-        let log = fail.log;
-        let clear = self.episode.clears.iter().find(|it| it.log == log);
-        let end = clear.map_or(i64::MAX, |it| it.entry.at - 1).min(fail.entry.at + DETECTION_MAX);
-        let changes: Vec<&LogEntry> = self.logs[log]
-            .between(fail.entry.at, end)
+        use LogFact::{Fail, StateFail, StateOk};
+
+        let mut end = fail.entry.at + DETECTION_MAX;
+        if let Some(clear) = self.episode.clears.iter().find(|clear| clear.log == fail.log) {
+            end = end.min(clear.entry.at - 1);
+        }
+
+        let while_flagged = self.logs[fail.log].between(fail.entry.at, end);
+        let changes: Vec<&LogEntry> = while_flagged
             .iter()
-            .filter(|it| {
-                matches!(it.fact, LogFact::Fail(_) | LogFact::StateFail | LogFact::StateOk)
-            })
+            .filter(|entry| matches!(entry.fact, Fail(_) | StateFail | StateOk))
             .collect();
-        let [_, down, up, ..] = changes[..] else { return None };
-        let has_recovered = down.fact == LogFact::StateFail && up.fact == LogFact::StateOk;
-        has_recovered.then_some(Sign { log, entry: up })
+        let [_flag, down, up, ..] = changes[..] else { return None };
+
+        let has_recovered = down.fact == StateFail && up.fact == StateOk;
+        has_recovered.then_some(Sign { log: fail.log, entry: up })
     }
 
     /// Returns the first matching line of these logs during the episode.
@@ -124,209 +125,315 @@ impl<'l> OutcomeFinder<'_, 'l> {
         logs: impl IntoIterator<Item = usize>,
         test: impl Fn(&LogEntry) -> bool,
     ) -> Option<Sign<'l>> {
-        let (from, to) = (self.episode.onset(), self.episode.at + 5 * DETECTION_MAX);
-        let found = logs.into_iter().filter_map(|log| {
-            Some(Sign { log, entry: self.logs[log].between(from, to).iter().find(|it| test(it))? })
+        let from = self.episode.onset();
+        let to = self.episode.at + EPISODE_MAX;
+        let first_of_each = logs.into_iter().filter_map(|log| {
+            let entry = self.logs[log].between(from, to).iter().find(|entry| test(entry))?;
+            Some(Sign { log, entry })
         });
-        found.min_by_key(|it| it.entry.at)
+        first_of_each.min_by_key(|sign| sign.entry.at)
     }
 
     /// Returns the line in which a replica resumes replication from the master's address.
-    pub(super) fn resync(&self) -> Option<Sign<'l>> {
-        let sign = self.first(self.episode.replicas.iter().copied(), |it| {
-            matches!(
-                it.fact,
-                LogFact::Synced | LogFact::FullSync | LogFact::Follows(_) | LogFact::Won(_)
-            )
+    fn resync(&self) -> Option<Sign<'l>> {
+        use LogFact::{Follows, FullSync, Synced, Won};
+
+        let replicas = self.episode.replicas.iter().copied();
+        let sign = self.first(replicas, |entry| {
+            matches!(entry.fact, Synced | FullSync | Follows(_) | Won(_))
         })?;
-        let is_same_master =
-            self.logs[sign.log].master_at(sign.entry.at) == self.episode.node.address.as_deref();
-        (matches!(sign.entry.fact, LogFact::Synced | LogFact::FullSync) && is_same_master)
-            .then_some(sign)
+        if matches!(sign.entry.fact, Follows(_) | Won(_)) {
+            return None;
+        }
+
+        let source = self.logs[sign.log].master_at(sign.entry.at);
+        let is_same_master = source == self.episode.node.address.as_deref();
+        is_same_master.then_some(sign)
+    }
+
+    /// Returns a replica's full resync, if the master had restarted without loading any data.
+    pub(super) fn resync_from_empty_master(&self) -> Option<Sign<'l>> {
+        let has_loaded_data = self.at_restart(|fact| *fact == LogFact::Loaded).is_some();
+        if self.ready_again().is_none() || has_loaded_data {
+            return None;
+        }
+        self.resync().filter(|sign| sign.entry.fact == LogFact::FullSync)
+    }
+
+    /// Returns the time at which the failed node was available again.
+    pub(super) fn back_at(&self) -> Option<i64> {
+        let sign = self
+            .ready_again()
+            .filter(|ready| self.logs[ready.log].is_aligned)
+            .or(self.episode.clears.first().copied())
+            .or_else(|| self.resync())?;
+        Some(sign.entry.at)
+    }
+
+    fn ready_again(&self) -> Option<Sign<'l>> {
+        self.at_restart(|fact| *fact == LogFact::Ready)
     }
 
     /// Returns the line of the restarted master that matches, up to its first `Ready`.
-    pub(super) fn at_restart(&self, test: impl Fn(&LogFact) -> bool) -> Option<Sign<'l>> {
-        let startup = self.cause.restart.split_inclusive(|it| it.fact == LogFact::Ready).next()?;
-        Some(Sign { log: self.episode.node.log?, entry: startup.iter().find(|it| test(&it.fact))? })
+    fn at_restart(&self, test: impl Fn(&LogFact) -> bool) -> Option<Sign<'l>> {
+        let startup =
+            self.cause.restart.split_inclusive(|entry| entry.fact == LogFact::Ready).next()?;
+        let entry = startup.iter().find(|entry| test(&entry.fact))?;
+        Some(Sign { log: self.episode.node.log?, entry })
     }
 
+    /// Explains why a replica that tried to fail over was not promoted.
     fn failed_election(&self) -> Option<Explained<'l>> {
-        let lines = |test: fn(&LogFact) -> bool| {
-            let lines = self.episode.election.iter().filter(move |it| test(&it.entry.fact));
-            lines.copied().take(3).collect::<Vec<_>>()
-        };
-        let started = lines(|it| matches!(it, LogFact::ElectionStarted(_)));
-        let denied = lines(|it| matches!(it, LogFact::VoteDenied { .. }));
-        // The election is over if the replica reports so, or if its log continues without a win.
-        let is_lost = started
-            .first()
-            .is_some_and(|it| !self.logs[it.log].between(it.entry.at + 1_000, i64::MAX).is_empty());
-        let is_scheduled = !lines(|it| *it == LogFact::ElectionScheduled).is_empty();
-        let is_back = started.is_empty() && is_scheduled && !self.episode.clears.is_empty();
-        let explanations = [
-            (
-                FailoverOutcome::ManualTimedOut,
-                lines(|it| *it == LogFact::ManualTimedOut),
-                self.episode.fails.is_empty(),
-            ),
-            (FailoverOutcome::VotesDenied, denied, is_lost),
-            (
-                FailoverOutcome::NoVotes,
-                [started, lines(|it| *it == LogFact::TooFewVotes)].concat(),
-                is_lost,
-            ),
-            (FailoverOutcome::DataTooOld, lines(|it| *it == LogFact::DataTooOld), true),
-            (FailoverOutcome::BackTooSoon, lines(|it| *it == LogFact::ElectionScheduled), is_back),
-        ];
-        let mut explanations =
-            explanations.into_iter().filter(|(_, lines, applies)| *applies && !lines.is_empty());
-        explanations.next().map(|(outcome, lines, _)| (outcome, lines))
+        let timed_out = self.election_quotes(|fact| *fact == LogFact::ManualTimedOut);
+        if !timed_out.is_empty() && !self.episode.is_flagged() {
+            return Some((FailoverOutcome::ManualTimedOut, timed_out));
+        }
+
+        let started = self.election_quotes(LogFact::is_election_start);
+        if started.first().is_some_and(|start| self.is_election_over(start)) {
+            let denied = self.election_quotes(|fact| matches!(fact, LogFact::VoteDenied { .. }));
+            if !denied.is_empty() {
+                return Some((FailoverOutcome::VotesDenied, denied));
+            }
+            let complaints = self.election_quotes(|fact| *fact == LogFact::TooFewVotes);
+            return Some((FailoverOutcome::NoVotes, [started, complaints].concat()));
+        }
+
+        let too_old = self.election_quotes(|fact| *fact == LogFact::DataTooOld);
+        if !too_old.is_empty() {
+            return Some((FailoverOutcome::DataTooOld, too_old));
+        }
+
+        let scheduled = self.election_quotes(|fact| *fact == LogFact::ElectionScheduled);
+        let is_master_back = !self.episode.clears.is_empty();
+        if !scheduled.is_empty() && started.is_empty() && is_master_back {
+            return Some((FailoverOutcome::BackTooSoon, scheduled));
+        }
+        None
     }
 
+    fn election_quotes(&self, is_wanted: fn(&LogFact) -> bool) -> Vec<Sign<'l>> {
+        self.episode.election_lines(is_wanted).take(QUOTES_MAX).collect()
+    }
+
+    /// Returns true if the candidate's log continues for long enough to have shown a win.
+    fn is_election_over(&self, start: &Sign<'_>) -> bool {
+        !self.logs[start.log].between(start.entry.at + 1_000, i64::MAX).is_empty()
+    }
+
+    /// Explains why a master that went down was never flagged as FAIL.
     fn not_flagged(&self) -> Option<Explained<'l>> {
+        if !self.episode.election.is_empty() || self.cause.cause == FailureCause::Manual {
+            return None;
+        }
+        let new_id = self.at_restart(|fact| matches!(fact, LogFact::Myself { is_new: true, .. }));
+        if let Some(new_id) = new_id {
+            return Some((FailoverOutcome::Stranger, vec![new_id]));
+        }
+
+        // The flag was due before the master came back.
+        let ready = self.ready_again();
+        let resync = self.resync();
+        let mut deadline = self.episode.at + DETECTION_MAX;
+        if let Some(back) = ready.or(resync) {
+            deadline = deadline.min(back.entry.at);
+        }
+        if self.may_be_flagged_in_other_episode(deadline) {
+            return None;
+        }
+        if let Some(explained) = self.no_quorum(deadline) {
+            return Some(explained);
+        }
+
+        // A replica that resyncs was running, so it would normally have logged the FAIL flag.
+        let Some(resync) = resync else { return self.overdue_flag() };
+        Some(match ready {
+            Some(ready) => (FailoverOutcome::BackTooSoon, vec![ready, resync]),
+            None if resync.entry.fact == LogFact::Synced => {
+                (FailoverOutcome::BackTooSoon, vec![resync])
+            }
+            None => (FailoverOutcome::NotFlagged, vec![resync]),
+        })
+    }
+
+    /// A replica that missed the FAIL message has no event to align its clock by, so the same
+    /// failure may be in another episode.
+    fn may_be_flagged_in_other_episode(&self, deadline: i64) -> bool {
         let episode = self.episode;
-        if !episode.election.is_empty() || self.cause.cause == FailureCause::Manual {
-            return None;
-        }
-        if let Some(stranger) =
-            self.at_restart(|it| matches!(it, LogFact::Myself { is_new: true, .. }))
-        {
-            return Some((FailoverOutcome::Stranger, vec![stranger]));
-        }
-        let ready = self.at_restart(|it| *it == LogFact::Ready);
-        let back = ready.or(self.resync()).map_or(i64::MAX, |it| it.entry.at);
-        // A replica that missed the FAIL message has no event to align its clock by, so the same
-        // failure may be in another episode.
-        let slack = episode.replicas.iter().map(|log| self.logs[*log].slack()).max().unwrap_or(0);
-        let period = episode.onset() - slack..back.min(episode.at + DETECTION_MAX) + slack;
-        let is_flagged = |it: &Episode<'_>| {
-            !it.fails.is_empty()
-                && it.node.same(&episode.node) != Some(false)
-                && period.contains(&it.at)
-        };
-        if self.all.iter().any(is_flagged) {
-            return None;
-        }
-        let minority: Vec<Sign<'l>> = self
+        let slack = episode.replicas.iter().map(|&log| self.logs[log].slack()).max().unwrap_or(0);
+        let period = episode.onset() - slack..deadline + slack;
+        self.all.iter().any(|other| {
+            other.is_flagged() && other.node.may_be(&episode.node) && period.contains(&other.at)
+        })
+    }
+
+    /// Explains a missing FAIL flag by peers that lost the majority before `deadline`.
+    fn no_quorum(&self, deadline: i64) -> Option<Explained<'l>> {
+        let period = self.episode.onset()..deadline;
+        let evidence: Vec<Sign<'l>> = self
             .all
             .iter()
-            .flat_map(|it| &it.minority)
-            .copied()
-            .filter(|it| {
-                Some(it.log) != episode.node.log
-                    && (episode.onset()..back.min(episode.at + DETECTION_MAX))
-                        .contains(&it.entry.at)
+            .flat_map(|episode| &episode.minority)
+            .filter(|sign| {
+                Some(sign.log) != self.episode.node.log && period.contains(&sign.entry.at)
             })
+            .take(QUOTES_MAX)
+            .copied()
             .collect();
-        if let Some(first) = minority.first() {
-            // In Redis, the same line follows CLUSTER FORGET, which leaves slots without an owner.
-            let is_explicit = self.first([first.log], |it| it.fact == LogFact::Minority).is_some();
-            let is_rival = |it: &Episode<'_>| {
-                !std::ptr::eq(it, episode)
-                    && (it.onset() - episode.onset()).abs() < DETECTION_MAX
-                    && it.promotion.is_none_or(|it| it.entry.at > first.entry.at + 1_000)
-                    && it.is_master(self.logs) == Some(true)
-            };
-            let is_certain = is_explicit || self.all.iter().any(is_rival);
-            let outcome =
-                if is_certain { FailoverOutcome::NoQuorum } else { FailoverOutcome::NotFlagged };
-            return Some((outcome, minority.into_iter().take(3).collect()));
-        }
-        // A replica that resyncs was running, so it would normally have logged the FAIL flag.
-        match (ready, self.resync()) {
-            (Some(ready), Some(resync)) => {
-                Some((FailoverOutcome::BackTooSoon, vec![ready, resync]))
-            }
-            (None, Some(resync)) if resync.entry.fact == LogFact::Synced => {
-                Some((FailoverOutcome::BackTooSoon, vec![resync]))
-            }
-            (None, Some(resync)) => Some((FailoverOutcome::NotFlagged, vec![resync])),
-            _ => {
-                let is_overdue = |it: &LogEntry| {
-                    it.fact == LogFact::Refused && it.until > episode.at + 2 * DEFAULT_NODE_TIMEOUT
-                };
-                self.first(episode.replicas.iter().copied(), is_overdue)
-                    .map(|it| (FailoverOutcome::NotFlagged, vec![it]))
-            }
+        let first = evidence.first()?;
+
+        // In Redis, the same line follows CLUSTER FORGET, which leaves slots without an owner.
+        let is_explicit =
+            self.first([first.log], |entry| entry.fact == LogFact::Minority).is_some();
+        if is_explicit || self.is_other_master_down(first.entry.at) {
+            Some((FailoverOutcome::NoQuorum, evidence))
+        } else {
+            Some((FailoverOutcome::NotFlagged, evidence))
         }
     }
 
+    /// Returns true if another master failed at about the same time, and was not replaced by `at`.
+    fn is_other_master_down(&self, at: i64) -> bool {
+        let mut others = self.all.iter().filter(|&other| !std::ptr::eq(other, self.episode));
+        others.any(|other| {
+            let is_concurrent = (other.onset() - self.episode.onset()).abs() < DETECTION_MAX;
+            let is_replaced = other.promotion.is_some_and(|sign| sign.entry.at <= at + 1_000);
+            is_concurrent && !is_replaced && other.is_master(self.logs) == Some(true)
+        })
+    }
+
+    /// Recognises a replica that was still being refused long after the FAIL flag was due.
+    fn overdue_flag(&self) -> Option<Explained<'l>> {
+        let due = self.episode.at + 2 * DEFAULT_NODE_TIMEOUT;
+        let replicas = self.episode.replicas.iter().copied();
+        let refusal =
+            self.first(replicas, |entry| entry.fact == LogFact::Refused && entry.until > due)?;
+        Some((FailoverOutcome::NotFlagged, vec![refusal]))
+    }
+
+    /// Explains why no replica started an election, although the master was flagged as FAIL.
     fn no_election(&self) -> Option<Explained<'l>> {
         let episode = self.episode;
         if !episode.election.is_empty() || episode.is_master(self.logs).is_none() {
             return None;
         }
-        // The timeout is at most the time from the loss of the link to the FAIL flag.
-        let timeout =
-            episode.link_loss.map_or(DEFAULT_NODE_TIMEOUT, |_| episode.at - episode.onset());
-        let idle = episode.fails.iter().filter(|it| episode.replicas.contains(&it.log));
-        for fail in idle.clone() {
-            let later =
-                self.logs[fail.log].between(episode.at, episode.cleared_at().saturating_add(200));
-            let running = later.iter().take_while(|it| it.fact != LogFact::Starting);
-            let has_waited = running
-                .map(|it| it.until)
-                .max()
-                .is_some_and(|it| it > episode.at + timeout + COMPLAINT_DELAY + 200);
-            // A replica's data cannot be too old if its link was up until the failure.
-            let earlier = self.logs[fail.log].before(episode.onset() - 1).find(|it| {
-                matches!(it.fact, LogFact::Synced | LogFact::MasterLost | LogFact::Ready)
-            });
-            let is_fresh = earlier.is_some_and(|it| it.fact == LogFact::Synced)
-                || episode.link_loss.is_some_and(|it| it.0.log == fail.log);
-            let has_paused = later.iter().any(|it| it.until > episode.at + 1_000)
-                && later.iter().all(|it| it.fact != LogFact::Starting);
-            let has_slots =
-                self.first(0..self.logs.len(), |it| it.fact == LogFact::StateFail).is_some()
-                    || self.kept_slots();
-            if has_slots && (has_waited || (is_fresh && has_paused)) {
+
+        // A replica that logged the flag was running, so it could have started one.
+        let replica_flags: Vec<&Sign<'l>> =
+            episode.fails.iter().filter(|fail| episode.replicas.contains(&fail.log)).collect();
+        for &fail in &replica_flags {
+            if self.has_failover_disabled(fail.log) && self.had_slots() {
                 return Some((FailoverOutcome::NoFailover, vec![*fail]));
             }
         }
-        if let Some(lost) = self.lost_replica().filter(|_| idle.count() == 0) {
-            return Some((FailoverOutcome::NoReplica, lost));
+        if replica_flags.is_empty()
+            && let Some(evidence) = self.lost_replicas()
+        {
+            return Some((FailoverOutcome::NoReplica, evidence));
         }
-        let is_replica = |it: &ListedNode| it.master() == episode.node.id && it.master().is_some();
-        let mut listed =
-            self.listing.iter().flat_map(|it| &it.nodes).filter(|it| is_replica(it)).peekable();
-        if listed.peek().is_some() && listed.all(|it| it.never_takes_over) {
+
+        if self.are_all_replicas_listed_as_nofailover() {
             return Some((FailoverOutcome::NoFailover, Vec::new()));
         }
-        self.kept_slots().then(|| (FailoverOutcome::NoElection, Vec::new()))
+        if self.kept_slots() {
+            return Some((FailoverOutcome::NoElection, Vec::new()));
+        }
+        None
+    }
+
+    /// Returns true if a replica's log rules out the other reasons for not starting an election.
+    fn has_failover_disabled(&self, replica: usize) -> bool {
+        let episode = self.episode;
+        let while_flagged =
+            self.logs[replica].between(episode.at, episode.cleared_at().saturating_add(200));
+        let restart = while_flagged.iter().position(|entry| entry.fact == LogFact::Starting);
+        let same_process = &while_flagged[..restart.unwrap_or(while_flagged.len())];
+        let Some(running_until) = same_process.iter().map(|entry| entry.until).max() else {
+            return false;
+        };
+
+        // By this time, the replica would have logged any other reason.
+        let complaint_due = episode.at + self.estimated_node_timeout() + COMPLAINT_DELAY + 200;
+        if running_until > complaint_due {
+            return true;
+        }
+
+        // A replica's data cannot be too old if its link was up until the failure.
+        let had_time_to_react = restart.is_none() && running_until > episode.at + 1_000;
+        had_time_to_react && self.was_in_sync(replica)
+    }
+
+    fn estimated_node_timeout(&self) -> i64 {
+        match self.episode.link_loss {
+            // The timeout is at most the time from the loss of the link to the FAIL flag.
+            Some(_) => self.episode.at - self.episode.onset(),
+            None => DEFAULT_NODE_TIMEOUT,
+        }
+    }
+
+    fn was_in_sync(&self, replica: usize) -> bool {
+        if self.episode.link_loss.is_some_and(|link| link.lost.log == replica) {
+            return true;
+        }
+        let last_change = self.logs[replica].before(self.episode.onset() - 1).find(|entry| {
+            matches!(entry.fact, LogFact::Synced | LogFact::MasterLost | LogFact::Ready)
+        });
+        last_change.is_some_and(|entry| entry.fact == LogFact::Synced)
+    }
+
+    fn are_all_replicas_listed_as_nofailover(&self) -> bool {
+        let Some(listing) = self.listing else { return false };
+        let Some(id) = self.episode.node.id else { return false };
+        let mut replicas = listing.nodes.iter().filter(|node| node.master() == Some(id)).peekable();
+        replicas.peek().is_some() && replicas.all(|replica| replica.never_takes_over)
+    }
+
+    fn had_slots(&self) -> bool {
+        let cluster_down = self.first(0..self.logs.len(), |entry| entry.fact == LogFact::StateFail);
+        cluster_down.is_some() || self.kept_slots()
     }
 
     fn kept_slots(&self) -> bool {
         self.episode
             .clears
             .iter()
-            .any(|it| matches!(it.entry.fact, LogFact::FailCleared { kept_slots: true, .. }))
+            .any(|clear| matches!(clear.entry.fact, LogFact::FailCleared { kept_slots: true, .. }))
     }
 
     /// Returns the evidence if the master's log shows since its start that it had no replica left.
-    fn lost_replica(&self) -> Option<Vec<Sign<'l>>> {
+    fn lost_replicas(&self) -> Option<Vec<Sign<'l>>> {
         let log = self.episode.node.log?;
-        let mut own: Vec<&LogEntry> = self.logs[log].before(self.episode.onset() - 400).collect();
-        own.truncate(own.iter().position(|it| it.fact == LogFact::Ready)?);
-        let mut replicas: Vec<&String> = own
-            .iter()
-            .filter_map(|it| match &it.fact {
-                LogFact::ReplicaAsks(address) => Some(address),
-                _ => None,
-            })
-            .collect();
-        replicas.sort();
-        replicas.dedup();
-        let last_lines = replicas.into_iter().map(|address| {
-            let is_about = |it: &&&LogEntry| {
-                it.text.contains(&format!("replica {address} "))
-                    || it.text.contains(&format!("slave {address} "))
-                    || it.fact == LogFact::ReplicaAsks(address.clone())
-            };
-            let last = own.iter().find(is_about)?;
-            (last.fact == LogFact::ReplicaLost).then_some(Sign { log, entry: last })
-        });
-        let is_master_throughout = own.iter().all(|it| it.writer == Writer::Master);
-        last_lines.collect::<Option<Vec<_>>>().filter(|_| is_master_throughout)
+
+        // Take the lines from just before the failure back to the startup, the latest first.
+        let mut lines: Vec<&LogEntry> = self.logs[log].before(self.episode.onset() - 400).collect();
+        let startup = lines.iter().position(|entry| entry.fact == LogFact::Ready)?;
+        lines.truncate(startup);
+        if lines.iter().any(|entry| entry.writer != Writer::Master) {
+            return None;
+        }
+
+        let mut replicas = BTreeSet::new();
+        for entry in &lines {
+            if let LogFact::ReplicaAsks(address) = &entry.fact {
+                replicas.insert(address);
+            }
+        }
+
+        // The latest line about each replica must be the loss of its connection.
+        let mut evidence = Vec::new();
+        for address in replicas {
+            let latest = lines.iter().find(|entry| is_about_replica(entry, address))?;
+            if latest.fact != LogFact::ReplicaLost {
+                return None;
+            }
+            evidence.push(Sign { log, entry: latest });
+        }
+        Some(evidence)
     }
+}
+
+fn is_about_replica(entry: &LogEntry, address: &str) -> bool {
+    entry.text.contains(&format!("replica {address} "))
+        || entry.text.contains(&format!("slave {address} "))
+        || matches!(&entry.fact, LogFact::ReplicaAsks(replica) if replica == address)
 }

@@ -41,11 +41,31 @@ pub(super) struct LogEntry {
 
 impl LogEntry {
     pub(super) fn is_about(&self, topic: &LogTopic) -> bool {
-        self.topic.is_some_and(|it| it.name == topic.name)
+        self.topic.is_some_and(|known| known.name == topic.name)
     }
 
     pub(super) fn is_fatal(&self) -> bool {
-        self.topic.is_some_and(|it| it.weight == TopicWeight::Fatal)
+        self.topic.is_some_and(|topic| topic.weight == TopicWeight::Fatal)
+    }
+
+    /// Returns true if a master becomes a replica in this line.
+    pub(super) fn is_demotion(&self) -> bool {
+        matches!(self.fact, LogFact::Follows(_)) && self.writer == Writer::Master
+    }
+
+    /// Returns the address of the master that a replica connects to in this line.
+    pub(super) fn master_address(&self) -> Option<&str> {
+        match &self.fact {
+            LogFact::Connecting(address) => Some(address),
+            _ => None,
+        }
+    }
+
+    fn is_equivalent(&self, other: &LogEntry) -> bool {
+        self.fact == other.fact
+            && self.pid == other.pid
+            && self.writer == other.writer
+            && self.topic == other.topic
     }
 }
 
@@ -69,13 +89,9 @@ impl LogSource {
         self.direction < 0
     }
 
+    /// Appends an entry, or merges it into a recent one that it repeats.
     fn push(&mut self, entry: LogEntry) {
-        let step = entry.at - self.last_time.unwrap_or(entry.at);
-        // Without a year, New Year looks like a long step in the other direction.
-        if line::has_year(entry.at) || step.abs() < HALF_YEAR {
-            self.direction += step.signum();
-        }
-        self.last_time = Some(entry.at);
+        self.track_direction(entry.at);
 
         if let Some(run) = self.run_of(&entry) {
             run.at = run.at.min(entry.at);
@@ -83,12 +99,48 @@ impl LogSource {
             run.count += 1;
             return;
         }
-        let signal = self.signal.take_if(|it| it.pid == entry.pid);
-        if let Some(signal) = signal.filter(|_| entry.fact != LogFact::Starting) {
+
+        // A signal handler's line takes its time and role from the next line of the same process.
+        let pending = self.signal.take_if(|signal| signal.pid == entry.pid);
+        if let Some(signal) = pending
+            && entry.fact != LogFact::Starting
+        {
             let LogEntry { at, writer, .. } = entry;
             self.entries.push(LogEntry { at, until: at, writer, ..signal });
         }
         self.entries.push(entry);
+    }
+
+    fn track_direction(&mut self, at: i64) {
+        let step = at - self.last_time.unwrap_or(at);
+        // Without a year, New Year looks like a long step in the other direction.
+        if line::has_year(at) || step.abs() < HALF_YEAR {
+            self.direction += step.signum();
+        }
+        self.last_time = Some(at);
+    }
+
+    /// Drops the routine entries, except for the two around each other entry and the last two.
+    fn drop_routine_entries(&mut self) {
+        let is_relevant: Vec<bool> =
+            self.entries.iter().map(|entry| entry.fact != LogFact::Other).collect();
+        let mut index: usize = 0;
+        self.entries.retain(|_| {
+            let window = is_relevant.get(index.saturating_sub(2)..index + 3);
+            index += 1;
+            window.is_none_or(|window| window.contains(&true))
+        });
+    }
+
+    /// Drops the older half of the entries, and returns their number.
+    fn drop_older_half(&mut self) -> usize {
+        let dropped = self.entries.len().div_ceil(2);
+        if self.is_newest_first() {
+            self.entries.truncate(self.entries.len() - dropped);
+        } else {
+            self.entries.drain(..dropped);
+        }
+        dropped
     }
 
     /// Returns the recent entry that `entry` repeats.
@@ -97,11 +149,9 @@ impl LogSource {
             return None;
         }
         let is_newest_first = self.is_newest_first();
-        let mut recent = self.entries.iter_mut().rev().take(6).take_while(|it| it.fact.repeats());
-        let run = recent.find(|it| {
-            it.fact == entry.fact
-                && (it.pid, it.writer, it.topic) == (entry.pid, entry.writer, entry.topic)
-        })?;
+        let mut recent = self.entries.iter_mut().rev().take(6).take_while(|run| run.fact.repeats());
+        let run = recent.find(|run| run.is_equivalent(entry))?;
+
         let distance = if is_newest_first { run.at - entry.at } else { entry.at - run.until };
         (0..=REPEAT_GAP).contains(&distance).then_some(run)
     }
@@ -144,7 +194,7 @@ pub struct Remainder {
 #[must_use]
 pub fn is_log(text: &[u8]) -> bool {
     let start = String::from_utf8_lossy(&text[..text.len().min(1 << 16)]);
-    start.split(['\n', '\r']).any(|it| line::parse(&line::without_colours(it)).is_some())
+    start.split(['\n', '\r']).any(|text| line::parse(&line::without_colours(text)).is_some())
 }
 
 impl LogReader {
@@ -178,21 +228,21 @@ impl LogReader {
         LineGroup { file: self.files[file].clone(), line, level, text: abridged(text), count: 1 }
     }
 
+    /// Finds or creates the source for lines with this section and prefix, and returns its index.
+    /// Returns `None` if there are too many sources.
     pub(super) fn source(
         &mut self,
         file: usize,
         section: Option<&str>,
         label: &str,
     ) -> Option<usize> {
-        let name = printable(match section {
-            _ if !label.is_empty() => label,
-            Some(section) => section,
-            None => &self.files[file],
-        });
+        let name = if label.is_empty() { section.unwrap_or(&self.files[file]) } else { label };
+        let name = printable(name);
         let key = (file, format!("{} {name}", section.unwrap_or_default()));
         if let Some(source) = self.index.get(&key) {
             return Some(*source);
         }
+
         if self.sources.len() == SOURCES_MAX {
             let note = format!("Only the first {SOURCES_MAX} logs were searched for incidents.");
             if !self.notes.contains(&note) {
@@ -200,9 +250,11 @@ impl LogReader {
             }
             return None;
         }
-        self.index.insert(key, self.sources.len());
+
+        let source = self.sources.len();
+        self.index.insert(key, source);
         self.sources.push(LogSource { name, gaps: self.gaps, ..LogSource::default() });
-        Some(self.sources.len() - 1)
+        Some(source)
     }
 
     /// Counts a record under its topic, or as not understood.
@@ -226,6 +278,7 @@ impl LogReader {
         topic
     }
 
+    /// Counts a record, and keeps it in `source` if the server's main process wrote it.
     pub(super) fn add(
         &mut self,
         source: Option<usize>,
@@ -239,23 +292,23 @@ impl LogReader {
         let message = &record.message;
         let fact = LogFact::of(message);
         let writer = if record.writer == Writer::Unstated { fact.writer() } else { record.writer };
-        let last_pid = self.sources[source].entries.last().map(|it| it.pid);
-        let is_same_process = record.pid.is_none() || record.pid == last_pid;
-        let may_be_child = writer == Writer::Unstated
-            && fact == LogFact::Other
-            && (topic.is_none() || !is_same_process);
-        if fact == LogFact::Starting {
-            self.origin = Origin::of(message).or(self.origin);
-        } else if writer == Writer::Child || may_be_child || message.starts_with("WARNING") {
-            // Startup warnings can precede the banner, and would pass for lines of an older process.
-            return;
-        } else if self.origin.is_none()
-            && (message.contains("PRIMARY") || message.contains("new primary"))
-        {
-            self.origin = Some(Origin::Valkey);
-        }
+        let last_pid = self.sources[source].entries.last().map(|entry| entry.pid);
 
-        let source = &mut self.sources[source];
+        if fact != LogFact::Starting {
+            // In a format without roles, only the message and the pid can rule out a forked child.
+            let is_same_process = record.pid.is_none() || record.pid == last_pid;
+            let is_from_server = match writer {
+                Writer::Child => false,
+                Writer::Unstated => fact != LogFact::Other || (topic.is_some() && is_same_process),
+                _ => true,
+            };
+            // Startup warnings can precede the banner, and would pass for lines of an older process.
+            if !is_from_server || message.starts_with("WARNING") {
+                return;
+            }
+        }
+        self.detect_origin(&fact, message);
+
         let at = record.at.unwrap_or_default();
         let entry = LogEntry {
             file,
@@ -269,18 +322,33 @@ impl LogReader {
             topic,
             count: 1,
             position: 0,
-            follows_gap: source.gaps != self.gaps,
+            follows_gap: self.sources[source].gaps != self.gaps,
         };
-        if record.at.is_none() {
-            if matches!(entry.fact, LogFact::Signal | LogFact::Crash) {
-                source.signal = Some(entry);
-            }
-            return;
+        if record.at.is_some() {
+            self.store(source, entry);
+        } else if matches!(entry.fact, LogFact::Signal | LogFact::Crash) {
+            // A signal handler's line has no time, so it waits for the next line.
+            self.sources[source].signal = Some(entry);
         }
+    }
 
+    /// Recognises the server from its banner, or else from Valkey's wording.
+    fn detect_origin(&mut self, fact: &LogFact, message: &str) {
+        if matches!(fact, LogFact::Starting) {
+            self.origin = Origin::of(message).or(self.origin);
+        } else if self.origin.is_none()
+            && (message.contains("PRIMARY") || message.contains("new primary"))
+        {
+            self.origin = Some(Origin::Valkey);
+        }
+    }
+
+    fn store(&mut self, source: usize, entry: LogEntry) {
+        let source = &mut self.sources[source];
         let before = source.entries.len();
         source.gaps = self.gaps;
         source.push(entry);
+
         self.entries += source.entries.len() - before;
         if self.entries > ENTRIES_MAX {
             self.compact();
@@ -290,30 +358,20 @@ impl LogReader {
     /// Frees half of the entries: first routine lines, then the oldest lines of the longest logs.
     fn compact(&mut self) {
         for source in &mut self.sources {
-            let is_routine: Vec<bool> =
-                source.entries.iter().map(|it| it.fact == LogFact::Other).collect();
-            let mut index: usize = 0;
-            source.entries.retain(|_| {
-                let around = is_routine.get(index.saturating_sub(2)..index + 3);
-                index += 1;
-                around.is_none_or(|around| around.contains(&false))
-            });
+            source.drop_routine_entries();
         }
-        self.entries = self.sources.iter().map(|it| it.entries.len()).sum();
+        self.entries = self.sources.iter().map(|source| source.entries.len()).sum();
+
         while self.entries > ENTRIES_MAX / 2 {
-            let Some(longest) = self.sources.iter_mut().max_by_key(|it| it.entries.len()) else {
-                break;
-            };
-            let dropped = longest.entries.len().div_ceil(2);
-            if longest.is_newest_first() {
-                longest.entries.truncate(longest.entries.len() - dropped);
-            } else {
-                longest.entries.drain(..dropped);
-            }
-            self.entries -= dropped;
+            let longest = self.sources.iter_mut().max_by_key(|source| source.entries.len());
+            let Some(longest) = longest else { break };
+            self.entries -= longest.drop_older_half();
             self.has_dropped = true;
         }
-        self.sources.iter_mut().for_each(|source| source.entries.shrink_to_fit());
+
+        for source in &mut self.sources {
+            source.entries.shrink_to_fit();
+        }
     }
 }
 

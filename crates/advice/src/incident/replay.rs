@@ -36,30 +36,28 @@ impl Reenactment {
         listing: Option<&ListedCluster>,
         version: &str,
     ) -> Option<Reenactment> {
-        let is_usable = |it: &LoggedIncident| it.is_master != Some(false) && fault(it).is_some();
-        let index = analysis.incidents.iter().rposition(is_usable)?;
+        let index = analysis
+            .incidents
+            .iter()
+            .rposition(|incident| incident.is_master != Some(false) && fault(incident).is_some())?;
         let incident = &analysis.incidents[index];
-        let listed =
-            listing.map(|it| it.nodes.iter().filter(|node| node.slots().is_some()).count());
-        let masters = listed.unwrap_or(3).clamp(3, 30);
-        let mut attempts = timeouts(incident)
-            .into_iter()
-            .flat_map(|timeout| [(timeout, 1), (timeout, 2)])
-            .map(|(node_timeout, seed)| {
+        let listed_nodes = listing.iter().flat_map(|cluster| &cluster.nodes);
+        let masters = listed_nodes.filter(|node| node.slots().is_some()).count().clamp(3, 30);
+
+        // The logs do not state the node timeout, so try the plausible ones.
+        let mut first_attempt = None;
+        for node_timeout in timeouts(incident) {
+            for seed in [1, 2] {
                 let text = scenario(incident, masters, version, node_timeout, seed);
-                Reenactment {
-                    is_reproduced: reproduces(&text, incident),
-                    text,
-                    incident: index,
-                    node_timeout,
+                let is_reproduced = reproduces(&text, incident);
+                let attempt = Reenactment { text, incident: index, node_timeout, is_reproduced };
+                if is_reproduced {
+                    return Some(attempt);
                 }
-            });
-        let first = attempts.next()?;
-        Some(if first.is_reproduced {
-            first
-        } else {
-            attempts.find(|it| it.is_reproduced).unwrap_or(first)
-        })
+                first_attempt.get_or_insert(attempt);
+            }
+        }
+        first_attempt
     }
 }
 
@@ -84,11 +82,15 @@ fn timeouts(incident: &LoggedIncident) -> Vec<i64> {
         return COMMON_TIMEOUTS[..6].to_vec();
     };
     let detection = (flagged - exit).clamp(100, OUTAGE_MAX);
-    let common =
-        COMMON_TIMEOUTS.into_iter().filter(|it| (*it..=it * 8 / 5 + 200).contains(&detection));
-    common.chain([(detection / 125).max(1) * 100]).collect()
+
+    let mut timeouts = COMMON_TIMEOUTS.to_vec();
+    timeouts.retain(|&timeout| (timeout..=timeout * 8 / 5 + 200).contains(&detection));
+    // Finally, assume a factor of 1.25, and round down to 100 ms.
+    timeouts.push((detection / 125).max(1) * 100);
+    timeouts
 }
 
+/// Returns the text of a scenario in which the master on port 7000 goes through `incident`.
 fn scenario(
     incident: &LoggedIncident,
     masters: usize,
@@ -96,47 +98,21 @@ fn scenario(
     timeout: i64,
     seed: u64,
 ) -> String {
-    let (inject, end) = fault(incident).unwrap_or_default();
-    let replica = 7000 + masters;
     let mut config =
         format!("cluster-node-timeout = {timeout} # a guess; the logs do not state it\n");
-    let mut steps = vec!["wait 15s".to_owned()];
-    let kill_replica = format!("kill {replica}");
-    match incident.outcome {
-        FailoverOutcome::NoReplica | FailoverOutcome::NoElection => {
-            steps.push(kill_replica.clone())
-        }
-        FailoverOutcome::NoFailover => config += "cluster-replica-no-failover = true\n",
-        FailoverOutcome::NoQuorum => {
-            steps.extend((1..masters.div_ceil(2)).map(|it| format!("kill {}", 7000 + it)))
-        }
-        _ => {}
+    if incident.outcome == FailoverOutcome::NoFailover {
+        config += "cluster-replica-no-failover = true\n";
     }
     if incident.wiped_replica {
         config += "save = \"\"\nrepl-diskless-sync = true\n";
     }
-    steps.push(if inject.is_empty() { format!("failover {replica}") } else { inject.to_owned() });
-    match incident.outcome {
-        FailoverOutcome::DataTooOld => steps.extend([kill_replica, format!("start {replica}")]),
-        FailoverOutcome::NoVotes => steps
-            .extend((1..masters.div_ceil(2)).map(|it| format!("cut {replica} <-> {}", 7000 + it))),
-        FailoverOutcome::Stranger => steps.push("lose disk 7000".to_owned()),
-        _ => {}
+
+    let mut steps = String::new();
+    for step in script(incident, masters, timeout) {
+        let _ = writeln!(steps, "  \"{step}\",");
     }
-    // A stall or a partition leaves no line when it starts, so assume a typical detection time.
-    let start = incident
-        .exited_at
-        .or(incident.flagged_at.map(|it| it - timeout * 5 / 4))
-        .unwrap_or(incident.at);
-    if let Some(back) = incident.back_at.filter(|_| !end.is_empty()) {
-        steps.extend([format!("wait {}ms", (back - start).clamp(1, OUTAGE_MAX)), end.to_owned()]);
-    }
-    steps.push(format!("wait {}ms", timeout * 3 + 10_000));
-    steps.push(format!("redis-cli -p {} cluster nodes", 7000 + masters - 1));
-    let steps = steps.iter().fold(String::new(), |mut text, step| {
-        let _ = writeln!(text, "  \"{step}\",");
-        text
-    });
+
+    let replica = 7000 + masters;
     format!(
         "{REPLAY_HEADER}\n\
          # 7000 stands for the master of the incident, and {replica} for its replica.\n\
@@ -152,6 +128,57 @@ fn scenario(
          version             = \"{version}\" # a guess, unless the logs include a startup\n\n\
          [script]\nsteps = [\n{steps}]\n"
     )
+}
+
+/// Returns the steps that cause `incident`. The masters' ports start at 7000, followed by those of
+/// their replicas.
+fn script(incident: &LoggedIncident, masters: usize, timeout: i64) -> Vec<String> {
+    let (inject, recover) = fault(incident).unwrap_or_default();
+    let is_manual = incident.cause == FailureCause::Manual;
+    let replica = 7000 + masters;
+    // Without these masters and the failed one, there is no majority.
+    let voters = 7001..7000 + masters.div_ceil(2);
+    let mut steps = vec!["wait 15s".to_owned()];
+
+    // Some obstacles to a failover must exist before the fault, and the others follow it.
+    match incident.outcome {
+        FailoverOutcome::NoReplica | FailoverOutcome::NoElection => {
+            steps.push(format!("kill {replica}"))
+        }
+        FailoverOutcome::NoQuorum => {
+            steps.extend(voters.clone().map(|port| format!("kill {port}")))
+        }
+        _ => {}
+    }
+    steps.push(if is_manual { format!("failover {replica}") } else { inject.to_owned() });
+    match incident.outcome {
+        FailoverOutcome::DataTooOld => {
+            steps.extend([format!("kill {replica}"), format!("start {replica}")])
+        }
+        FailoverOutcome::NoVotes => {
+            steps.extend(voters.map(|port| format!("cut {replica} <-> {port}")))
+        }
+        FailoverOutcome::Stranger => steps.push("lose disk 7000".to_owned()),
+        _ => {}
+    }
+
+    if !is_manual && let Some(duration) = outage_duration(incident, timeout) {
+        steps.push(format!("wait {duration}ms"));
+        steps.push(recover.to_owned());
+    }
+
+    // Let the cluster settle, and show the last master's view.
+    steps.push(format!("wait {}ms", timeout * 3 + 10_000));
+    steps.push(format!("redis-cli -p {} cluster nodes", 7000 + masters - 1));
+    steps
+}
+
+/// Returns how long the node was unavailable, or `None` if it did not come back.
+fn outage_duration(incident: &LoggedIncident, timeout: i64) -> Option<i64> {
+    // A stall or a partition leaves no line when it starts, so assume a typical detection time.
+    let estimated_start = incident.flagged_at.map(|flagged_at| flagged_at - timeout * 5 / 4);
+    let start = incident.exited_at.or(estimated_start).unwrap_or(incident.at);
+    Some((incident.back_at? - start).clamp(1, OUTAGE_MAX))
 }
 
 /// Collects the log lines of a run, each behind its node's name.
@@ -170,11 +197,15 @@ fn reproduces(text: &str, original: &LoggedIncident) -> bool {
     let Ok(plan) = sim_scenario::load("incident.toml", text.as_bytes(), &[]) else { return false };
     let mut logs = PrefixedLogs(String::new());
     let options = Options { live_logs: LiveLogs::All, ..Options::default() };
-    let is_done = runner::run(&plan, &options, &mut logs).summary.ending == Ending::Done;
+    let ending = runner::run(&plan, &options, &mut logs).summary.ending;
+    if ending != Ending::Done {
+        return false;
+    }
+
     let mut reader = LogReader::default();
-    let is_read = reader.read("run", &mut logs.0.as_bytes(), 0).is_ok();
-    let incidents = LogAnalysis::of(reader, None, &[]).map(|it| it.incidents).unwrap_or_default();
-    is_done && is_read && incidents.iter().any(|it| is_alike(original, it))
+    let Ok(_) = reader.read("run", &mut logs.0.as_bytes(), 0) else { return false };
+    let Ok(analysis) = LogAnalysis::of(reader, None, &[]) else { return false };
+    analysis.incidents.iter().any(|replayed| is_alike(original, replayed))
 }
 
 /// Returns true if `replayed` agrees with everything that is known about `original`.

@@ -34,7 +34,15 @@ pub(super) struct FileScan {
     unknown: LineTally,
 }
 
+/// Returns true if a line shows that a paste has moved on from a bug report.
+fn ends_bug_report(text: &str, class: &OtherLine<'_>) -> bool {
+    // A bug report itself suggests commands for its hex dump.
+    let is_prompt = text.starts_with("$ ") && !text.contains("/dump.");
+    is_prompt || text.starts_with("```") || matches!(class, OtherLine::Heading(Some(_)))
+}
+
 impl FileScan {
+    /// Passes the log lines of a file to `reader`, and returns up to `limit` bytes of other text.
     pub(super) fn run(
         reader: &mut LogReader,
         file: usize,
@@ -44,29 +52,32 @@ impl FileScan {
         let mut scan = FileScan { file, ..FileScan::default() };
         let mut chunks = LineChunks::default();
         let mut original = Vec::new();
-        let mut rest = Vec::new();
-        let mut is_consumed = false;
+        let mut without_log = Vec::new();
+        let mut is_log_line = false;
+
         while let Some(kind) = chunks.advance(input)? {
             let text = chunks.text();
             let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
             match kind {
-                ChunkKind::Line => is_consumed = scan.line(reader, text),
-                ChunkKind::Overflow if is_consumed && !text.trim().is_empty() => {
+                ChunkKind::Line => is_log_line = scan.line(reader, text),
+                ChunkKind::Overflow if is_log_line && !text.trim().is_empty() => {
                     let group = scan.group(reader, "(the rest of a line of more than 8 kB)");
                     reader.unknown.add(group);
                 }
                 ChunkKind::Overflow | ChunkKind::Terminator => {}
             }
 
-            if rest.len() <= limit && kind != ChunkKind::Terminator {
-                if !is_consumed {
-                    rest.extend_from_slice(text.as_bytes());
+            // Log lines become empty, which keeps the line numbers of a listing in the same file.
+            if without_log.len() <= limit && kind != ChunkKind::Terminator {
+                if !is_log_line {
+                    without_log.extend_from_slice(text.as_bytes());
                 }
-                // An empty line keeps the line numbers of a listing in the same file.
                 if !chunks.is_open {
-                    rest.push(b'\n');
+                    without_log.push(b'\n');
                 }
             }
+
+            // A file that turns out to have no log is returned unchanged.
             if !scan.has_log {
                 if original.len() > limit {
                     break;
@@ -81,7 +92,9 @@ impl FileScan {
         if has_log {
             scan.finish(reader, chunks.is_open);
         }
-        let text = Some(if has_log { rest } else { original }).filter(|it| it.len() <= limit);
+
+        let remainder = if has_log { without_log } else { original };
+        let text = if remainder.len() <= limit { Some(remainder) } else { None };
         Ok(Remainder { file, has_log, has_other_text, text })
     }
 
@@ -100,21 +113,19 @@ impl FileScan {
         true
     }
 
+    /// Accounts for a line in a server's format.
     fn record(&mut self, reader: &mut LogReader, record: &ServerLine<'_>) {
-        self.follow_stack(reader, &record.message);
+        let message = &record.message;
+        self.follow_stack(reader, message);
         self.has_log = true;
         self.is_in_other_text = false;
-        if self.is_in_bug_report && LogFact::of(&record.message) == LogFact::Starting {
-            self.is_in_bug_report = false;
-        }
         self.is_collected = !record.label.is_empty();
 
-        // Journald puts its prefix before the raw lines of a bug report, and stack dumps are records.
-        let message = &record.message;
-        let is_raw = record.level == LogLevel::Unstated && LogFact::of(message) == LogFact::Other;
-        let is_detail = self.is_in_bug_report
-            && (is_raw || catalogue::classify(message, record.level) == MessageClass::Unknown);
-        if is_detail || (is_raw && message.contains(" BUG REPORT START")) {
+        // A restart ends a bug report that was cut short.
+        if self.is_in_bug_report && LogFact::of(message) == LogFact::Starting {
+            self.is_in_bug_report = false;
+        }
+        if self.is_part_of_bug_report(record) {
             self.is_in_bug_report = !message.contains("REPORT END");
             self.count(reader, "bug-report", message);
             return;
@@ -125,41 +136,37 @@ impl FileScan {
         reader.add(source, self.file, self.number, record);
     }
 
+    fn is_part_of_bug_report(&self, record: &ServerLine<'_>) -> bool {
+        let message = &record.message;
+
+        // Journald puts its prefix before the raw lines of a bug report.
+        let is_raw = record.level == LogLevel::Unstated && LogFact::of(message) == LogFact::Other;
+        if is_raw {
+            return self.is_in_bug_report || message.contains(" BUG REPORT START");
+        }
+
+        // Stack dumps are ordinary records.
+        self.is_in_bug_report && catalogue::classify(message, record.level) == MessageClass::Unknown
+    }
+
+    /// Accounts for a line that is not in a server's format. Returns false if it may belong to a
+    /// listing.
     fn other_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
         self.follow_stack(reader, text);
-        if let Some(topic) = creation::ended_wait(text) {
-            self.known.remove(topic);
-        }
+        self.follow_creation(text);
         if self.creation.is_plan(text) {
             return true;
         }
 
-        let class = match (surroundings::classify(text), self.parse_error) {
-            (OtherLine::Unknown, Some((topic, line))) if self.number <= line + 2 => {
-                OtherLine::Known(topic)
-            }
-            (class, _) => class,
-        };
-        // A bug report itself suggests commands for its hex dump.
-        let is_boundary =
-            (text.starts_with("$ ") && !text.contains("/dump.")) || text.starts_with("```");
-        if is_boundary || matches!(class, OtherLine::Heading(Some(_))) {
+        let class = self.classify(text);
+        if ends_bug_report(text, &class) {
             self.is_in_bug_report = false;
         }
 
         match class {
             OtherLine::Blank => self.is_in_bug_report,
             OtherLine::Known(topic) => {
-                if topic.name == "bug-report" && (text.contains("===") || text.contains("---")) {
-                    self.is_in_bug_report = !text.contains("REPORT END");
-                }
-                if text.contains(" file, at line ") {
-                    self.parse_error = Some((topic, self.number));
-                }
-                self.has_log |= topic.weight != TopicWeight::Remark
-                    && !creation::is_wait(&topic.name)
-                    && !text.starts_with("[ERR]");
-                self.count(reader, &topic.name, text);
+                self.known_line(reader, topic, text);
                 true
             }
             // The listing in a bug report shows the past, so it must not be diagnosed.
@@ -185,19 +192,58 @@ impl FileScan {
                 false
             }
             OtherLine::Unknown => {
-                // In a paste, the text may stand for omitted lines or introduce another log.
-                if !self.is_collected {
-                    reader.gaps += 1;
-                }
-                self.is_in_other_text = true;
-                let mut group = self.group(reader, text);
-                if catalogue::is_alarming(&text.to_lowercase()) {
-                    group.level = LogLevel::Warning;
-                }
-                self.unknown.add(group);
+                self.unknown_line(reader, text);
                 false
             }
         }
+    }
+
+    fn classify<'t>(&self, text: &'t str) -> OtherLine<'t> {
+        let class = surroundings::classify(text);
+        // The two lines after a parser's error are the bad input and the reason.
+        if let Some((topic, error_line)) = self.parse_error
+            && self.number <= error_line + 2
+            && class == OtherLine::Unknown
+        {
+            return OtherLine::Known(topic);
+        }
+        class
+    }
+
+    fn known_line(&mut self, reader: &LogReader, topic: &'static LogTopic, text: &str) {
+        if topic.name == "bug-report" && (text.contains("===") || text.contains("---")) {
+            self.is_in_bug_report = !text.contains("REPORT END");
+        }
+        if text.contains(" file, at line ") {
+            self.parse_error = Some((topic, self.number));
+        }
+
+        let may_be_from_a_tool = creation::is_wait(&topic.name) || text.starts_with("[ERR]");
+        if topic.weight != TopicWeight::Remark && !may_be_from_a_tool {
+            self.has_log = true;
+        }
+        self.count(reader, &topic.name, text);
+    }
+
+    fn unknown_line(&mut self, reader: &mut LogReader, text: &str) {
+        // In a paste, the text may stand for omitted lines or introduce another log.
+        if !self.is_collected {
+            reader.gaps += 1;
+        }
+        self.is_in_other_text = true;
+
+        let mut group = self.group(reader, text);
+        if catalogue::is_alarming(&text.to_lowercase()) {
+            group.level = LogLevel::Warning;
+        }
+        self.unknown.add(group);
+    }
+
+    fn follow_creation(&mut self, text: &str) {
+        if let Some(topic) = creation::ended_wait(text) {
+            self.known.remove(topic);
+        }
+        self.creation.advance(text);
     }
 
     fn follow_stack(&mut self, reader: &mut LogReader, text: &str) {
@@ -213,8 +259,11 @@ impl FileScan {
         reader.group(self.file, self.number, LogLevel::Unstated, text)
     }
 
+    /// Hands the counted lines to `reader`, once the file is known to be a log.
     fn finish(mut self, reader: &mut LogReader, ends_in_line: bool) {
         self.stack.finish(&mut reader.stack_traces);
+
+        // Any line of a server shows that the setup script has finished.
         if self.last_source.is_some() {
             self.known.remove(creation::SETUP);
         }
@@ -224,7 +273,7 @@ impl FileScan {
         }
         reader.other_text.insert(self.file, self.unknown);
 
-        if let Some(source) = self.last_source.filter(|_| ends_in_line) {
+        if ends_in_line && let Some(source) = self.last_source {
             reader.sources[source].is_truncated = true;
             reader.notes.push(format!(
                 "{} ends in the middle of line {}, so it may be truncated. No cause is concluded \

@@ -20,6 +20,7 @@ pub(super) fn find<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Vec<TopicLine
     found.extend(unfinished_start(log));
     found.extend(unfinished_sync(log));
     found.extend(full_resyncs(log));
+    found.extend(repeated_resyncs(log));
     found.extend(restarted_history(log));
     found.extend(lost_id(log));
     found.extend(unlisted_id(log, views));
@@ -28,17 +29,20 @@ pub(super) fn find<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Vec<TopicLine
 
 /// Returns the last startup if it did not lead to a working member of the cluster.
 fn unfinished_start(log: &NodeLog) -> Option<TopicLine<'_>> {
+    // A node first starts up and then joins. These are the topics to report while a phase is open.
     let mut startup = None;
     let mut join = None;
     let mut is_ok = false;
+
     for entry in &log.entries {
         let has_exited = entry.is_fatal() || matches!(entry.fact, LogFact::Exit | LogFact::Crash);
-        if has_exited
-            || matches!(entry.fact, LogFact::StateOk | LogFact::Won(_) | LogFact::Takeover)
-        {
+        let is_serving =
+            matches!(entry.fact, LogFact::StateOk | LogFact::Won(_) | LogFact::Takeover);
+        if has_exited || is_serving {
             startup = None;
             join = None;
         }
+
         match entry.fact {
             LogFact::Starting => {
                 startup = Some(("not-ready", entry));
@@ -57,8 +61,8 @@ fn unfinished_start(log: &NodeLog) -> Option<TopicLine<'_>> {
             LogFact::Connecting(_) | LogFact::ReplicaAsks(_) => {
                 startup = None;
                 // Replication shows that a new node has met a peer.
-                if let Some((name @ ("not-joined" | "creation-unfinished"), _)) = &mut join {
-                    *name = "not-serving";
+                if let Some(("not-joined" | "creation-unfinished", line)) = join {
+                    join = Some(("not-serving", line));
                 }
             }
             // At `loglevel warning`, old versions log the banner but not the end of the startup.
@@ -81,28 +85,29 @@ fn unfinished_sync(log: &NodeLog) -> Option<TopicLine<'_>> {
     None
 }
 
-fn full_resyncs(log: &NodeLog) -> Vec<TopicLine<'_>> {
+fn full_resyncs(log: &NodeLog) -> impl Iterator<Item = TopicLine<'_>> {
     // Full resyncs are routine after a startup, and an excerpt may lack their reason.
-    let before_startup =
-        log.entries.iter().take_while(|it| !matches!(it.fact, LogFact::Starting | LogFact::Ready));
-    let mut found: Vec<_> = before_startup
-        .filter(|it| matches!(it.fact, LogFact::FullSync | LogFact::SyncMismatch(_)))
+    log.entries
+        .iter()
+        .take_while(|entry| !matches!(entry.fact, LogFact::Starting | LogFact::Ready))
+        .filter(|entry| matches!(entry.fact, LogFact::FullSync | LogFact::SyncMismatch(_)))
         .map(|entry| ("full-resync", entry))
-        .collect();
+}
 
-    let mut current = None;
+/// Returns the first three successful full resyncs that took place within an hour.
+fn repeated_resyncs(log: &NodeLog) -> Vec<TopicLine<'_>> {
+    let mut in_progress = None;
     let mut finished: Vec<&LogEntry> = Vec::new();
     for entry in &log.entries {
         match entry.fact {
-            LogFact::FullSync => current = Some(entry),
-            LogFact::Synced => finished.extend(current.take()),
+            LogFact::FullSync => in_progress = Some(entry),
+            LogFact::Synced => finished.extend(in_progress.take()),
             _ => {}
         }
     }
-    if let Some(run) = finished.windows(3).find(|run| run[2].at - run[0].at < HOUR) {
-        found.extend(run.iter().map(|entry| ("repeated-resync", *entry)));
-    }
-    found
+
+    let burst = finished.windows(3).find(|run| run[2].at - run[0].at < HOUR).unwrap_or_default();
+    burst.iter().map(|entry| ("repeated-resync", *entry)).collect()
 }
 
 /// Returns a full resync at offset 0 of a replica that had replicated before it lost its link.
@@ -125,8 +130,8 @@ fn restarted_history(log: &NodeLog) -> Option<TopicLine<'_>> {
 
 /// Returns a startup with a new ID of a node that had been part of a working cluster.
 fn lost_id(log: &NodeLog) -> Option<TopicLine<'_>> {
-    let mut later = log.entries.iter().skip_while(|it| it.fact != LogFact::StateOk);
-    let entry = later.find(|it| matches!(it.fact, LogFact::Myself { is_new: true, .. }))?;
+    let mut later = log.entries.iter().skip_while(|entry| entry.fact != LogFact::StateOk);
+    let entry = later.find(|entry| matches!(entry.fact, LogFact::Myself { is_new: true, .. }))?;
     Some(("lost-id", entry))
 }
 
@@ -135,9 +140,9 @@ fn unlisted_id<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Option<TopicLine<
     let id = log.ids().last()?;
     let has_members = views.iter().any(|view| view.has_epochs() && view.filter.is_none());
     let mut listed = views.iter().flat_map(|view| &view.entries);
-    if !has_members || listed.any(|it| it.id == id || it.details.is_id_assumed) {
+    if !has_members || listed.any(|entry| entry.id == id || entry.details.is_id_assumed) {
         return None;
     }
-    let entry = log.entries.iter().rfind(|it| matches!(it.fact, LogFact::Myself { .. }))?;
+    let entry = log.entries.iter().rfind(|entry| matches!(entry.fact, LogFact::Myself { .. }))?;
     Some(("unlisted-id", entry))
 }

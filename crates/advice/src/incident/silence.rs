@@ -23,31 +23,35 @@ const STALL_MIN: i64 = 5_000;
 pub(super) fn isolation<'l>(episode: &Episode<'l>, log: &'l NodeLog) -> Option<&'l LogEntry> {
     let slack = log.slack();
     let period = episode.onset() - DETECTION_MAX..=episode.at + NOTICE_LAG_MAX + slack;
-    for (entry, until) in log.minorities() {
-        if !period.contains(&entry.at) || until < episode.at - slack {
-            continue;
-        }
-        if log.is_aligned && entry.at > episode.cleared_at() - CATCH_UP {
+    for (start, until) in log.minorities() {
+        let overlaps_episode = period.contains(&start.at) && until >= episode.at - slack;
+        let is_after_return = log.is_aligned && start.at > episode.cleared_at() - CATCH_UP;
+        if !overlaps_episode || is_after_return {
             continue;
         }
 
         // Without a peer's FAIL flag, the state may have any reason, unless the node logs it.
-        let reasons = log.between(entry.at, entry.at + CATCH_UP);
-        if episode.fails.is_empty() && reasons.iter().all(|it| it.fact != LogFact::Minority) {
-            continue;
-        }
-
-        let is_contact =
-            |it: &&LogEntry| is_vote_request(it) || matches!(it.fact, LogFact::Follows(_));
-        let contact = log.between(entry.at - CATCH_UP, until).iter().find(is_contact);
-        let is_before_flag = log.is_aligned && entry.at <= episode.at;
-        let is_confirmed = !episode.fails.is_empty() && (contact.is_some() || is_before_flag);
-        let needed = if is_confirmed { CATCH_UP } else { REJOIN_DELAY_MAX + CATCH_UP };
-        if contact.map_or(until, |it| it.at).saturating_sub(entry.at) > needed {
-            return Some(entry);
+        let is_explicit = log.has_between(&LogFact::Minority, start.at, start.at + CATCH_UP);
+        if (episode.is_flagged() || is_explicit) && outlasts_resume(episode, log, start.at, until) {
+            return Some(start);
         }
     }
     None
+}
+
+/// Returns true if the cluster state was `fail` for longer than the end of a stall would explain.
+fn outlasts_resume(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) -> bool {
+    let first_contact = log
+        .between(from - CATCH_UP, until)
+        .iter()
+        .find(|entry| is_vote_request(entry) || matches!(entry.fact, LogFact::Follows(_)));
+    let time_without_contact = first_contact.map_or(until, |entry| entry.at).saturating_sub(from);
+
+    // Without further evidence, the rejoin delay alone may account for the time.
+    let is_before_flag = log.is_aligned && from <= episode.at;
+    let is_confirmed = episode.is_flagged() && (first_contact.is_some() || is_before_flag);
+    let threshold = if is_confirmed { CATCH_UP } else { REJOIN_DELAY_MAX + CATCH_UP };
+    time_without_contact > threshold
 }
 
 /// Recognises a process that continued after the incident.
@@ -56,50 +60,81 @@ pub(super) fn survival<'l>(
     log: &'l NodeLog,
     index: usize,
 ) -> Option<CauseFinding<'l>> {
-    let at = episode.at;
-    let is_flagged = !episode.fails.is_empty();
-    let start = if is_flagged { at + 1 } else { at - DETECTION_MAX };
-    let is_return = |it: &&LogEntry| {
-        is_late_request(it)
-            || it.fact == LogFact::StateFail
-            || (is_flagged && matches!(it.fact, LogFact::Follows(_) | LogFact::StateOk))
+    // Find the lines on either side of the silence.
+    let back = if episode.is_flagged() {
+        return_after_flag(episode, log)?
+    } else {
+        return_before_demotion(episode, log)?
     };
-    let end = if is_flagged { episode.cleared_at() } else { episode.promotion?.entry.at };
-    let end = end.saturating_add(log.slack() + REJOIN_DELAY_MAX);
-    let back = log.between(start, end).iter().find(is_return)?;
-    let is_from_successor =
-        matches!(back.fact, LogFact::VoteDenied { to, .. } if episode.successor.id == Some(to));
-    let led_to_demotion = back.writer == Writer::Master && (is_from_successor || back.at == at);
-    if !is_flagged && !led_to_demotion {
+    let previous = log.before(episode.at.min(back.at - 1)).next();
+    let meanwhile = log.between(episode.at.min(back.at) - log.slack(), back.at);
+
+    let has_just_started = !episode.is_flagged() && previous.is_some_and(is_startup);
+    if has_just_started || meanwhile.iter().any(is_startup) {
         return None;
     }
 
     // The log must exclude a restart: by an earlier line, or by a request that was sent before.
-    let previous = log.before(at.min(back.at - 1)).next();
-    let since = log.between(at.min(back.at) - log.slack(), back.at);
-    let is_startup = |it: &LogEntry| {
-        matches!(it.fact, LogFact::Starting | LogFact::Myself { .. } | LogFact::Ready)
-    };
-    let request =
-        log.between(back.at - CATCH_UP, back.at + CATCH_UP).iter().find(|it| is_vote_request(it));
-    let has_just_started = !is_flagged && previous.is_some_and(is_startup);
-    if since.iter().any(is_startup) || has_just_started {
-        return None;
-    }
-    let is_continuous = previous.is_some() && since.iter().all(|it| !it.follows_gap);
+    let is_continuous = previous.is_some() && meanwhile.iter().all(|entry| !entry.follows_gap);
+    let around_return = log.between(back.at - CATCH_UP, back.at + CATCH_UP);
+    let request = around_return.iter().find(|entry| is_vote_request(entry));
     if !is_continuous && request.is_none() {
         return None;
     }
 
     // The kernel of a stalled master accepts the request for a vote, which is then handled late.
-    let is_silent = previous.is_some_and(|it| it.until < at)
-        && log.between(at, (at + STALL_MIN).max(back.at - CATCH_UP)).is_empty();
-    let was_in_minority = log.minorities().iter().any(|(from, until)| from.at <= at && at < *until);
-    let is_stall = is_flagged && log.is_aligned && is_continuous && is_silent && !was_in_minority;
-    let cause =
-        if is_stall && request.is_some() { FailureCause::Stalled } else { FailureCause::Silent };
-    let evidence = previous.into_iter().chain([back]).chain(request);
+    let is_stall = is_continuous && request.is_some() && was_frozen(episode, log, previous, back);
+    let cause = if is_stall { FailureCause::Stalled } else { FailureCause::Silent };
+    let evidence = [previous, Some(back), request].into_iter().flatten();
     Some(CauseFinding { has_survived: true, ..CauseFinding::new(cause, index, evidence) })
+}
+
+/// Returns the node's first reaction to the cluster after its peers had flagged it as FAIL.
+fn return_after_flag<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l LogEntry> {
+    let end = episode.cleared_at().saturating_add(log.slack() + REJOIN_DELAY_MAX);
+    log.between(episode.at + 1, end).iter().find(|entry| {
+        is_late_request(entry)
+            || matches!(entry.fact, LogFact::StateFail | LogFact::StateOk | LogFact::Follows(_))
+    })
+}
+
+/// Returns a replaced master's first reaction to the cluster, if no log shows its FAIL flag.
+fn return_before_demotion<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l LogEntry> {
+    let end = episode.promotion?.entry.at.saturating_add(log.slack() + REJOIN_DELAY_MAX);
+    let lines = log.between(episode.at - DETECTION_MAX, end);
+    let back =
+        lines.iter().find(|entry| is_late_request(entry) || entry.fact == LogFact::StateFail)?;
+
+    let is_from_successor =
+        matches!(back.fact, LogFact::VoteDenied { to, .. } if episode.successor.id == Some(to));
+    let led_to_demotion =
+        back.writer == Writer::Master && (is_from_successor || back.at == episode.at);
+    led_to_demotion.then_some(back)
+}
+
+/// Returns true if the node logged nothing while it was flagged as FAIL, and had noticed no
+/// partition. `previous` and `back` are the lines on either side of the silence.
+fn was_frozen(
+    episode: &Episode<'_>,
+    log: &NodeLog,
+    previous: Option<&LogEntry>,
+    back: &LogEntry,
+) -> bool {
+    if !episode.is_flagged() || !log.is_aligned {
+        return false;
+    }
+
+    let flagged_at = episode.at;
+    let silent_until = (flagged_at + STALL_MIN).max(back.at - CATCH_UP);
+    let is_silent = previous.is_some_and(|entry| entry.until < flagged_at)
+        && log.between(flagged_at, silent_until).is_empty();
+    let was_in_minority =
+        log.minorities().iter().any(|&(start, until)| (start.at..until).contains(&flagged_at));
+    is_silent && !was_in_minority
+}
+
+fn is_startup(entry: &LogEntry) -> bool {
+    matches!(entry.fact, LogFact::Starting | LogFact::Myself { .. } | LogFact::Ready)
 }
 
 fn is_late_request(entry: &LogEntry) -> bool {

@@ -43,14 +43,18 @@ impl StackScan {
             return;
         }
         let Some(trace) = &mut self.current else { return };
-        if text.contains("--- ") || text.contains("=== ") {
-            return self.finish(traces);
+
+        let is_next_section = text.contains("--- ") || text.contains("=== ");
+        if is_next_section {
+            self.finish(traces);
+            return;
         }
 
         // Newer servers list each thread under `ID NAME`, and mark the reporting one with `*`.
         if text.ends_with(" *") {
             self.is_other_thread = false;
-        } else if text.rsplit(' ').nth(1).is_some_and(|it| it.parse::<u32>().is_ok()) {
+        } else if text.rsplit(' ').nth(1).is_some_and(|thread_id| thread_id.parse::<u32>().is_ok())
+        {
             self.is_other_thread = true;
         }
         if self.is_other_thread || trace.functions.len() == FUNCTIONS_MAX {
@@ -58,15 +62,15 @@ impl StackScan {
         }
 
         let Some(name) = function(text) else { return };
-        let is_repeated = trace.functions.last().is_some_and(|it| it == name);
-        if !is_repeated && !REPORTERS.iter().any(|it| name.contains(it)) {
+        let is_repeated = trace.functions.last().is_some_and(|last| last == name);
+        if !is_repeated && !REPORTERS.iter().any(|reporter| name.contains(reporter)) {
             trace.functions.push(name.to_owned());
         }
     }
 
     pub(super) fn finish(&mut self, traces: &mut Vec<StackTrace>) {
         let Some(trace) = std::mem::take(self).current else { return };
-        let is_new = traces.iter().all(|it| it.functions != trace.functions);
+        let is_new = traces.iter().all(|known| known.functions != trace.functions);
         if is_new && !trace.functions.is_empty() && traces.len() < TRACES_MAX {
             traces.push(trace);
         }

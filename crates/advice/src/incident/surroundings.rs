@@ -18,7 +18,9 @@ pub(super) enum OtherLine<'t> {
 
 pub(super) fn classify(line: &str) -> OtherLine<'_> {
     let text = line.trim();
-    if let Some(title) = text.strip_prefix("==> ").and_then(|it| it.strip_suffix(" <==")) {
+
+    // `head` and `tail` print this before each file.
+    if let Some(title) = text.strip_prefix("==> ").and_then(|rest| rest.strip_suffix(" <==")) {
         return OtherLine::Heading(Some(title));
     }
     if is_gap(text) {
@@ -31,11 +33,14 @@ pub(super) fn classify(line: &str) -> OtherLine<'_> {
     if !text.contains(char::is_alphanumeric) && !text.contains(['_', '#', '^']) {
         return OtherLine::Blank;
     }
-    if is_command(text) && !text.contains("log") {
-        return OtherLine::Comment;
-    }
+
     if is_command(text) {
-        return OtherLine::Heading(logged_container(text));
+        let prints_log = text.contains("log");
+        return if prints_log {
+            OtherLine::Heading(logged_container(text))
+        } else {
+            OtherLine::Comment
+        };
     }
 
     match catalogue::classify_text(text) {
@@ -69,6 +74,7 @@ fn logged_container(command: &str) -> Option<&str> {
         match words.next()? {
             "-f" | "-p" | "-t" | "--follow" | "--previous" | "--timestamps" | "--prefix" => {}
             option if option.contains('=') => {}
+            // Any other option takes a value.
             option if option.starts_with('-') => _ = words.next(),
             name => return name.starts_with(char::is_alphanumeric).then_some(name),
         }
@@ -90,16 +96,17 @@ fn is_heading(text: &str) -> bool {
 
 /// Returns true for an empty line behind the prefix of a collector or of Bitnami's scripts.
 fn is_bare_prefix(text: &str) -> bool {
-    let is_prefix = |word: &str| {
-        let is_time =
-            word.contains(':') && word.chars().all(|c| c.is_ascii_digit() || "-+:.TZ".contains(c));
-        is_time
-            || word.starts_with("[pod/")
-            || matches!(word, "stdout" | "stderr" | "F" | "redis-cluster" | "valkey-cluster")
-    };
     let message = match text.split_once('|') {
         Some((service, message)) if !service.trim().contains(' ') => message,
         _ => text,
     };
-    message.split_whitespace().all(is_prefix)
+    message.split_whitespace().all(is_prefix_word)
+}
+
+fn is_prefix_word(word: &str) -> bool {
+    let is_time =
+        word.contains(':') && word.chars().all(|c| c.is_ascii_digit() || "-+:.TZ".contains(c));
+    is_time
+        || word.starts_with("[pod/")
+        || matches!(word, "stdout" | "stderr" | "F" | "redis-cluster" | "valkey-cluster")
 }

@@ -27,14 +27,14 @@ impl LineTally {
     /// Returns the number of lines, including those that are in no group.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.ungrouped + self.groups.values().map(|it| it.count).sum::<u64>()
+        self.ungrouped + self.groups.values().map(|group| group.count).sum::<u64>()
     }
 
     /// Returns the groups, the most severe first.
     #[must_use]
     pub fn groups(&self) -> Vec<&LineGroup> {
         let mut groups: Vec<&LineGroup> = self.groups.values().collect();
-        groups.sort_by_key(|it| (it.level, &it.file, it.line));
+        groups.sort_by_key(|group| (group.level, &group.file, group.line));
         groups
     }
 
