@@ -102,8 +102,34 @@ enum CliCall {
     Manager(&'static str, Vec<SocketAddr>, Vec<CliArgument>),
 }
 
+impl CliCall {
+    fn on_each(nodes: &[SocketAddr], words: &[CliArgument]) -> Vec<CliCall> {
+        nodes.iter().map(|node| CliCall::Node(*node, words.to_vec())).collect()
+    }
+
+    fn command(&self, shell: &Shell, is_interactive: bool) -> Result<String, Assumed> {
+        match self {
+            CliCall::Node(address, words) => Ok(shell.command(*address, &shell.words(words)?)),
+            CliCall::Manager(name, addresses, options) => {
+                Ok(shell.manager(name, addresses, &shell.words(options)?, is_interactive))
+            }
+        }
+    }
+
+    fn into_addresses(self) -> Vec<SocketAddr> {
+        match self {
+            CliCall::Node(address, _) => vec![address],
+            CliCall::Manager(_, addresses, _) => addresses,
+        }
+    }
+}
+
 fn plain(words: Vec<String>) -> Vec<CliArgument> {
     words.into_iter().map(CliArgument::Text).collect()
+}
+
+fn with_id(words: Vec<String>, id: NodeId) -> Vec<CliArgument> {
+    ending_with(words, CliArgument::Id(id))
 }
 
 fn ending_with(words: Vec<String>, last: CliArgument) -> Vec<CliArgument> {
@@ -114,12 +140,15 @@ fn ending_with(words: Vec<String>, last: CliArgument) -> Vec<CliArgument> {
 
 /// Returns the words for the simulated cluster, in which assumed values are valid.
 fn simulated(arguments: Vec<CliArgument>) -> Vec<String> {
-    let words = |argument| match argument {
-        CliArgument::Text(text) => vec![text],
-        CliArgument::Id(id) => argv![id],
-        CliArgument::Peer(address) => argv![address.ip(), address.port()],
-    };
-    arguments.into_iter().flat_map(words).collect()
+    let mut words = Vec::new();
+    for argument in arguments {
+        match argument {
+            CliArgument::Text(text) => words.push(text),
+            CliArgument::Id(id) => words.push(id.to_string()),
+            CliArgument::Peer(address) => words.extend(argv![address.ip(), address.port()]),
+        }
+    }
+    words
 }
 
 impl Action {
@@ -168,77 +197,86 @@ impl Action {
         match self {
             Action::Sleep(seconds) => Ok(vec![format!("sleep {seconds}")]),
             Action::AddSlots(master, slots) => {
-                let ranges = slots.runs().map(|(first, last)| match first == last {
-                    true => format!(" {first}"),
-                    false => format!(" {{{first}..{last}}}"),
-                });
-                let command = shell.command(*master, &argv!["cluster", "addslots"]);
-                Ok(vec![command + &ranges.collect::<String>()])
+                // Ranges are appended without quotes, so that the shell expands their braces.
+                let mut command = shell.command(*master, &argv!["cluster", "addslots"]);
+                for (first, last) in slots.runs() {
+                    if first == last {
+                        command += &format!(" {first}");
+                    } else {
+                        command += &format!(" {{{first}..{last}}}");
+                    }
+                }
+                Ok(vec![command])
             }
             _ => {
                 let is_interactive = matches!(self, Action::Cover { .. });
-                let command = |call| match call {
-                    CliCall::Node(address, words) => {
-                        Ok(shell.command(address, &shell.words(&words)?))
-                    }
-                    CliCall::Manager(name, addresses, options) => {
-                        Ok(shell.manager(name, &addresses, &shell.words(&options)?, is_interactive))
-                    }
-                };
-                self.calls().into_iter().map(command).collect()
+                self.calls().iter().map(|call| call.command(shell, is_interactive)).collect()
             }
         }
     }
 
+    /// Returns the calls of redis-cli that are both simulated and printed.
     fn calls(&self) -> Vec<CliCall> {
-        let each = |on: &[SocketAddr], words: Vec<CliArgument>| {
-            on.iter().map(|node| CliCall::Node(*node, words.clone())).collect()
-        };
-        let manager =
-            |name, via: &SocketAddr, options| vec![CliCall::Manager(name, vec![*via], options)];
-        let with_id = |words, id: &NodeId| ending_with(words, CliArgument::Id(*id));
-        match self {
+        match *self {
             Action::Failover(node, mode) => {
                 let words = match mode {
                     FailoverMode::Planned => argv!["cluster", "failover"],
                     FailoverMode::Force => argv!["cluster", "failover", "force"],
                     FailoverMode::Takeover => argv!["cluster", "failover", "takeover"],
                 };
-                each(&[*node], plain(words))
+                vec![CliCall::Node(node, plain(words))]
             }
             Action::Meet { from, to } => {
-                each(&[*from], ending_with(argv!["cluster", "meet"], CliArgument::Peer(*to)))
+                let words = ending_with(argv!["cluster", "meet"], CliArgument::Peer(to));
+                vec![CliCall::Node(from, words)]
             }
             Action::Replicate { node, master } => {
-                each(&[*node], with_id(argv!["cluster", "replicate"], master))
+                vec![CliCall::Node(node, with_id(argv!["cluster", "replicate"], master))]
             }
-            Action::Forget { on, id } => each(on, with_id(argv!["cluster", "forget"], id)),
-            Action::ForgetEverywhere { via, id } => {
-                manager("call", via, with_id(argv!["cluster", "forget"], id))
+            Action::BumpEpoch(node) => {
+                vec![CliCall::Node(node, plain(argv!["cluster", "bumpepoch"]))]
             }
-            Action::BumpEpoch(node) => each(&[*node], plain(argv!["cluster", "bumpepoch"])),
             Action::Import { node, slot, from } => {
-                each(&[*node], with_id(argv!["cluster", "setslot", slot, "importing"], from))
+                let words = with_id(argv!["cluster", "setslot", slot, "importing"], from);
+                vec![CliCall::Node(node, words)]
             }
             Action::Migrate { node, slot, to } => {
-                each(&[*node], with_id(argv!["cluster", "setslot", slot, "migrating"], to))
+                let words = with_id(argv!["cluster", "setslot", slot, "migrating"], to);
+                vec![CliCall::Node(node, words)]
             }
-            Action::ConfigSet { on, name, value } => {
-                each(on, plain(argv!["config", "set", name, value]))
+            Action::Forget { ref on, id } => {
+                CliCall::on_each(on, &with_id(argv!["cluster", "forget"], id))
+            }
+            Action::ConfigSet { ref on, name, ref value } => {
+                CliCall::on_each(on, &plain(argv!["config", "set", name, value]))
+            }
+
+            // These use `redis-cli --cluster`.
+            Action::ForgetEverywhere { via, id } => {
+                vec![CliCall::Manager("call", vec![via], with_id(argv!["cluster", "forget"], id))]
             }
             Action::Fix { via, skips_failed_masters }
             | Action::Cover { via, skips_failed_masters } => {
-                let option = plain(argv!["--cluster-fix-with-unreachable-masters"]);
-                manager("fix", via, if *skips_failed_masters { option } else { Vec::new() })
+                let options = if skips_failed_masters {
+                    plain(argv!["--cluster-fix-with-unreachable-masters"])
+                } else {
+                    Vec::new()
+                };
+                vec![CliCall::Manager("fix", vec![via], options)]
             }
             Action::Rebalance(via) => {
-                manager("rebalance", via, plain(argv!["--cluster-use-empty-masters"]))
+                let options = plain(argv!["--cluster-use-empty-masters"]);
+                vec![CliCall::Manager("rebalance", vec![via], options)]
             }
             Action::AddNode { node, via, master } => {
-                let options =
-                    master.map(|id| with_id(argv!["--cluster-slave", "--cluster-master-id"], &id));
-                vec![CliCall::Manager("add-node", vec![*node, *via], options.unwrap_or_default())]
+                let options = match master {
+                    Some(id) => with_id(argv!["--cluster-slave", "--cluster-master-id"], id),
+                    None => Vec::new(),
+                };
+                vec![CliCall::Manager("add-node", vec![node, via], options)]
             }
+
+            // `steps` and `commands` handle these themselves.
             Action::AddSlots(..)
             | Action::AwaitPromotion(_)
             | Action::Start(_)
@@ -253,13 +291,7 @@ impl Action {
             Action::Start(nodes) => nodes.clone(),
             Action::AddSlots(node, _) | Action::AwaitPromotion(node) => vec![*node],
             Action::Meet { from, to } => vec![*from, *to],
-            _ => {
-                let nodes = |call| match call {
-                    CliCall::Node(address, _) => vec![address],
-                    CliCall::Manager(_, addresses, _) => addresses,
-                };
-                self.calls().into_iter().flat_map(nodes).collect()
-            }
+            _ => self.calls().into_iter().flat_map(CliCall::into_addresses).collect(),
         }
     }
 
@@ -268,47 +300,70 @@ impl Action {
     #[must_use]
     pub fn has_worked(&self, world: &World) -> bool {
         let view = WorldView(world);
-        let all = || (0..).map(NodeNo).take(world.node_count());
-        let running = || all().filter(|node| world.node(*node).is_some());
-        let at = |address: &SocketAddr| running().find(|node| world.address(*node) == *address);
-        let myself = |address: &SocketAddr| view.myself(at(address)?);
-        let masters = || running().filter_map(|node| world.node(node)?.cluster());
         match self {
-            Action::Failover(node, _)
-            | Action::AwaitPromotion(node)
-            | Action::AddSlots(node, _) => myself(node).is_some_and(|it| it.slot_count > 0),
-            Action::Meet { from, to } | Action::AddNode { node: to, via: from, master: None } => {
-                let entry = myself(to).and_then(|to| view.find(at(from)?, to.id));
-                entry.is_some_and(|it| it.is_connected && !it.flags.any(Flags::PFAIL))
+            Action::Failover(address, _)
+            | Action::AwaitPromotion(address)
+            | Action::AddSlots(address, _) => {
+                let Some(node) = running_at(world, *address) else { return false };
+                view.myself(node).is_some_and(|entry| entry.slot_count > 0)
             }
+            Action::Meet { from, to } => is_connected(world, *from, *to),
+            Action::AddNode { node, via, master: None } => is_connected(world, *via, *node),
             Action::Replicate { node, master }
             | Action::AddNode { node, master: Some(master), .. } => {
-                myself(node).is_some_and(|it| it.master == Some(*master))
+                let Some(node) = running_at(world, *node) else { return false };
+                view.myself(node).is_some_and(|entry| entry.master == Some(*master))
             }
             Action::Forget { on, id } => {
-                on.iter().filter_map(at).all(|node| view.find(node, *id).is_none())
+                let mut nodes = on.iter().filter_map(|address| running_at(world, *address));
+                nodes.all(|node| view.find(node, *id).is_none())
             }
             Action::ForgetEverywhere { via, id } => {
-                at(via).is_some_and(|node| view.find(node, *id).is_none())
+                running_at(world, *via).is_some_and(|node| view.find(node, *id).is_none())
             }
-            Action::Fix { .. } | Action::Cover { .. } => {
-                let is_closed =
-                    |bus: &Bus| bus.slots.migrating.is_empty() && bus.slots.importing.is_empty();
-                masters().filter(|bus| bus.is_master()).all(is_closed)
+            Action::Fix { .. } | Action::Cover { .. } => running_masters(world)
+                .all(|bus| bus.slots.migrating.is_empty() && bus.slots.importing.is_empty()),
+            Action::BumpEpoch(address) => {
+                let Some(owner) = running_at(world, *address) else { return false };
+                running_nodes(world).all(|node| view.slot_ranges(node) == view.slot_ranges(owner))
             }
-            Action::BumpEpoch(node) => at(node).is_some_and(|owner| {
-                running().all(|node| view.slot_ranges(node) == view.slot_ranges(owner))
-            }),
-            Action::Rebalance(_) => masters()
-                .filter(|bus| bus.is_master())
-                .all(|bus| bus.table.peer(bus.myself).slot_count > 0),
-            Action::Start(nodes) => nodes.iter().all(|node| at(node).is_some()),
-            Action::ConfigSet { on, name, value } => on.iter().all(|node| {
-                let process = at(node).and_then(|node| world.node(node));
-                process.and_then(|it| it.config.get(name)).as_ref() == Some(value)
-            }),
+            Action::Rebalance(_) => {
+                running_masters(world).all(|bus| bus.table.peer(bus.myself).slot_count > 0)
+            }
+            Action::Start(nodes) => nodes.iter().all(|node| running_at(world, *node).is_some()),
+            Action::ConfigSet { on, name, value } => {
+                on.iter().all(|node| setting(world, *node, name).as_ref() == Some(value))
+            }
             // The `Fix` that follows a mark clears it again.
             Action::Import { .. } | Action::Migrate { .. } | Action::Sleep(_) => true,
         }
     }
+}
+
+fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
+    (0..).map(NodeNo).take(world.node_count()).filter(|node| world.node(*node).is_some())
+}
+
+fn running_at(world: &World, address: SocketAddr) -> Option<NodeNo> {
+    running_nodes(world).find(|node| world.address(*node) == address)
+}
+
+fn running_masters(world: &World) -> impl Iterator<Item = &Bus> {
+    running_nodes(world)
+        .filter_map(|node| world.node(node)?.cluster())
+        .filter(|bus| bus.is_master())
+}
+
+fn setting(world: &World, address: SocketAddr, name: &str) -> Option<String> {
+    let node = running_at(world, address)?;
+    world.node(node)?.config.get(name)
+}
+
+/// Returns true if the node at `from` has a link to the node at `to`, and does not flag it as PFAIL.
+fn is_connected(world: &World, from: SocketAddr, to: SocketAddr) -> bool {
+    let view = WorldView(world);
+    let Some(peer) = running_at(world, to).and_then(|node| view.myself(node)) else { return false };
+    let Some(node) = running_at(world, from) else { return false };
+    view.find(node, peer.id)
+        .is_some_and(|entry| entry.is_connected && !entry.flags.any(Flags::PFAIL))
 }

@@ -42,9 +42,14 @@ pub fn script_then(
 ) -> Result<Plan, Box<Rejected>> {
     trial::mark_remedy(&mut history);
     for action in actions {
-        action.steps(&history.plan).into_iter().for_each(|step| history.push(step));
+        for step in action.steps(&history.plan) {
+            history.push(step);
+        }
     }
-    sequel.into_iter().for_each(|step| history.push(step));
+    for step in sequel {
+        history.push(step);
+    }
+
     trial::finish(&mut history, horizon);
     history.finish()
 }

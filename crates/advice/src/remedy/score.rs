@@ -13,8 +13,12 @@ impl Score {
     /// Scores a whole cluster.
     #[must_use]
     pub fn of(run: &Run) -> Score {
-        let shards = || run.shards.iter().map(Score::of_shard);
-        Score { kept: shards().map(|it| it.kept).sum(), is_served: shards().all(|it| it.is_served) }
+        let mut total = Score { kept: 0, is_served: true };
+        for shard in run.shards.iter().map(Score::of_shard) {
+            total.kept += shard.kept;
+            total.is_served &= shard.is_served;
+        }
+        total
     }
 
     #[must_use]

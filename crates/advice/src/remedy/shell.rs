@@ -62,13 +62,19 @@ impl Shell {
             listed_ids: BTreeSet::new(),
             deployment: cluster.deployment.clone(),
         };
-        for node @ ListedNode { address, facts, .. } in &cluster.nodes {
+
+        for node in &cluster.nodes {
+            let ListedNode { address, facts, .. } = node;
+
+            // Values that were made up for the simulation must not appear in a command.
             let host = if facts.is_host_assumed { "ADDRESS".to_owned() } else { node.host() };
             let port = if facts.is_port_assumed { 0 } else { address.port() };
             shell.alias(*address, NodeAccess { host, port, pod: facts.pod.clone() });
             if !facts.is_id_assumed {
                 shell.allow_id(node.id);
             }
+
+            // CLUSTER MEET only needs a bus port that differs from the default.
             if let Some(port) = facts.bus_port
                 && Some(port) != address.port().checked_add(BUS_PORT_OFFSET)
             {
@@ -117,14 +123,14 @@ impl Shell {
         is_interactive: bool,
     ) -> String {
         let endpoints: Vec<NodeAccess> = nodes.iter().map(|node| self.endpoint(*node)).collect();
-        let addresses =
-            endpoints.iter().map(|it| format!("{}:{}", it.host, port_argument(it.port))).collect();
-        let pod = endpoints.last().and_then(|it| it.pod.as_deref());
-        self.line(
-            pod,
-            is_interactive,
-            [argv!["--cluster", name], addresses, options.to_vec()].concat(),
-        )
+        let mut arguments = argv!["--cluster", name];
+        for endpoint in &endpoints {
+            arguments.push(format!("{}:{}", endpoint.host, port_argument(endpoint.port)));
+        }
+        arguments.extend_from_slice(options);
+
+        let pod = endpoints.last().and_then(|endpoint| endpoint.pod.as_deref());
+        self.line(pod, is_interactive, arguments)
     }
 
     /// Returns the words that the operator types for `arguments`.
@@ -149,25 +155,41 @@ impl Shell {
     }
 
     fn endpoint(&self, node: SocketAddr) -> NodeAccess {
-        let plain = || NodeAccess { host: node.ip().to_string(), port: node.port(), pod: None };
-        self.endpoints.get(&node).cloned().unwrap_or_else(plain)
+        match self.endpoints.get(&node) {
+            Some(endpoint) => endpoint.clone(),
+            None => NodeAccess { host: node.ip().to_string(), port: node.port(), pod: None },
+        }
     }
 
+    /// Returns the command line that runs redis-cli, inside `pod` if one is given.
     fn line(&self, pod: Option<&str>, is_interactive: bool, arguments: Vec<String>) -> String {
         let mut words = Vec::new();
         if let Some(pod) = pod {
             let kubernetes = self.deployment.kubernetes.clone().unwrap_or_default();
             words.extend(argv!["kubectl", "exec"]);
-            words.extend(is_interactive.then(|| "-it".to_owned()));
-            words.extend(kubernetes.namespace.iter().flat_map(|name| argv!["-n", name]));
+            if is_interactive {
+                words.push("-it".to_owned());
+            }
+            if let Some(namespace) = &kubernetes.namespace {
+                words.extend(argv!["-n", namespace]);
+            }
             words.push(pod.to_owned());
-            words.extend(kubernetes.container.iter().flat_map(|name| argv!["-c", name]));
+            if let Some(container) = &kubernetes.container {
+                words.extend(argv!["-c", container]);
+            }
             words.push("--".to_owned());
         }
+
         words.push("redis-cli".to_owned());
-        words.extend(self.deployment.is_tls.then(|| "--tls".to_owned()));
+        if self.deployment.is_tls {
+            words.push("--tls".to_owned());
+        }
         words.extend(arguments);
-        words.iter_mut().for_each(|word| word.retain(|c| !c.is_control()));
+
+        // Host and pod names come from the input.
+        for word in &mut words {
+            word.retain(|c| !c.is_control());
+        }
         shell::join(words)
     }
 }
