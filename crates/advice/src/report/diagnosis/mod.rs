@@ -12,13 +12,12 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::diagnosis::{Concern, Deferral, Diagnosis, Finding, Problem, Remedy};
+use crate::diagnosis::{Concern, Deferral, Diagnosis, Finding, Problem};
 use crate::report::diagnosis::concerns::{ConcernRecord, IgnoredLine};
 use crate::report::words::join_names;
 use sim_runner::report::width::Width;
 use sim_runner::report::write_json_line;
 use sim_scenario::units::plural;
-use sim_store::id::NodeId;
 
 /// Formats a diagnosis and its findings.
 #[derive(Debug)]
@@ -125,23 +124,22 @@ impl DiagnosisReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn plan(&self, out: &mut dyn Write) -> io::Result<()> {
         for (number, finding) in (1..).zip(self.findings) {
-            let mut mark = format!("Fix for {number}: ");
-            let indent = "   ";
             let instructions = self.instructions(finding);
-            for (text, commands) in &instructions {
-                let (first, rest) = match mark.is_empty() {
-                    true => (indent, text.clone()),
-                    false => ("-> ", std::mem::take(&mut mark) + text),
-                };
-                wrapped(out, first, &rest)?;
-                commands
-                    .iter()
-                    .try_for_each(|it| write_command(out, &format!("{indent}  "), it))?;
+            for (index, (text, commands)) in instructions.iter().enumerate() {
+                if index == 0 {
+                    wrapped(out, "-> ", &format!("Fix for {number}: {text}"))?;
+                } else {
+                    wrapped(out, "   ", text)?;
+                }
+                for command in commands {
+                    write_command(out, "     ", command)?;
+                }
             }
             if !instructions.is_empty() {
                 writeln!(out)?;
             }
         }
+
         wrapped(out, "", &self.footer())?;
         for caveat in placement::caveats(self.diagnosis.cluster()) {
             wrapped(out, "", &caveat)?;
@@ -154,44 +152,48 @@ impl DiagnosisReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        let findings = self.findings.iter().map(|finding| {
-            let (nodes, slots) = self.affected(&finding.trouble);
-            let advice = self.advice(finding);
-            FindingRecord {
-                kind: words::kind(&finding.trouble),
-                text: self.trouble(&finding.trouble),
-                nodes: nodes.into_iter().map(|id: NodeId| self.diagnosis.name(id)).collect(),
-                slots: slots.runs().map(|(first, last)| [first.number(), last.number()]).collect(),
-                advice: (!advice.is_empty()).then_some(advice),
-                commands: finding
-                    .remedy
-                    .as_ref()
-                    .map_or_else(Vec::new, |Remedy { commands, .. }| commands.clone()),
-                instructions: self
-                    .instructions(finding)
-                    .into_iter()
-                    .map(|(text, commands)| InstructionRecord { text, commands })
-                    .collect(),
-                histories: finding.remedy.iter().flat_map(|it| it.histories.clone()).collect(),
-            }
-        });
-        let concerns = self.diagnosis.concerns(&self.troubles());
-        let mut caveats = placement::caveats(self.diagnosis.cluster());
+        let diagnosis = self.diagnosis;
+        let concerns = diagnosis.concerns(&self.troubles());
+        let mut caveats = placement::caveats(diagnosis.cluster());
         caveats.extend(self.guess_warning());
+
         let record = DiagnosisRecord {
             healthy: self.is_all_clear(),
-            unknown: self.diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
+            unknown: diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
             caveats,
-            listings: self.diagnosis.listing_count(),
-            nodes: self.diagnosis.cluster().nodes.len(),
+            listings: diagnosis.listing_count(),
+            nodes: diagnosis.cluster().nodes.len(),
             masters: self.masters(),
-            hosts: self.diagnosis.cluster().machines().len(),
-            findings: findings.collect(),
-            concerns: concerns.iter().map(|it| ConcernRecord::new(self.diagnosis, it)).collect(),
-            ignored_lines: concerns::ignored_lines(self.diagnosis),
+            hosts: diagnosis.cluster().machines().len(),
+            findings: self.findings.iter().map(|finding| self.finding_record(finding)).collect(),
+            concerns: concerns
+                .iter()
+                .map(|concern| ConcernRecord::new(diagnosis, concern))
+                .collect(),
+            ignored_lines: concerns::ignored_lines(diagnosis),
             unchecked: self.unchecked(),
         };
         write_json_line(out, &record)
+    }
+
+    fn finding_record(&self, finding: &Finding) -> FindingRecord {
+        let (nodes, slots) = self.affected(&finding.trouble);
+        let advice = self.advice(finding);
+        let remedy = finding.remedy.as_ref();
+        let instructions = self.instructions(finding).into_iter();
+
+        FindingRecord {
+            kind: words::kind(&finding.trouble),
+            text: self.trouble(&finding.trouble),
+            nodes: nodes.into_iter().map(|id| self.diagnosis.name(id)).collect(),
+            slots: slots.runs().map(|(first, last)| [first.number(), last.number()]).collect(),
+            advice: if advice.is_empty() { None } else { Some(advice) },
+            commands: remedy.map(|remedy| remedy.commands.clone()).unwrap_or_default(),
+            instructions: instructions
+                .map(|(text, commands)| InstructionRecord { text, commands })
+                .collect(),
+            histories: remedy.map(|remedy| remedy.histories.clone()).unwrap_or_default(),
+        }
     }
 
     /// Returns true if no part of the input speaks against the cluster's health.
@@ -254,35 +256,46 @@ impl DiagnosisReport<'_> {
     }
 
     fn footer(&self) -> String {
-        let deferred = |deferral| {
-            let numbers = (1..).zip(self.findings).filter(|(_, it)| it.deferral == Some(deferral));
-            let numbers: Vec<String> =
-                numbers.map(|(number, _): (usize, _)| number.to_string()).collect();
-            (!numbers.is_empty()).then(|| join_names(&numbers))
-        };
         let mut sentences = Vec::new();
-        sentences
-            .extend(deferred(Deferral::Covered).map(|it| format!("These steps also fix {it}.")));
-        let again = |it| format!("Then run `sim diagnose` on new listings for advice on {it}.");
-        sentences.extend(deferred(Deferral::NextRound).map(again));
-        let remedies = self.findings.iter().filter_map(|it| it.remedy.as_ref());
-        if let Some(tested) = remedies.map(|it| &it.histories).find(|it| !it.is_empty()) {
+        if let Some(numbers) = self.deferred_numbers(Deferral::Covered) {
+            sentences.push(format!("These steps also fix {numbers}."));
+        }
+        if let Some(numbers) = self.deferred_numbers(Deferral::NextRound) {
+            sentences
+                .push(format!("Then run `sim diagnose` on new listings for advice on {numbers}."));
+        }
+
+        let mut remedies = self.findings.iter().filter_map(|finding| finding.remedy.as_ref());
+        if let Some(tested) = remedies.find(|remedy| !remedy.histories.is_empty()) {
             let size =
                 if self.diagnosis.is_scaled_down() { " with fewer healthy shards" } else { "" };
             sentences
                 .push(format!("The steps were tested in simulation{size}, in the order shown."));
-            let histories = tested.join(", ");
-            sentences
-                .extend((tested.len() > 1).then(|| format!("Simulated histories: {histories}.")));
+            if tested.histories.len() > 1 {
+                sentences.push(format!("Simulated histories: {}.", tested.histories.join(", ")));
+            }
         }
-        if self.diagnosis.entries().any(|it| it.flags.failing())
-            && self.diagnosis.cluster().nodes.iter().any(|it| !it.is_up)
-        {
+
+        let nodes = &self.diagnosis.cluster().nodes;
+        let has_failure_flags = self.diagnosis.entries().any(|entry| entry.flags.failing());
+        if has_failure_flags && nodes.iter().any(|node| !node.is_up) {
             sentences.push("A node that counts as down may be running but unreachable.".to_owned());
         }
-        let nodes = plural(self.diagnosis.cluster().nodes.len(), "node");
-        sentences.push(format!("Checked {nodes}. Not checked: {}.", self.unchecked().join("; ")));
+
+        let checked = plural(nodes.len(), "node");
+        sentences.push(format!("Checked {checked}. Not checked: {}.", self.unchecked().join("; ")));
         sentences.join(" ")
+    }
+
+    /// Lists the numbers of the findings that are deferred for this reason.
+    fn deferred_numbers(&self, reason: Deferral) -> Option<String> {
+        let mut numbers = Vec::new();
+        for (index, finding) in self.findings.iter().enumerate() {
+            if finding.deferral == Some(reason) {
+                numbers.push((index + 1).to_string());
+            }
+        }
+        if numbers.is_empty() { None } else { Some(join_names(&numbers)) }
     }
 }
 

@@ -69,12 +69,12 @@ fn lacking(cluster: &ListedCluster, has: fn(&ListedNode) -> bool) -> Option<Stri
 /// Describes where the replicas of a cluster without placement problems are.
 pub(super) fn summary(diagnosis: &Diagnosis) -> &'static str {
     let cluster = diagnosis.cluster();
-    match cluster.is_placement_known() {
-        _ if cluster.nodes.iter().all(|node| node.facts.zone.is_some()) => {
-            "each with a replica in another zone"
-        }
-        true => "each with a replica on another host",
-        false => "each with a replica at another address",
+    if cluster.nodes.iter().all(|node| node.facts.zone.is_some()) {
+        "each with a replica in another zone"
+    } else if cluster.is_placement_known() {
+        "each with a replica on another host"
+    } else {
+        "each with a replica at another address"
     }
 }
 

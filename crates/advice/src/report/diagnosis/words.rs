@@ -52,9 +52,12 @@ pub(super) fn kind(trouble: &Problem) -> &'static str {
 
 /// Formats a slot set, for example `slot 5` or `slots 0-5460 and 7000`.
 pub(super) fn slots(slots: &SlotSet) -> String {
-    let runs = slots.runs().map(|(first, last)| match first == last {
-        true => first.number().to_string(),
-        false => format!("{}-{}", first.number(), last.number()),
+    let runs = slots.runs().map(|(first, last)| {
+        if first == last {
+            first.number().to_string()
+        } else {
+            format!("{}-{}", first.number(), last.number())
+        }
     });
     let runs: Vec<String> = runs.collect();
     match runs.len() {
@@ -72,7 +75,9 @@ impl DiagnosisReport<'_> {
     fn slots_of(&self, ids: &[NodeId]) -> SlotSet {
         let mut all = SlotSet::default();
         let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
-        nodes.filter_map(|node| node.slots()).for_each(|slots| all.union_with(slots));
+        for slots in nodes.filter_map(|node| node.slots()) {
+            all.union_with(slots);
+        }
         all
     }
 
@@ -257,15 +262,12 @@ impl DiagnosisReport<'_> {
             }
             Problem::Suspected { asked, suspects } => {
                 let them = if is_one { "it" } else { "them" };
-                let then = match self.are_half_of_the_masters(suspects) {
-                    true => {
-                        "Either the queried node is isolated, or the masters have lost quorum, \
+                let then = if self.are_half_of_the_masters(suspects) {
+                    "Either the queried node is isolated, or the masters have lost quorum, \
                         in which case no replica can be elected."
-                            .to_owned()
-                    }
-                    false => {
-                        format!("If other nodes can still reach {them}, this is not an outage.")
-                    }
+                        .to_owned()
+                } else {
+                    format!("If other nodes can still reach {them}, this is not an outage.")
                 };
                 format!(
                     "{} cannot reach {names} (flagged `fail?`). {then}",
@@ -379,13 +381,10 @@ impl DiagnosisReport<'_> {
 
     /// Returns a sentence about the outage if the other masters lack a quorum without `ids`.
     fn describe_isolation(&self, ids: &[NodeId]) -> &'static str {
-        match self.are_half_of_the_masters(ids) {
-            true => {
-                " By default, no keys are served while a majority of masters cannot reach \
-                each other."
-            }
-            false => "",
+        if !self.are_half_of_the_masters(ids) {
+            return "";
         }
+        " By default, no keys are served while a majority of masters cannot reach each other."
     }
 
     /// Returns a message naming the replicas of `masters` that have automatic failover disabled.

@@ -24,33 +24,13 @@ impl IncidentReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        let (analysis, width) = (self.analysis, Width::default());
+        let analysis = self.analysis;
+        let width = Width::default();
         if analysis.is_all_clear() {
             writeln!(out, "{}", width.paragraph(words::NOTHING_FOUND))?;
         }
         for (number, incident) in (1..).zip(&analysis.incidents) {
-            let mark = format!("{number}. ");
-            let indent = " ".repeat(mark.len());
-            let format = if has_year(incident.at) { "%Y-%m-%d %H:%M:%S" } else { "%d %b %H:%M:%S" };
-            let when = time(incident.at, format);
-            write!(
-                out,
-                "{}",
-                width.hanging(&mark, &format!("{when}: {}", words::cause(incident)))
-            )?;
-            for text in [words::outcome(incident), words::caveats(incident)] {
-                if !text.is_empty() {
-                    write!(out, "{}", width.hanging(&indent, &text))?;
-                }
-            }
-            writeln!(out)?;
-            for quote in &incident.evidence {
-                let LogQuote { file, line, log, .. } = quote;
-                let source = if log == file { String::new() } else { format!(" ({log})") };
-                writeln!(out, "{indent}{} {file}:{line}{source}", time(quote.at, "%H:%M:%S%.3f"))?;
-                write!(out, "{}", width.hanging(&format!("{indent}  "), &short_ids(&quote.text)))?;
-            }
-            writeln!(out)?;
+            write_incident(number, incident, out)?;
         }
         next_steps::text(&analysis.incidents, out)?;
         lines::text(analysis, out)?;
@@ -60,7 +40,10 @@ impl IncidentReport<'_> {
             0 => writeln!(out, "Explained {lines}.")?,
             logs => writeln!(out, "Read {lines} in {}.", plural(logs, "log"))?,
         }
-        words::notes(analysis).iter().try_for_each(|note| write!(out, "{}", width.paragraph(note)))
+        for note in words::notes(analysis) {
+            write!(out, "{}", width.paragraph(&note))?;
+        }
+        Ok(())
     }
 
     /// Returns the report as the fields of a JSON object.
@@ -80,6 +63,30 @@ impl IncidentReport<'_> {
             "logs_all_clear": self.analysis.is_all_clear(),
         })
     }
+}
+
+/// Writes an incident as a numbered list item, followed by its evidence.
+fn write_incident(number: usize, incident: &LoggedIncident, out: &mut dyn Write) -> io::Result<()> {
+    let width = Width::default();
+    let mark = format!("{number}. ");
+    let indent = " ".repeat(mark.len());
+
+    let format = if has_year(incident.at) { "%Y-%m-%d %H:%M:%S" } else { "%d %b %H:%M:%S" };
+    let headline = format!("{}: {}", time(incident.at, format), words::cause(incident));
+    write!(out, "{}", width.hanging(&mark, &headline))?;
+    for text in [words::outcome(incident), words::caveats(incident)] {
+        if !text.is_empty() {
+            write!(out, "{}", width.hanging(&indent, &text))?;
+        }
+    }
+    writeln!(out)?;
+
+    for LogQuote { at, file, line, log, text } in &incident.evidence {
+        let source = if log == file { String::new() } else { format!(" ({log})") };
+        writeln!(out, "{indent}{} {file}:{line}{source}", time(*at, "%H:%M:%S%.3f"))?;
+        write!(out, "{}", width.hanging(&format!("{indent}  "), &short_ids(text)))?;
+    }
+    writeln!(out)
 }
 
 fn incident(incident: &LoggedIncident) -> Value {

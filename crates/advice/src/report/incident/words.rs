@@ -146,18 +146,9 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
 }
 
 pub(super) fn outcome(incident: &LoggedIncident) -> String {
-    let since = |from: Option<i64>, to: Option<i64>, event: &str| {
-        from.zip(to)
-            .filter(|(from, to)| from <= to)
-            .map(|(from, to)| format!(" {} after {event}", duration(to - from)))
-    };
-    let delay = |to| {
-        since(incident.exited_at, to, "the exit")
-            .or_else(|| since(incident.flagged_at, to, "the FAIL flag"))
-    };
     let mut text = match incident.outcome {
         FailoverOutcome::Promoted => {
-            let delay = delay(incident.promoted_at).unwrap_or_default();
+            let delay = delay_clause(incident, incident.promoted_at).unwrap_or_default();
             format!("{} was promoted{delay}.", capitalize(&name("replica", &incident.successor)))
         }
         FailoverOutcome::NotNeeded => "No failover was needed.".to_owned(),
@@ -167,8 +158,9 @@ pub(super) fn outcome(incident: &LoggedIncident) -> String {
         FailoverOutcome::Unknown => open_outcome(incident).to_owned(),
         other => format!("These logs show no promotion: {}", obstacle(other)),
     };
-    if let Some(delay) =
-        delay(incident.back_at).filter(|_| incident.outcome != FailoverOutcome::Stranger)
+
+    if incident.outcome != FailoverOutcome::Stranger
+        && let Some(delay) = delay_clause(incident, incident.back_at)
     {
         text += &format!(" The failed node was reachable again{delay}.");
     }
@@ -177,6 +169,18 @@ pub(super) fn outcome(incident: &LoggedIncident) -> String {
             that the replica had were lost.";
     }
     text
+}
+
+/// Returns a clause such as ` 3 s after the exit` for the time of a later event.
+fn delay_clause(incident: &LoggedIncident, at: Option<i64>) -> Option<String> {
+    let at = at?;
+    if let Some(exited_at) = incident.exited_at
+        && exited_at <= at
+    {
+        return Some(format!(" {} after the exit", duration(at - exited_at)));
+    }
+    let flagged_at = incident.flagged_at.filter(|&flagged_at| flagged_at <= at)?;
+    Some(format!(" {} after the FAIL flag", duration(at - flagged_at)))
 }
 
 /// Describes the end of an incident whose logs neither prove nor exclude a promotion.
@@ -254,37 +258,44 @@ pub(super) fn caveats(incident: &LoggedIncident) -> String {
 
 pub(super) fn notes(analysis: &LogAnalysis) -> Vec<String> {
     let mut notes = analysis.notes.clone();
-    let shifted = analysis.logs.iter().filter(|it| it.shift.abs() >= 100).map(|log| {
-        format!("{} by {}{}", log.name, if log.shift < 0 { "-" } else { "+" }, duration(log.shift))
-    });
-    let mut add = |names: Vec<String>, before: &str, after: &str| {
-        notes.extend((!names.is_empty()).then(|| format!("{before}{}{after}", join_names(&names))));
-    };
-    let names = |test: fn(&LogSummary) -> bool| {
-        analysis.logs.iter().filter(|it| test(it)).map(|it| it.name.clone()).collect()
-    };
-    add(shifted.collect(), "Times were corrected for clock skew or time zones: ", ".");
-    if !analysis.incidents.is_empty() {
-        add(
-            names(|it| !it.is_aligned && !it.is_unrelated),
-            "No shared event confirms the clock of ",
-            ".",
-        );
+
+    let mut shifts = Vec::new();
+    for log in analysis.logs.iter().filter(|log| log.shift.abs() >= 100) {
+        let sign = if log.shift < 0 { "-" } else { "+" };
+        shifts.push(format!("{} by {sign}{}", log.name, duration(log.shift)));
     }
-    add(
-        names(|it| it.is_unrelated),
-        "These failures could not be matched to any line in ",
-        ". Such a log may be from a different cluster or time, or lack the lines that name the nodes.",
-    );
-    add(
-        names(|it| it.is_mixed),
-        "The lines of several nodes are mixed in ",
-        ". Pass one file per node, or use `kubectl logs --prefix`.",
-    );
+    if !shifts.is_empty() {
+        let shifts = join_names(&shifts);
+        notes.push(format!("Times were corrected for clock skew or time zones: {shifts}."));
+    }
+
+    if !analysis.incidents.is_empty()
+        && let Some(names) = log_names(analysis, |log| !log.is_aligned && !log.is_unrelated)
+    {
+        notes.push(format!("No shared event confirms the clock of {names}."));
+    }
+    if let Some(names) = log_names(analysis, |log| log.is_unrelated) {
+        notes.push(format!(
+            "These failures could not be matched to any line in {names}. Such a log may be from a \
+             different cluster or time, or lack the lines that name the nodes."
+        ));
+    }
+    if let Some(names) = log_names(analysis, |log| log.is_mixed) {
+        notes.push(format!(
+            "The lines of several nodes are mixed in {names}. Pass one file per node, or use \
+             `kubectl logs --prefix`."
+        ));
+    }
     if analysis.is_partial {
         notes.push(
             "Only the latest incidents are shown. To see earlier ones, pass an excerpt.".to_owned(),
         );
     }
     notes
+}
+
+fn log_names(analysis: &LogAnalysis, is_wanted: fn(&LogSummary) -> bool) -> Option<String> {
+    let names: Vec<String> =
+        analysis.logs.iter().filter(|log| is_wanted(log)).map(|log| log.name.clone()).collect();
+    if names.is_empty() { None } else { Some(join_names(&names)) }
 }

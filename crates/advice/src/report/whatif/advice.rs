@@ -79,9 +79,10 @@ impl WhatifReport<'_> {
                 let masters = after.iter().flat_map(|it| &it.masters);
                 let dead = masters
                     .filter(|it| !it.slots.is_empty() && self.answer.down.contains(&it.node));
-                let follow = match dead.count() > replicas.len() {
-                    true => "The other shards then fail over automatically. ",
-                    false => "",
+                let follow = if dead.count() > replicas.len() {
+                    "The other shards then fail over automatically. "
+                } else {
+                    ""
                 };
                 wrapped(
                     out,
@@ -134,14 +135,15 @@ impl WhatifReport<'_> {
                     return Ok(());
                 }
                 let (it, reloads) = if is == "is" { ("it", "reloads") } else { ("they", "reload") };
-                let text = match is_fine_with_aof {
-                    true => format!(
+                let text = if *is_fine_with_aof {
+                    format!(
                         "Without AOF, {it} {reloads} {possessive} last RDB snapshot and newer writes are lost."
-                    ),
-                    false => format!(
+                    )
+                } else {
+                    format!(
                         "{} {reloads} {possessive} last RDB snapshot, and newer writes are lost.",
                         capitalize(it)
-                    ),
+                    )
                 };
                 wrapped(out, "", &text)
             }
@@ -228,9 +230,10 @@ impl WhatifReport<'_> {
         lost: &SortedSample<u64>,
         lost_shards: &[usize],
     ) -> String {
-        let losses = match self.loses_keys() || !lost_shards.is_empty() {
-            true => "but the lost keys do not come back".to_owned(),
-            false => format!("with {}", losses(lost)),
+        let losses = if self.loses_keys() || !lost_shards.is_empty() {
+            "but the lost keys do not come back".to_owned()
+        } else {
+            format!("with {}", losses(lost))
         };
         format!("All slots are available again after {}, {losses}.", median_and_worst(after))
     }

@@ -61,6 +61,17 @@ impl Answer {
         self.hit.iter().chain(others).copied().collect()
     }
 
+    /// Ranks lost keys first, then lasting outages, stalls, and finally the extent of the outage.
+    fn severity(&self) -> impl Ord + use<> {
+        let outage = self.trial.outage(&self.most_affected()).median().0;
+        let extent = self.affected_slots() * outage.min(1 << 40);
+        (self.loses_keys(), !self.is_survived(), self.stalls(), extent)
+    }
+
+    fn is_fully_survived(&self) -> bool {
+        self.is_survived() && !self.needs_a_return() && !self.loses_keys() && !self.stalls()
+    }
+
     fn affected_slots(&self) -> u64 {
         self.most_affected()
             .iter()
@@ -144,106 +155,118 @@ impl Cases<'_> {
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let answers: Vec<&Answer> = self.tried.iter().map(|tried| &tried.answer).collect();
+        let answers: Vec<&Answer> = self.tried.iter().map(|case| &case.answer).collect();
         let headline = self.headline() + &super::pods::stalled_cases(self.tried);
         paragraph(out, &assumptions::qualified(headline, &answers))?;
         writeln!(out)?;
-        let mut order: Vec<&WhatifCaseResult> = self.tried.iter().collect();
-        let severity = |tried: &&WhatifCaseResult| {
-            let answer = &tried.answer;
-            let outage = answer.trial.outage(&answer.most_affected()).median().0;
-            Reverse((
-                answer.loses_keys(),
-                !answer.is_survived(),
-                answer.stalls(),
-                answer.affected_slots() * outage.min(1 << 40),
-            ))
-        };
-        order.sort_by_key(severity);
-        let width =
-            order.iter().map(|tried| tried.name.len()).max().unwrap_or(0).max(self.kind.len());
-        let p99 = order.iter().all(|tried| tried.answer.trial.runs() >= RUNS_FOR_P99);
-        let columns = CaseColumns { width, p99 };
-        columns.print(
-            out,
-            [self.kind, "recovers", "slots down", "median", "p99", "worst"],
-            "details",
-        )?;
-        let shown = if order.len() > ROWS_MAX + 1 { ROWS_MAX } else { order.len() };
-        for tried in &order[..shown] {
-            columns.row(tried, out)?;
-        }
-        let rest = &order[shown..];
-        if !rest.is_empty() {
-            let alike = rest.iter().all(|tried| tried.answer.verdict == FaultOutcome::Unnoticed);
-            let what = if alike { "no outage" } else { "none worse than those above" };
-            writeln!(out, "{} more, {what}", rest.len())?;
-        }
-        let runs = self.tried.iter().map(|tried| tried.answer.trial.runs());
-        let (least, most) = (runs.clone().min().unwrap_or(0), runs.max().unwrap_or(0));
-        let runs = if least == most { most.to_string() } else { format!("{least} to {most}") };
+
+        self.write_rows(out)?;
+
         writeln!(out, "\nFor advice on one case, run: {}", self.example)?;
-        let (kind, servers) = (self.kind, servers(self.tried));
-        let simulated = self.tried.iter().filter(|tried| tried.answer.same_as.is_none()).count();
-        let merged = match simulated == self.tried.len() {
-            true => String::new(),
-            false => format!(
-                " Equivalent {kind}s (same roles, in shards of the same shape) share their runs: \
-                 {simulated} of {} were simulated.",
-                self.tried.len()
-            ),
-        };
         assumptions::write_not_understood(&answers, out)?;
         let assumed = assumptions::of_any(&answers).join(", ");
-        paragraph(
-            out,
-            &format!(
-                "Based on {runs} runs per {kind}, simulating {servers}.{merged} Assumptions: {assumed}."
-            ),
-        )
+        paragraph(out, &format!("{} Assumptions: {assumed}.", self.describe_runs()))
+    }
+
+    fn write_rows(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let mut cases: Vec<&WhatifCaseResult> = self.tried.iter().collect();
+        cases.sort_by_key(|case| Reverse(case.answer.severity()));
+
+        let longest_name = cases.iter().map(|case| case.name.len()).max().unwrap_or(0);
+        let columns = CaseColumns {
+            width: longest_name.max(self.kind.len()),
+            p99: cases.iter().all(|case| case.answer.trial.runs() >= RUNS_FOR_P99),
+        };
+        let header = [self.kind, "recovers", "slots down", "median", "p99", "worst"];
+        columns.print(out, header, "details")?;
+
+        // Summarising a single row would save no space.
+        let limit = if cases.len() > ROWS_MAX + 1 { ROWS_MAX } else { cases.len() };
+        let (shown, omitted) = cases.split_at(limit);
+        for case in shown {
+            columns.row(case, out)?;
+        }
+        if !omitted.is_empty() {
+            let are_harmless =
+                omitted.iter().all(|case| case.answer.verdict == FaultOutcome::Unnoticed);
+            let summary = if are_harmless { "no outage" } else { "none worse than those above" };
+            writeln!(out, "{} more, {summary}", omitted.len())?;
+        }
+        Ok(())
+    }
+
+    fn describe_runs(&self) -> String {
+        let kind = self.kind;
+        let counts = self.tried.iter().map(|case| case.answer.trial.runs());
+        let least = counts.clone().min().unwrap_or(0);
+        let most = counts.max().unwrap_or(0);
+        let runs = if least == most { most.to_string() } else { format!("{least} to {most}") };
+        let mut text =
+            format!("Based on {runs} runs per {kind}, simulating {}.", servers(self.tried));
+
+        let total = self.tried.len();
+        let simulated = self.select(|answer| answer.same_as.is_none()).len();
+        if simulated < total {
+            text += &format!(
+                " Equivalent {kind}s (same roles, in shards of the same shape) share their runs: \
+                 {simulated} of {total} were simulated."
+            );
+        }
+        text
+    }
+
+    fn select(&self, is_wanted: fn(&Answer) -> bool) -> Vec<&WhatifCaseResult> {
+        self.tried.iter().filter(|case| is_wanted(&case.answer)).collect()
     }
 
     fn headline(&self) -> String {
-        let (kind, all) = (self.kind, self.tried.len());
-        if is_down_already(self.tried) {
-            return DOWN_ALREADY.to_owned();
-        }
-        let select = |predicate: fn(&Answer) -> bool| -> Vec<&WhatifCaseResult> {
-            self.tried.iter().filter(|tried| predicate(&tried.answer)).collect()
+        let mut text = match self.tried.first() {
+            Some(first) if !is_down_already(self.tried) => self.survival_sentence(&first.answer),
+            _ => return DOWN_ALREADY.to_owned(),
         };
-        let (stuck, waiting) = (select(|it| !it.is_survived()), select(Answer::needs_a_return));
-        let losing = select(Answer::loses_keys);
-        let survived = select(|it| {
-            it.is_survived() && !it.needs_a_return() && !it.loses_keys() && !it.stalls()
-        })
-        .len();
-        let server = self.tried.first().map_or("Redis", |it| it.answer.plan.version().product());
-        let first = self.tried.first().map(|it| &it.answer);
-        // Pods on different addresses may share a worker.
-        let is_address = kind == "host" && first.is_some_and(|it| !it.cluster.is_placement_known());
-        let (one, many) = match is_address {
-            true => ("address", "addresses".to_owned()),
-            false => (kind, format!("{kind}s")),
-        };
-        let survives = match first.is_some_and(|it| pods::steps(&it.plan).next().is_some()) {
-            true => "recovers from replacing the pods of",
-            false => "survives the loss of",
-        };
-        let mut text = match survived == all {
-            true => format!("{server} {survives} any one {one} ({all} tested)."),
-            false => format!("{server} {survives} {survived} of {all} {many}."),
-        };
+
+        let losing = self.select(Answer::loses_keys);
         if !losing.is_empty() {
             text += &format!(" Without {}, keys are LOST.", alternatives(&losing));
         }
+
+        let stuck = self.select(|answer| !answer.is_survived());
         if !stuck.is_empty() {
             text += &format!(" {}.", describe_outage(&stuck));
         }
+
+        let waiting = self.select(Answer::needs_a_return);
         if !waiting.is_empty() {
             let back = if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
             text += &format!(" {} until {back}.", describe_outage(&waiting));
         }
         text
+    }
+
+    /// States how many cases the cluster survives. `sample` is the answer for any of them.
+    fn survival_sentence(&self, sample: &Answer) -> String {
+        let server = sample.plan.version().product();
+        let replaces_pods = pods::steps(&sample.plan).next().is_some();
+        let survives = if replaces_pods {
+            "recovers from replacing the pods of"
+        } else {
+            "survives the loss of"
+        };
+
+        // Pods on different addresses may share a worker.
+        let (singular, plural) = if self.kind == "host" && !sample.cluster.is_placement_known() {
+            ("address", "addresses".to_owned())
+        } else {
+            (self.kind, format!("{}s", self.kind))
+        };
+
+        let total = self.tried.len();
+        let survived = self.select(Answer::is_fully_survived).len();
+        if survived == total {
+            format!("{server} {survives} any one {singular} ({total} tested).")
+        } else {
+            format!("{server} {survives} {survived} of {total} {plural}.")
+        }
     }
 }
 
@@ -366,10 +389,8 @@ fn cause(answer: &Answer) -> String {
         FaultOutcome::DownAlready => "cluster already down".to_owned(),
         _ if answer.stalls() => "STALLS".to_owned(),
         FaultOutcome::Unnoticed if answer.targets_only_down_nodes() => "already down".to_owned(),
-        FaultOutcome::Unnoticed => match answer.down.is_empty() {
-            true => String::new(),
-            false => "only replicas down".to_owned(),
-        },
+        FaultOutcome::Unnoticed if answer.down.is_empty() => String::new(),
+        FaultOutcome::Unnoticed => "only replicas down".to_owned(),
         _ if answer.trial.lost().median() > 0 => {
             format!("{} writes lost", count(answer.trial.lost().median()))
         }

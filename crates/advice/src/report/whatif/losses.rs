@@ -38,32 +38,41 @@ impl WhatifReport<'_> {
 
     /// Explains the loss of keys from the state of the affected shards' nodes.
     pub(super) fn why_keys_are_lost(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let (plan, trial) = (&self.answer.plan, &self.answer.trial);
-        let Some(run) = trial.witness() else { return Ok(()) };
-        let lost = plan.masters.iter().zip(&run.shards).filter(|(_, shard)| shard.lost_keys() > 0);
-        let lost: Vec<_> = lost.map(|(master, _)| master).collect();
-        let masters: Vec<NodeNo> = lost.iter().map(|master| master.node).collect();
+        let plan = &self.answer.plan;
+        let Some(run) = self.answer.trial.witness() else { return Ok(()) };
+
+        let mut masters = Vec::new();
+        let mut replicas: Vec<NodeNo> = Vec::new();
+        for (master, outcome) in plan.masters.iter().zip(&run.shards) {
+            if outcome.lost_keys() > 0 {
+                masters.push(master.node);
+                replicas.extend(&master.replicas);
+            }
+        }
         let Some(first) = masters.first() else { return Ok(()) };
+
+        let mut text = String::new();
         let config = &plan.nodes[first.index()].config;
-        let mut text = match config.save.is_empty() && !config.appendonly {
-            true => "Without RDB snapshots or AOF, a stopped process keeps no data. ".to_owned(),
-            false => String::new(),
-        };
-        let was_absent = |node: &NodeNo| run.absences.iter().any(|it| it.1.contains(node));
-        let is_back = |node: &NodeNo| {
-            !run.down.contains(node) && (was_absent(node) || run.nodes[node.index()].is_stranger)
-        };
-        let names = display_names(plan, &masters);
-        if masters.iter().all(is_back) {
+        if config.save.is_empty() && !config.appendonly {
+            text += "Without RDB snapshots or AOF, a stopped process keeps no data. ";
+        }
+
+        if masters.iter().all(|&master| has_returned(run, master)) {
+            let names = display_names(plan, &masters);
             text += &format!("{} back empty", with_verb(&names, "comes", "come"));
-            let mut replicas = lost.iter().flat_map(|master| &master.replicas);
-            text += match replicas.any(|node| !self.answer.away.contains(node)) {
-                true => " before a replica is promoted, and a full resync wipes the replicas too.",
-                false => ", and no replica has kept the keys.",
-            };
+            if replicas.iter().all(|replica| self.answer.away.contains(replica)) {
+                text += ", and no replica has kept the keys.";
+            } else {
+                text += " before a replica is promoted, and a full resync wipes the replicas too.";
+            }
         } else {
             text += "No running node of the shard has the keys.";
         }
         wrapped(out, "Loss", &text)
     }
+}
+
+fn has_returned(run: &Run, node: NodeNo) -> bool {
+    let was_absent = run.absences.iter().any(|(_, nodes)| nodes.contains(&node));
+    !run.down.contains(&node) && (was_absent || run.nodes[node.index()].is_stranger)
 }

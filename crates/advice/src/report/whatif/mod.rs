@@ -154,124 +154,98 @@ impl WhatifReport<'_> {
     /// Describes the recovery time, the outage and any lost writes.
     fn recovery(&self) -> String {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let all: Vec<usize> = hit.iter().chain(others).copied().collect();
-        let worst = approx_duration(trial.recovered_after(&all).worst());
+        let server = plan.version().product();
+        let losses = self.lost_writes_sentence();
+        let all_shards: Vec<usize> = hit.iter().chain(others).copied().collect();
+        if trial.outage(&all_shards).worst() == Span::ZERO {
+            return format!("{server} keeps serving all slots.{losses}");
+        }
+
         let how = match self.answer.awaited_masters() {
             Some(nodes) => {
                 format!("as soon as {} back", with_verb(&display_names(plan, &nodes), "is", "are"))
             }
             None => "on its own".to_owned(),
         };
-        let out = self.answer.most_affected();
-        let at_once = self.answer.simultaneously_down(&out);
-        let (unserved, longest) =
-            (unserved(plan, &at_once), approx_duration(trial.outage(&out).worst()));
-        let begins = || out.iter().map(|&shard| trial.begins_after(&[shard]).median());
-        let is_staggered = begins().max() > begins().min().map(|first| first + Span::secs(3));
-        let meanwhile = match self.answer.separate_outages(&out) {
-            periods @ 2.. => format!(
+        let worst = approx_duration(trial.recovered_after(&all_shards).worst());
+        let outage = self.temporary_outage();
+        format!("{server} recovers {how}, within {worst} of the fault. {outage}.{losses}")
+    }
+
+    /// Returns a sentence about lost writes, unless there are none or whole keys are lost.
+    fn lost_writes_sentence(&self) -> String {
+        let lost = self.answer.trial.lost();
+        if lost.median() == 0 || self.loses_keys() {
+            return String::new();
+        }
+        format!(
+            " {} acknowledged writes are lost (worst case {}).",
+            count(lost.median()),
+            count(lost.worst())
+        )
+    }
+
+    /// Describes which slots are unavailable before the cluster recovers, and when.
+    fn temporary_outage(&self) -> String {
+        let Answer { plan, trial, .. } = self.answer;
+        let affected = self.answer.most_affected();
+        let down_at_once = self.answer.simultaneously_down(&affected);
+        let unserved = unserved(plan, &down_at_once);
+        let longest = approx_duration(trial.outage(&affected).worst());
+
+        let periods = self.answer.separate_outages(&affected);
+        if periods > 1 {
+            return format!(
                 "There are {periods} separate outages of up to {longest}. At worst, {unserved} at once"
-            ),
-            _ if at_once.len() < out.len() || is_staggered => format!(
+            );
+        }
+
+        let starts = affected.iter().map(|&shard| trial.begins_after(&[shard]).median());
+        let first_start = starts.clone().min().unwrap_or_default();
+        let last_start = starts.max().unwrap_or_default();
+        if down_at_once.len() < affected.len() || last_start > first_start + Span::secs(3) {
+            return format!(
                 "Shards are unavailable at different times, for up to {longest}. At worst, \
                  {unserved} at once"
-            ),
-            _ if trial.begins_after(&out).median() > Span::secs(1) => {
-                format!("During that time, {unserved} for up to {longest}")
-            }
-            _ => format!("Until then, {unserved}"),
-        };
-        let lost = trial.lost();
-        let losses = match lost.median() {
-            0 => String::new(),
-            _ if self.loses_keys() => String::new(),
-            some => format!(
-                " {} acknowledged writes are lost (worst case {}).",
-                count(some),
-                count(lost.worst())
-            ),
-        };
-        let server = plan.version().product();
-        if trial.outage(&all).worst() == Span::ZERO {
-            return format!("{server} keeps serving all slots.{losses}");
+            );
         }
-        format!("{server} recovers {how}, within {worst} of the fault. {meanwhile}.{losses}")
+
+        if trial.begins_after(&affected).median() > Span::secs(1) {
+            return format!("During that time, {unserved} for up to {longest}");
+        }
+        format!("Until then, {unserved}")
     }
 
     /// Explains why the fault has no impact on clients.
     fn why_unnoticed(&self) -> String {
         let Answer { plan, down, away, .. } = self.answer;
-        let absent = plan.absent();
-        let is_master =
-            |node| plan.masters.iter().any(|it| it.node == node && !it.slots.is_empty());
-        let fresh = |nodes: &[NodeNo]| -> Vec<NodeNo> {
-            nodes.iter().copied().filter(|node| !absent.contains(node)).collect()
-        };
+        let already_down = plan.absent();
         if self.answer.targets_only_down_nodes() {
-            return format!(
-                "{} already down",
-                with_verb(&display_names(plan, &absent), "is", "are")
-            );
+            let names = display_names(plan, &already_down);
+            return format!("{} already down", with_verb(&names, "is", "are"));
         }
-        let gone = fresh(if down.is_empty() { away } else { down });
-        match gone.is_empty() || gone.iter().any(|&node| is_master(node)) {
-            true => "all slots stay available".to_owned(),
-            false => match display_names(plan, &gone).as_slice() {
-                [place] if gone.len() > 1 => {
-                    format!("{place} runs only replicas")
-                }
-                _ => "only replicas are down".to_owned(),
-            },
+
+        let mut failed = if down.is_empty() { away.clone() } else { down.clone() };
+        failed.retain(|node| !already_down.contains(node));
+        let includes_slot_owner = plan
+            .masters
+            .iter()
+            .any(|master| !master.slots.is_empty() && failed.contains(&master.node));
+        if failed.is_empty() || includes_slot_owner {
+            return "all slots stay available".to_owned();
+        }
+
+        match display_names(plan, &failed).as_slice() {
+            [host] if failed.len() > 1 => format!("{host} runs only replicas"),
+            _ => "only replicas are down".to_owned(),
         }
     }
 
     fn write_table(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Answer { plan, trial, hit, others, .. } = self.answer;
-        let spans = |spread: &SortedSample<Span>| {
-            [50, 99, 100].map(|at| approx_duration(spread.percentile(at)))
-        };
-        let mut rows: Vec<(String, [String; 3], String)> = Vec::new();
-        for shards in self.answer.outage_groups() {
-            let outage = trial.outage(&shards);
-            if outage.worst() > Span::ZERO {
-                let name = format!("{} unavailable", slots_of(plan, &shards));
-                let begins = trial.begins_after(&shards).median();
-                let note = match self.answer.separate_outages(&shards) {
-                    periods @ 2.. => format!("longest of {periods} outages"),
-                    _ if begins > Span::secs(1) => {
-                        format!("starts after {}", approx_duration(begins))
-                    }
-                    _ => String::new(),
-                };
-                rows.push((name, spans(&outage), note));
-            }
-        }
-        for figure in sides::figures(self.answer) {
-            // An indented label refers to the row above it.
-            if rows.is_empty() && figure.label.starts_with(' ') {
-                let name = format!("{} unavailable", slots_of(plan, hit));
-                rows.push((name, spans(&trial.outage(hit)), String::new()));
-            }
-            rows.push((figure.label.to_owned(), spans(&figure.times), String::new()));
-        }
-        let outage = trial.outage(others);
-        if outage.worst() > Span::ZERO {
-            let begins = approx_duration(trial.begins_after(others).median());
-            let (name, note) = match hit.is_empty() {
-                true => ("all slots unavailable", String::new()),
-                false => ("other slots (CLUSTERDOWN)", format!("starts after {begins}")),
-            };
-            rows.push((name.to_owned(), spans(&outage), note));
-        }
-        if self.loses_keys() {
-            let shards = trial.shards_losing_keys();
-            let share =
-                [50, 99, 100].map(|at| format!("{} %", trial.lost_share(&shards).percentile(at)));
-            rows.push((format!("keys of {} lost", slots_of(plan, &shards)), share, String::new()));
-        }
-        let lost = [50, 99, 100].map(|at| count(trial.lost().percentile(at)));
-        let rate = format!("at {} writes/s", count(self.question.rate));
-        rows.push(("acknowledged writes lost".to_owned(), lost, rate));
+        let mut rows = self.affected_shard_rows();
+        rows.extend(self.other_shards_row());
+        rows.extend(self.loss_rows());
+
         let mut columns = vec![
             Column::left(0),
             Column::right(6),
@@ -280,10 +254,11 @@ impl WhatifReport<'_> {
             Column::left(0).gap(3),
         ];
         let mut lines = vec![vec!["", "median", "p99", "worst", ""]];
-        for (name, [median, p99, worst], note) in &rows {
-            lines.push(vec![name, median, p99, worst, note]);
+        for ImpactRow { label, figures: [median, p99, worst], note } in &rows {
+            lines.push(vec![label, median, p99, worst, note]);
         }
-        if trial.runs() < RUNS_FOR_P99 {
+
+        if self.answer.trial.runs() < RUNS_FOR_P99 {
             const P99: usize = 2;
             columns.remove(P99);
             for line in &mut lines {
@@ -291,6 +266,89 @@ impl WhatifReport<'_> {
             }
         }
         write!(out, "{}", table(&columns, &lines))
+    }
+
+    fn affected_shard_rows(&self) -> Vec<ImpactRow> {
+        let Answer { plan, trial, hit, .. } = self.answer;
+        let mut rows = Vec::new();
+        for shards in self.answer.outage_groups() {
+            let outage = trial.outage(&shards);
+            if outage.worst() == Span::ZERO {
+                continue;
+            }
+
+            let label = format!("{} unavailable", slots_of(plan, &shards));
+            let mut row = ImpactRow::of_times(&label, &outage);
+            let periods = self.answer.separate_outages(&shards);
+            let start = trial.begins_after(&shards).median();
+            if periods > 1 {
+                row.note = format!("longest of {periods} outages");
+            } else if start > Span::secs(1) {
+                row.note = format!("starts after {}", approx_duration(start));
+            }
+            rows.push(row);
+        }
+
+        for figure in sides::figures(self.answer) {
+            // An indented label refers to the row above it.
+            if rows.is_empty() && figure.label.starts_with(' ') {
+                let label = format!("{} unavailable", slots_of(plan, hit));
+                rows.push(ImpactRow::of_times(&label, &trial.outage(hit)));
+            }
+            rows.push(ImpactRow::of_times(figure.label, &figure.times));
+        }
+        rows
+    }
+
+    fn other_shards_row(&self) -> Option<ImpactRow> {
+        let Answer { trial, hit, others, .. } = self.answer;
+        let outage = trial.outage(others);
+        if outage.worst() == Span::ZERO {
+            return None;
+        }
+        if hit.is_empty() {
+            return Some(ImpactRow::of_times("all slots unavailable", &outage));
+        }
+
+        let note = format!("starts after {}", approx_duration(trial.begins_after(others).median()));
+        Some(ImpactRow { note, ..ImpactRow::of_times("other slots (CLUSTERDOWN)", &outage) })
+    }
+
+    fn loss_rows(&self) -> Vec<ImpactRow> {
+        let Answer { plan, trial, .. } = self.answer;
+        let mut rows = Vec::new();
+        if self.loses_keys() {
+            let shards = trial.shards_losing_keys();
+            let share = trial.lost_share(&shards);
+            rows.push(ImpactRow {
+                label: format!("keys of {} lost", slots_of(plan, &shards)),
+                figures: PERCENTILES.map(|rank| format!("{} %", share.percentile(rank.into()))),
+                note: String::new(),
+            });
+        }
+        rows.push(ImpactRow {
+            label: "acknowledged writes lost".to_owned(),
+            figures: PERCENTILES.map(|rank| count(trial.lost().percentile(rank.into()))),
+            note: format!("at {} writes/s", count(self.question.rate)),
+        });
+        rows
+    }
+}
+
+/// The median, the 99th percentile and the worst case.
+const PERCENTILES: [u8; 3] = [50, 99, 100];
+
+struct ImpactRow {
+    label: String,
+    /// One figure for each of [`PERCENTILES`].
+    figures: [String; 3],
+    note: String,
+}
+
+impl ImpactRow {
+    fn of_times(label: &str, times: &SortedSample<Span>) -> ImpactRow {
+        let figures = PERCENTILES.map(|rank| approx_duration(times.percentile(rank.into())));
+        ImpactRow { label: label.to_owned(), figures, note: String::new() }
     }
 }
 
@@ -305,9 +363,10 @@ fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     };
     let mut places: Vec<String> = Vec::new();
     for &node in nodes {
-        let place = match is_whole(node) {
-            true => whatif::names::machine(plan, ip(node)),
-            false => whatif::names::node(plan, node),
+        let place = if is_whole(node) {
+            whatif::names::machine(plan, ip(node))
+        } else {
+            whatif::names::node(plan, node)
         };
         if !places.contains(&place) {
             places.push(place);

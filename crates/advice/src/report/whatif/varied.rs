@@ -64,9 +64,10 @@ impl Varied<'_> {
         // Put a long name on the first header line, so that it does not widen the column.
         let (above, name) = if name.len() > NAME_MAX { (name, "") } else { ("", name) };
         let width = width.max(name.len()).min(VALUE_MAX);
-        let (pause, is_replaced) = match self.hasty.iter().any(Option::is_some) {
-            true => ("   failover after", "   a 4 s stall"),
-            false => ("", ""),
+        let (pause, is_replaced) = if self.hasty.iter().any(Option::is_some) {
+            ("   failover after", "   a 4 s stall")
+        } else {
+            ("", "")
         };
         let affected = first.most_affected();
         let mut hit = slots_of(&first.plan, &affected);
@@ -97,9 +98,10 @@ impl Varied<'_> {
             let cells = |spread: SortedSample<Span>| -> String {
                 pair(&approx_duration(spread.median()), &approx_duration(spread.worst()))
             };
-            let of_hit = match tried.answer.is_survived() {
-                true => cells(trial.outage(&tried.answer.most_affected())),
-                false => "indefinitely".to_owned(),
+            let of_hit = if tried.answer.is_survived() {
+                cells(trial.outage(&tried.answer.most_affected()))
+            } else {
+                "indefinitely".to_owned()
             };
             let stall_failovers = match hasty {
                 None => String::new(),
@@ -107,9 +109,10 @@ impl Varied<'_> {
                 Some((some, all)) if some == all => "   always".to_owned(),
                 Some((some, all)) => format!("   in {} % of runs", some * 100 / all),
             };
-            let lost = match trial.shards_losing_keys().is_empty() {
-                true => count(trial.lost().median()),
-                false => "all keys".to_owned(),
+            let lost = if trial.shards_losing_keys().is_empty() {
+                count(trial.lost().median())
+            } else {
+                "all keys".to_owned()
             };
             let row = padded_row(&columns, &[value, of_hit, cells(trial.outage(others)), lost]);
             writeln!(out, "{row}{stall_failovers}")?;
@@ -171,9 +174,10 @@ impl Varied<'_> {
         let usual = each.first().and_then(length).unwrap_or_default();
         let others: Vec<String> =
             each.iter().filter(|it| length(it) != Some(usual.clone())).cloned().collect();
-        match others.is_empty() {
-            true => format!("{keys} are unavailable {usual}, whichever rule is disabled."),
-            false => format!("{keys} are unavailable {usual}, but {}.", others.join(", ")),
+        if others.is_empty() {
+            format!("{keys} are unavailable {usual}, whichever rule is disabled.")
+        } else {
+            format!("{keys} are unavailable {usual}, but {}.", others.join(", "))
         }
     }
 }

@@ -42,10 +42,10 @@ impl WhatifReport<'_> {
                 }
                 wrapped(out, "Why", &text)
             }
-            FaultOutcome::Recovers => match self.explain_long_outage(run, out)? {
-                true => Ok(()),
-                false => self.explain_failover(out),
-            },
+            FaultOutcome::Recovers => {
+                let is_explained = self.explain_long_outage(run, out)?;
+                if is_explained { Ok(()) } else { self.explain_failover(out) }
+            }
             FaultOutcome::Unnoticed => Ok(()),
         }
     }

@@ -36,9 +36,10 @@ pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
 /// Returns `all slots` or a phrase such as `1/6 of the slots`.
 pub(super) fn share_of_slots(plan: &Plan, shards: &[usize]) -> String {
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
-    match slots == u32::from(SLOTS) {
-        true => "all slots".to_owned(),
-        false => format!("{} of the slots", share(plan, shards)),
+    if slots == u32::from(SLOTS) {
+        "all slots".to_owned()
+    } else {
+        format!("{} of the slots", share(plan, shards))
     }
 }
 
