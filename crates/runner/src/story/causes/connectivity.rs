@@ -19,35 +19,37 @@ impl Tracer<'_> {
     /// Finds out why a node has not heard from a peer since the given time. Prefers the earliest
     /// fault that fully explains the timeout, and falls back to the latest fault that delays
     /// messages.
-    pub(super) fn cause_of_timeout(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
-        let memory = &self.facts;
-        let down =
-            memory.last(Fact::Gone(about)).filter(|_| !self.view.node(about).is_responsive());
-        let paths = [(node, about), (about, node)];
-        let mut explanations: Vec<Vec<usize>> = vec![down.into_iter().collect()];
-        explanations.extend(paths.map(|(from, to)| self.cuts(from, to, since)));
+    pub(super) fn cause_of_timeout(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
+        // Each of these is sufficient by itself. Keep those that began first.
+        let mut explanations = vec![
+            Vec::from_iter(self.down_since(peer)),
+            self.cuts(node, peer, since),
+            self.cuts(peer, node, since),
+        ];
         explanations.retain(|events| !events.is_empty());
         if let Some(first) = explanations.iter().map(|events| events[0]).min() {
-            let first = self.story.turns[first].at;
-            explanations.retain(|events| self.story.turns[events[0]].at == first);
+            let earliest = self.story.turns[first].at;
+            explanations.retain(|events| self.story.turns[events[0]].at == earliest);
             return explanations.concat();
         }
-        let astray =
-            memory.each_of([Fact::StaleAddress(node, about), Fact::StaleAddress(about, node)]);
-        if !astray.is_empty() {
-            return astray;
+
+        let stale_addresses =
+            self.facts.each_of([Fact::StaleAddress(node, peer), Fact::StaleAddress(peer, node)]);
+        if !stale_addresses.is_empty() {
+            return stale_addresses;
         }
+
         // If either node was stalled or down, the reply was not sent or not processed.
-        memory.latest_of([node, about].into_iter().flat_map(|member| {
-            let other = if member == node { about } else { node };
-            let own = [
-                Fact::Stalled(member),
-                Fact::Back(member),
-                Fact::Degraded(member),
-                Fact::Sleep(member),
-            ];
-            own.into_iter().chain([Fact::PathImpaired(member, other)])
-        }))
+        let delays = [(node, peer), (peer, node)].into_iter().flat_map(|(from, to)| {
+            [
+                Fact::Stalled(from),
+                Fact::Back(from),
+                Fact::Degraded(from),
+                Fact::Sleep(from),
+                Fact::PathImpaired(from, to),
+            ]
+        });
+        self.facts.latest_of(delays)
     }
 
     /// Returns the faults that cut the path from `from` to `to`, oldest first, if it was cut at any
@@ -70,10 +72,10 @@ impl Tracer<'_> {
     /// Returns the event in which a node first flagged a peer as PFAIL or FAIL. Flags that have
     /// since been cleared are ignored.
     pub(super) fn first_failure_flag(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
-        let memory = &self.facts;
-        let since = memory.last(Fact::Cleared(node, about));
+        let facts = &self.facts;
+        let since = facts.last(Fact::Cleared(node, about));
         let failure_flags =
-            memory.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+            facts.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
         let lasting =
             failure_flags.iter().copied().filter(|&at| since.is_none_or(|since| since < at));
         lasting.min().or(failure_flags.last().copied()).into_iter().collect()
@@ -82,44 +84,59 @@ impl Tracer<'_> {
     /// Returns the event that let a node clear a peer's failure flag. If there is none, the peer
     /// was just slow, so this returns the event that set the flag.
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
-        let memory = &self.facts;
-        let failure_flag =
-            memory.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
-        let Some(other) = self.find(about) else { return failure_flag };
-        let paths = [(node, other), (other, node)];
-        let healed =
-            memory.cuts.iter().rev().copied().find(|&at| match &self.story.turns[at].act {
-                Act::Fault(fault) => paths
-                    .iter()
-                    .any(|&(from, to)| path_effect(fault, from, to) == Some(PathEffect::Open)),
-                _ => false,
-            });
-        let eased = [
-            Fact::PathImpaired(node, other),
-            Fact::PathImpaired(other, node),
+        let flagged =
+            self.facts.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+        let Some(peer) = self.find(about) else { return flagged };
+
+        let mut recoveries = self.facts.each_of([Fact::Back(peer), Fact::Back(node)]);
+        recoveries.extend(self.last_heal(node, peer));
+        recoveries.extend(self.last_repair(node, peer));
+
+        match recoveries.into_iter().max() {
+            Some(recovery) if flagged.iter().all(|&flag| flag < recovery) => vec![recovery],
+            _ => flagged,
+        }
+    }
+
+    /// Returns the latest event that opened the path between two nodes in either direction.
+    fn last_heal(&self, node: NodeNo, peer: NodeNo) -> Option<usize> {
+        self.facts.cuts.iter().copied().rfind(|&event| {
+            let Act::Fault(fault) = &self.story.turns[event].act else { return false };
+            path_effect(fault, node, peer) == Some(PathEffect::Open)
+                || path_effect(fault, peer, node) == Some(PathEffect::Open)
+        })
+    }
+
+    /// Returns the latest event that ended an impairment of two nodes or of the path between them.
+    fn last_repair(&self, node: NodeNo, peer: NodeNo) -> Option<usize> {
+        let impairments = [
+            Fact::PathImpaired(node, peer),
+            Fact::PathImpaired(peer, node),
             Fact::Degraded(node),
-            Fact::Degraded(other),
+            Fact::Degraded(peer),
         ];
-        let eased = eased.into_iter().filter_map(|fact| memory.last(fact)).filter(
-            |&at| matches!(&self.story.turns[at].act, Act::Fault(fault) if is_repair(fault)),
-        );
-        let back = memory.latest_of([Fact::Back(other), Fact::Back(node)]);
-        let latest = back.into_iter().chain(healed).chain(eased).max();
-        let over =
-            latest.filter(|latest| failure_flag.iter().all(|failure_flag| failure_flag < latest));
-        over.map_or(failure_flag, |over| vec![over])
+        let events = &self.story.turns;
+        impairments
+            .into_iter()
+            .filter_map(|fact| self.facts.last(fact))
+            .filter(|&event| matches!(&events[event].act, Act::Fault(fault) if is_repair(fault)))
+            .max()
     }
 
     /// Returns the events that put the ID `occupant` at the address of `about`. Either the node got
     /// a new ID, or another node moved to its address.
     pub(super) fn cause_of_lost_address(&self, about: NodeIx, occupant: NodeIx) -> Vec<usize> {
-        let (memory, Some(node)) = (&self.facts, self.find(occupant)) else { return Vec::new() };
+        let facts = &self.facts;
+        let Some(node) = self.find(occupant) else { return Vec::new() };
         if self.find(about) != Some(node) {
-            return memory.each_of([Fact::Moved(node), Fact::Back(node)]);
+            return facts.each_of([Fact::Moved(node), Fact::Back(node)]);
         }
-        match memory.last(Fact::Reset(node)) > memory.last(Fact::Back(node)) {
-            true => memory.each_of([Fact::Reset(node)]),
-            false => memory.each_of([Fact::Gone(node), Fact::Disk(node), Fact::Back(node)]),
+
+        let was_reset_since_start = facts.last(Fact::Reset(node)) > facts.last(Fact::Back(node));
+        if was_reset_since_start {
+            facts.each_of([Fact::Reset(node)])
+        } else {
+            facts.each_of([Fact::Gone(node), Fact::Disk(node), Fact::Back(node)])
         }
     }
 
@@ -133,14 +150,15 @@ impl Tracer<'_> {
 
 /// Returns the effect of a fault on the path from `from` to `to`, if it has one.
 fn path_effect(fault: &Fault, from: NodeNo, to: NodeNo) -> Option<PathEffect> {
-    let is_named = |pairs: &[(Site, Site)]| pairs.contains(&(Site::Node(from), Site::Node(to)));
+    let path = (Site::Node(from), Site::Node(to));
     match fault {
         Fault::Partition(groups) => {
-            let side = |node| groups.iter().position(|group| group.contains(&node));
-            (side(from) != side(to)).then_some(PathEffect::Cut)
+            let from_side = groups.iter().position(|group| group.contains(&from));
+            let to_side = groups.iter().position(|group| group.contains(&to));
+            if from_side == to_side { None } else { Some(PathEffect::Cut) }
         }
-        Fault::Cut(pairs) => is_named(pairs).then_some(PathEffect::Cut),
-        Fault::Mend(pairs) => is_named(pairs).then_some(PathEffect::Open),
+        Fault::Cut(paths) if paths.contains(&path) => Some(PathEffect::Cut),
+        Fault::Mend(paths) if paths.contains(&path) => Some(PathEffect::Open),
         Fault::Heal => Some(PathEffect::Open),
         _ => None,
     }

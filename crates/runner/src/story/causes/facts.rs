@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::story::{Act, Story, StoryEvent};
+use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
-use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Fault, View};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
@@ -136,10 +136,6 @@ fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
 }
 
 fn of_fault(fault: &Fault) -> Vec<Fact> {
-    let hindered = |from: Site, to: Site| {
-        let ends = from.node().zip(to.node());
-        ends.map(|(from, to)| Fact::PathImpaired(from, to)).into_iter().collect()
-    };
     match *fault {
         Fault::Pause(node) => vec![Fact::Gone(node)],
         Fault::Resume(node) => vec![Fact::Back(node)],
@@ -156,7 +152,10 @@ fn of_fault(fault: &Fault) -> Vec<Fact> {
         | Fault::TearConfig(node)
         | Fault::Restore(node)
         | Fault::LoseDisk(node) => vec![Fact::Disk(node)],
-        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => hindered(from, to),
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => match (from.node(), to.node()) {
+            (Some(from), Some(to)) => vec![Fact::PathImpaired(from, to)],
+            _ => Vec::new(),
+        },
         Fault::Trap((from, to, _), _) | Fault::Release(from, to) => {
             vec![Fact::PathImpaired(from, to)]
         }
@@ -192,18 +191,15 @@ fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Ve
         Notice::Vote { to, .. } => vec![Fact::Vote(node, to)],
         Notice::Promoted { over, .. } => vec![Fact::Replaced(over), Fact::Own(node)],
         Notice::Migrated { from, .. } => vec![Fact::Own(node), Fact::LostReplica(from)],
-        Notice::Role { of, .. } if is_self(of) => {
-            let deserted = match view.node(node).role() {
-                NodeRole::Replica(Some(master)) => Some(Fact::LostReplica(master)),
-                _ => None,
-            };
-            deserted.into_iter().chain([Fact::Own(node)]).collect()
-        }
+        Notice::Role { of, .. } if is_self(of) => match view.node(node).role() {
+            NodeRole::Replica(Some(master)) => vec![Fact::LostReplica(master), Fact::Own(node)],
+            _ => vec![Fact::Own(node)],
+        },
         Notice::ConfigEpoch { of, .. } if is_self(of) => vec![Fact::Own(node)],
-        Notice::Slots { to, .. } => {
-            let own = to.is_some_and(is_self).then_some(Fact::Own(node));
-            own.into_iter().chain([Fact::Slots(node)]).collect()
+        Notice::Slots { to: Some(to), .. } if is_self(to) => {
+            vec![Fact::Own(node), Fact::Slots(node)]
         }
+        Notice::Slots { .. } => vec![Fact::Slots(node)],
         Notice::SlotMigration { from, to, begins: true, .. } => vec![Fact::Migration(from, to)],
         Notice::Asleep(_) => vec![Fact::Sleep(node)],
         Notice::ManualFailover(_) => vec![Fact::ManualFailover(node)],

@@ -9,6 +9,7 @@ use sim_node::effect::notice::{
     Denial, ManualFailoverKind, ManualFailoverStage, NodeRole, PromotionBasis,
 };
 use sim_store::id::NodeIx;
+use sim_store::time::Time;
 
 impl Tracer<'_> {
     /// Returns the causes of a failover or replica migration event.
@@ -18,64 +19,79 @@ impl Tracer<'_> {
         node: NodeNo,
         notice: Notice,
     ) -> Vec<usize> {
-        let (node_view, memory) = (self.view.node(node), &self.facts);
+        let facts = &self.facts;
+        let own_id = self.view.node(node).name();
         match notice {
             Notice::Candidate { .. } => self.candidacy(node),
             Notice::DataTooOld { .. } => {
-                let master = self.master(node).and_then(|master| self.find(master));
-                let cut =
-                    master.map(|it| self.cause_of_timeout(node, it, sim_store::time::Time::ZERO));
-                let mut found = self.candidacy(node);
-                found.extend(cut.into_iter().flatten());
-                found
-            }
-            Notice::ManualFailover(ManualFailoverKind::MasterShutdown) => {
-                let master = self.master(node).and_then(|master| self.find(master));
-                memory
-                    .latest_of(master.into_iter().flat_map(|it| [Fact::Killed(it), Fact::Gone(it)]))
-            }
-            Notice::ManualFailover(_) => memory.each_of([Fact::AdminCommand(node)]),
-            Notice::ManualElection => memory.each_of([Fact::ManualFailover(node)]),
-            Notice::ManualFailoverExpired(stage) => {
-                let mut found = memory.each_of([Fact::ManualFailover(node)]);
-                let master = self.master(node).and_then(|master| self.find(master));
-                if let Some(master) = master.filter(|_| stage != ManualFailoverStage::Election) {
-                    let since = found.first().map_or(event.at, |&at| self.story.turns[at].at);
-                    found.extend(self.cause_of_timeout(node, master, since));
+                let mut causes = self.candidacy(node);
+                if let Some(master) = self.master_node(node) {
+                    causes.extend(self.cause_of_timeout(node, master, Time::ZERO));
                 }
-                found
+                causes
             }
+
+            // Manual failovers.
+            Notice::ManualFailover(ManualFailoverKind::MasterShutdown) => {
+                let Some(master) = self.master_node(node) else { return Vec::new() };
+                facts.latest_of([Fact::Killed(master), Fact::Gone(master)])
+            }
+            Notice::ManualFailover(_) => facts.each_of([Fact::AdminCommand(node)]),
+            Notice::ManualElection => facts.each_of([Fact::ManualFailover(node)]),
+            Notice::ManualFailoverExpired(stage) => self.cause_of_expiry(node, stage, event.at),
+
+            // Elections and their outcomes.
             Notice::Election { .. } => {
-                let manual = memory.last(Fact::ManualElection(node));
-                let manual = manual.filter(|&at| self.story.turns[at].event == event.event);
-                memory.last(Fact::Candidate(node)).into_iter().chain(manual).collect()
+                let mut causes = facts.each_of([Fact::Candidate(node)]);
+                if let Some(manual) = facts.last(Fact::ManualElection(node))
+                    && self.story.turns[manual].event == event.event
+                {
+                    causes.push(manual);
+                }
+                causes
             }
-            Notice::ElectionExpired { .. } => memory.each_of([Fact::Election(node)]),
+            Notice::ElectionExpired { .. } => facts.each_of([Fact::Election(node)]),
             Notice::VoteRefused { to, why: Denial::MasterUnknown, .. } => {
                 let Some(replica) = self.find(to) else { return Vec::new() };
                 let forgot = self.master(replica).map(|master| Fact::Forgot(node, master));
-                memory.each_of(forgot.into_iter().chain([Fact::Election(replica)]))
+                facts.each_of(forgot.into_iter().chain([Fact::Election(replica)]))
             }
             Notice::Vote { to, .. } | Notice::VoteRefused { to, .. } => {
-                memory.each_of(self.find(to).map(Fact::Election))
+                facts.each_of(self.find(to).map(Fact::Election))
             }
             Notice::VoteReceived { from, .. } => {
-                let vote =
-                    node_view.name().zip(self.find(from)).map(|(me, from)| Fact::Vote(from, me));
-                memory.each_of(vote)
+                let Some(candidate) = own_id else { return Vec::new() };
+                facts.each_of(self.find(from).map(|voter| Fact::Vote(voter, candidate)))
             }
             Notice::Promoted { by: PromotionBasis::Votes { from, .. }, .. } => {
+                let Some(candidate) = own_id else { return Vec::new() };
                 let voters = self.story.named(from).iter().filter_map(|&voter| self.find(voter));
-                let me = node_view.name();
-                memory.each_of(voters.filter_map(|voter| Some(Fact::Vote(voter, me?))))
+                facts.each_of(voters.map(|voter| Fact::Vote(voter, candidate)))
             }
             Notice::Promoted { by: PromotionBasis::Nobody, .. } => {
-                memory.each_of([Fact::AdminCommand(node)])
+                facts.each_of([Fact::AdminCommand(node)])
             }
-            Notice::Yields(to) => memory.each_of(self.find(to).map(Fact::AdminCommand)),
+            Notice::Yields(to) => facts.each_of(self.find(to).map(Fact::AdminCommand)),
             Notice::Migrated { to, .. } => self.migration(to),
             _ => Vec::new(),
         }
+    }
+
+    /// Returns the request for a manual failover that timed out. If it never got to an election,
+    /// also returns the reason why the master did not reply.
+    fn cause_of_expiry(&self, node: NodeNo, stage: ManualFailoverStage, now: Time) -> Vec<usize> {
+        let mut causes = self.facts.each_of([Fact::ManualFailover(node)]);
+        if stage != ManualFailoverStage::Election
+            && let Some(master) = self.master_node(node)
+        {
+            let since = causes.first().map_or(now, |&request| self.story.turns[request].at);
+            causes.extend(self.cause_of_timeout(node, master, since));
+        }
+        causes
+    }
+
+    pub(super) fn master_node(&self, replica: NodeNo) -> Option<NodeNo> {
+        self.find(self.master(replica)?)
     }
 
     fn master(&self, node: NodeNo) -> Option<NodeIx> {

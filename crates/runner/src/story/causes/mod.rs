@@ -69,25 +69,45 @@ impl Causes {
     /// events that belong to no row, or to a later one: a row that merges several events can begin
     /// before the cause of its last event.
     #[must_use]
-    pub fn links(&self, lines: &[&[usize]]) -> Vec<Vec<usize>> {
-        let places = lines.iter().enumerate();
-        let places =
-            places.flat_map(|(line, events)| events.iter().map(move |&event| (event, line)));
-        let places: BTreeMap<usize, usize> = places.collect();
-        let before = |(own, events): (usize, &&[usize])| {
-            let (mut found, mut seen) = (BTreeSet::new(), BTreeSet::new());
-            let mut pending = events.to_vec();
-            while let Some(event) = pending.pop() {
-                for &cause in self.because(event).iter().filter(|&&cause| seen.insert(cause)) {
-                    match places.get(&cause) {
-                        Some(&line) if line < own => drop(found.insert(line)),
-                        _ => pending.push(cause),
-                    }
+    pub fn links(&self, rows: &[&[usize]]) -> Vec<Vec<usize>> {
+        let mut row_of_event = BTreeMap::new();
+        for (row, events) in rows.iter().enumerate() {
+            row_of_event.extend(events.iter().map(|&event| (event, row)));
+        }
+
+        rows.iter()
+            .enumerate()
+            .map(|(row, events)| self.causes_of_row(row, events, &row_of_event))
+            .collect()
+    }
+
+    /// Follows each causal chain of a row's `events` until it reaches an earlier row.
+    fn causes_of_row(
+        &self,
+        row: usize,
+        events: &[usize],
+        row_of_event: &BTreeMap<usize, usize>,
+    ) -> Vec<usize> {
+        let mut earlier_rows = BTreeSet::new();
+        let mut visited = BTreeSet::new();
+        let mut pending = events.to_vec();
+
+        while let Some(event) = pending.pop() {
+            for &cause in self.because(event) {
+                let is_new = visited.insert(cause);
+                if !is_new {
+                    continue;
+                }
+                if let Some(&cause_row) = row_of_event.get(&cause)
+                    && cause_row < row
+                {
+                    earlier_rows.insert(cause_row);
+                } else {
+                    pending.push(cause);
                 }
             }
-            found.into_iter().collect()
-        };
-        lines.iter().enumerate().map(before).collect()
+        }
+        earlier_rows.into_iter().collect()
     }
 
     /// Finds a gap in the causal chain of `event`. Returns the earliest ancestor that has no known
@@ -130,7 +150,9 @@ impl Tracer<'_> {
     fn causes(&self, event: &StoryEvent) -> Vec<usize> {
         // If a fault hit the node at the same moment, do not attribute the event to the running
         // command.
-        if let Some(typed) = event.typed.filter(|_| !self.coincides_with_fault(event)) {
+        if let Some(typed) = event.typed
+            && !self.coincides_with_fault(event)
+        {
             return vec![typed];
         }
         match event.act {
@@ -166,22 +188,35 @@ impl Tracer<'_> {
     /// Returns the cause of a process exit: a crash, an injected fault, an armed crash point or a
     /// fatal problem with the node's files.
     fn cause_of_exit(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
-        let memory = &self.facts;
-        let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).is_responsive());
-        let back = memory.last(Fact::Back(node));
-        let struck = memory.last(Fact::Killed(node)).filter(|&struck| back < Some(struck));
-        let found = crash.or(struck).or_else(|| memory.last(Fact::Armed(node)));
-        match found {
-            Some(cause) => vec![cause],
-            None if exit == Some(Exit::Fatal) => {
-                memory.latest_of([Fact::Disk(node), Fact::Back(node)])
-            }
-            None => Vec::new(),
+        if let Some(crash) = self.down_since(node) {
+            return vec![crash];
         }
+
+        // A signal from before the latest start or resume does not count.
+        let started = self.facts.last(Fact::Back(node));
+        if let Some(killed) = self.facts.last(Fact::Killed(node))
+            && started.is_none_or(|started| started < killed)
+        {
+            return vec![killed];
+        }
+
+        if let Some(armed) = self.facts.last(Fact::Armed(node)) {
+            return vec![armed];
+        }
+        if exit == Some(Exit::Fatal) {
+            return self.facts.latest_of([Fact::Disk(node), Fact::Back(node)]);
+        }
+        Vec::new()
+    }
+
+    /// Returns the event in which a node exited or was paused, if it is still unresponsive.
+    fn down_since(&self, node: NodeNo) -> Option<usize> {
+        let gone = self.facts.last(Fact::Gone(node))?;
+        if self.view.node(node).is_responsive() { None } else { Some(gone) }
     }
 
     fn of_notice(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
-        let memory = &self.facts;
+        let facts = &self.facts;
         match notice {
             Notice::Pfail { about, why: Suspicion::Silent { unanswered, .. } } => {
                 let silent = Span::millis(u64::try_from(unanswered.0).unwrap_or(0));
@@ -197,16 +232,16 @@ impl Tracer<'_> {
             }
             Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
                 // Valkey needs no reports if another ID replies (`other-id-means-fail`).
-                let lost = memory.last(Fact::AddressLost(node, about));
+                let lost = facts.last(Fact::AddressLost(node, about));
                 if let Some(lost) = lost.filter(|&at| self.story.turns[at].event == event.event) {
                     return vec![lost];
                 }
                 let reports = self.story.named(reporters).iter();
                 let reports = reports.map(|&by| Fact::Report(node, about, by));
-                memory.each_of(reports.chain([Fact::Suspicion(node, about)]))
+                facts.each_of(reports.chain([Fact::Suspicion(node, about)]))
             }
             Notice::Fail { about, by: FailEvidence::Message(from) } => match self.find(from) {
-                Some(from) => memory.each_of([Fact::Failure(from, about)]),
+                Some(from) => facts.each_of([Fact::Failure(from, about)]),
                 None => self.cause_of_learned_failure(event, node, about),
             },
             Notice::PfailCleared(about) | Notice::FailCleared(about) => {
@@ -245,5 +280,22 @@ impl Tracer<'_> {
         let failure_flags =
             from.flat_map(|member| [Fact::Failure(member, about), Fact::Suspicion(member, about)]);
         self.facts.latest_of(failure_flags)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Causes;
+
+    #[test]
+    fn links_skip_hidden_events_and_stop_at_the_nearest_row() {
+        let causes = Causes { because: vec![vec![], vec![0], vec![1], vec![2]] };
+        assert_eq!(causes.links(&[&[0], &[2], &[3]]), [vec![], vec![0], vec![1]]);
+    }
+
+    #[test]
+    fn links_pass_through_later_rows() {
+        let causes = Causes { because: vec![vec![], vec![], vec![0], vec![2]] };
+        assert_eq!(causes.links(&[&[0], &[1, 3], &[2]]), [vec![], vec![0], vec![0]]);
     }
 }

@@ -15,54 +15,54 @@ impl Tracer<'_> {
         node: NodeNo,
         why: Coverage,
     ) -> Vec<usize> {
-        let (view, memory) = (self.view.node(node), &self.facts);
+        let view = self.view.node(node);
+        let facts = &self.facts;
         let found = match why {
-            Coverage::OwnerFailed(owner) => memory.each_of([Fact::Failure(node, owner)]),
+            Coverage::OwnerFailed(owner) => facts.each_of([Fact::Failure(node, owner)]),
             Coverage::Minority { .. } => {
                 let lost = view.known().filter(|&other| {
                     view.role_of(other) == NodeRole::Master
                         && (view.suspects(other) || view.marks_failed(other))
                 });
                 lost.flat_map(|other| {
-                    memory.latest_of([Fact::Suspicion(node, other), Fact::Failure(node, other)])
+                    facts.latest_of([Fact::Suspicion(node, other), Fact::Failure(node, other)])
                 })
                 .collect()
             }
-            Coverage::Unassigned(_) | Coverage::Served { .. } => {
-                memory.each_of([Fact::Slots(node)])
-            }
+            Coverage::Unassigned(_) | Coverage::Served { .. } => facts.each_of([Fact::Slots(node)]),
         };
         if !found.is_empty() {
             return found;
         }
+
         // Otherwise the node's view changed for another reason, possibly a message from a peer.
         let members = event.heard_from.into_iter().chain([node]);
-        memory.latest_of(
-            members.flat_map(|it| [Fact::AdminCommand(it), Fact::Back(it), Fact::Own(it)]),
+        facts.latest_of(
+            members.flat_map(|member| {
+                [Fact::AdminCommand(member), Fact::Back(member), Fact::Own(member)]
+            }),
         )
     }
 
     /// Returns the event that let a node return to `cluster_state:ok`. If there is none, the node
     /// was only waiting for a delay to expire, so this returns its previous state change.
     pub(super) fn cause_of_state_ok(&self, node: NodeNo) -> Vec<usize> {
-        let memory = &self.facts;
-        let before = memory.last(Fact::State(node));
-        let found = match before.map(|at| &self.story.turns[at].act) {
-            Some(Act::Notice(_, Notice::State { why: Coverage::OwnerFailed(owner), .. })) => memory
-                .latest_of([
-                    Fact::Replaced(*owner),
-                    Fact::Cleared(node, *owner),
-                    Fact::Slots(node),
-                ]),
+        let facts = &self.facts;
+        let previous_change = facts.last(Fact::State(node));
+
+        // The events that can end an outage depend on why it began.
+        let recovery = match previous_change.map(|event| &self.story.turns[event].act) {
+            Some(&Act::Notice(_, Notice::State { why: Coverage::OwnerFailed(owner), .. })) => facts
+                .latest_of([Fact::Replaced(owner), Fact::Cleared(node, owner), Fact::Slots(node)]),
             Some(Act::Notice(_, Notice::State { why: Coverage::Minority { .. }, .. })) => {
-                memory.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
+                facts.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
             }
-            _ => memory.latest_of([Fact::Slots(node), Fact::Back(node), Fact::AdminCommand(node)]),
+            _ => facts.latest_of([Fact::Slots(node), Fact::Back(node), Fact::AdminCommand(node)]),
         };
-        let is_later = |found: &usize| before.is_none_or(|before| before < *found);
-        match found.iter().any(is_later) {
-            true => found,
-            false => before.into_iter().chain(found).max().into_iter().collect(),
+
+        match previous_change {
+            Some(change) if recovery.iter().all(|&event| event <= change) => vec![change],
+            _ => recovery,
         }
     }
 }

@@ -21,31 +21,23 @@ impl Tracer<'_> {
         node: NodeNo,
         notice: Notice,
     ) -> Vec<usize> {
-        let memory = &self.facts;
+        let facts = &self.facts;
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) }
                 if self.find(of) == Some(node)
-                    && memory.last(Fact::Replaced(of)).is_some()
+                    && facts.last(Fact::Replaced(of)).is_some()
                     && !self.was_reassigned(node) =>
             {
                 // A failed master only learns about the failover after it comes back.
-                memory.each_of([Fact::Replaced(of), Fact::Back(node)])
+                facts.each_of([Fact::Replaced(of), Fact::Back(node)])
             }
             Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
                 self.cause_of_update(event, node, self.find(of))
             }
-            Notice::Slots { from: Some(from), to: Some(to), .. }
-                if self.find(to) == Some(node)
-                    && self.migration_begun(node, from, to).is_some() =>
-            {
-                self.migration_begun(node, from, to).into_iter().collect()
-            }
-            Notice::Slots { to, .. } => {
-                self.cause_of_update(event, node, to.and_then(|to| self.find(to)))
-            }
+            Notice::Slots { from, to, .. } => self.cause_of_new_owner(event, node, from, to),
             Notice::SlotMigration { from, to, begins: true, .. } => {
                 let ends = [from, to].map(|end| self.find(end));
-                memory.latest_of(ends.into_iter().flatten().map(Fact::AdminCommand))
+                facts.latest_of(ends.into_iter().flatten().map(Fact::AdminCommand))
             }
             Notice::SlotMigration { from, to, begins: false, .. } => {
                 self.end_of_migration(node, from, to)
@@ -54,44 +46,63 @@ impl Tracer<'_> {
                 let own = [Fact::Election(node), Fact::AdminCommand(node)];
                 let from_sender =
                     event.heard_from.map(|from| [Fact::Election(from), Fact::Own(from)]);
-                memory.latest_of(from_sender.into_iter().flatten().chain(own))
+                facts.latest_of(from_sender.into_iter().flatten().chain(own))
             }
             Notice::Known(about) | Notice::Stranger(about) => {
-                let heard = event
-                    .heard_from
-                    .map(|from| [Fact::Known(from, about), Fact::AdminCommand(from)]);
-                let met = self
-                    .find(about)
-                    .map(Fact::AdminCommand)
-                    .into_iter()
-                    .chain([Fact::AdminCommand(node)]);
-                memory.latest_of(heard.into_iter().flatten().chain(met))
+                self.cause_of_discovery(event, node, about)
             }
-            // Since Redis 7.2, gossip spreads CLUSTER FORGET.
-            Notice::Forgotten(about) => memory.each_of([match event.heard_from {
-                Some(from) if memory.last(Fact::Forgot(from, about)).is_some() => {
-                    Fact::Forgot(from, about)
+            Notice::Forgotten(about) => {
+                // Since Redis 7.2, gossip spreads CLUSTER FORGET.
+                let gossiped =
+                    event.heard_from.and_then(|from| facts.last(Fact::Forgot(from, about)));
+                match gossiped {
+                    Some(cause) => vec![cause],
+                    None => facts.each_of([Fact::AdminCommand(node)]),
                 }
-                _ => Fact::AdminCommand(node),
-            }]),
-            Notice::Flushed => memory.each_of([Fact::AdminCommand(node)]),
+            }
+            Notice::Flushed => facts.each_of([Fact::AdminCommand(node)]),
             Notice::MasterSwitched(_) => self.cause_of_update(event, node, Some(node)),
-            Notice::Serving | Notice::Myself(_) => memory.each_of([Fact::Back(node)]),
+            Notice::Serving | Notice::Myself(_) => facts.each_of([Fact::Back(node)]),
             Notice::Loaded | Notice::MasterLink { up: true } => {
-                let master = match self.view.node(node).role() {
-                    NodeRole::Replica(Some(master)) => self.find(master).map(Fact::Back),
-                    _ => None,
-                };
-                memory.latest_of(master.into_iter().chain([Fact::Own(node), Fact::Back(node)]))
+                let master = self.master_node(node).map(Fact::Back);
+                facts.latest_of(master.into_iter().chain([Fact::Own(node), Fact::Back(node)]))
             }
             Notice::MasterLink { up: false } => match self.view.node(node).role() {
                 NodeRole::Replica(Some(master)) => self
                     .find(master)
-                    .map_or_else(Vec::new, |it| self.cause_of_timeout(node, it, event.at)),
-                _ => memory.each_of([Fact::Own(node)]),
+                    .map_or_else(Vec::new, |master| self.cause_of_timeout(node, master, event.at)),
+                _ => facts.each_of([Fact::Own(node)]),
             },
             _ => Vec::new(),
         }
+    }
+
+    /// Returns the reason why slots moved from one owner to another in a node's view.
+    fn cause_of_new_owner(
+        &self,
+        event: &StoryEvent,
+        node: NodeNo,
+        from: Option<NodeIx>,
+        to: Option<NodeIx>,
+    ) -> Vec<usize> {
+        let new_owner = to.and_then(|to| self.find(to));
+        if new_owner == Some(node)
+            && let (Some(from), Some(to)) = (from, to)
+            && let Some(migration) = self.migration_begun(node, from, to)
+        {
+            return vec![migration];
+        }
+        self.cause_of_update(event, node, new_owner)
+    }
+
+    /// Returns the reason why a node learned of a peer: gossip, or a command such as CLUSTER MEET.
+    fn cause_of_discovery(&self, event: &StoryEvent, node: NodeNo, peer: NodeIx) -> Vec<usize> {
+        let gossip = event
+            .heard_from
+            .into_iter()
+            .flat_map(|sender| [Fact::Known(sender, peer), Fact::AdminCommand(sender)]);
+        let commands = [node].into_iter().chain(self.find(peer)).map(Fact::AdminCommand);
+        self.facts.latest_of(gossip.chain(commands))
     }
 
     /// Returns true if a command or replica migration chose the node's latest master.
@@ -112,46 +123,61 @@ impl Tracer<'_> {
     fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
         let Some(begun) = self.facts.last(Fact::Migration(from, to)) else { return Vec::new() };
         let ends = [from, to].map(|end| self.find(end));
-        let other = ends.into_iter().flatten().find(|&end| end != node);
-        let both = || [node].into_iter().chain(other);
+        let peer = ends.into_iter().flatten().find(|&end| end != node);
+        let participants = [node].into_iter().chain(peer);
+
         // A manual failover aborts the migration before the replica is promoted.
-        let replicas = self.view.nodes().filter(|(_, view)| match view.role() {
-            NodeRole::Replica(Some(master)) => master == from || master == to,
-            _ => false,
+        let replicas = self.view.nodes().filter_map(|(replica, view)| match view.role() {
+            NodeRole::Replica(Some(master)) if master == from || master == to => Some(replica),
+            _ => None,
         });
-        let orders = both().chain(replicas.map(|(replica, _)| replica)).map(Fact::AdminCommand);
+        let commands = participants.clone().chain(replicas).map(Fact::AdminCommand);
         let promotions = [from, to].map(Fact::Replaced);
-        let mut found = self.facts.latest_of(orders.chain(promotions));
-        found.retain(|&at| at > begun);
-        if let Some(other) = other.filter(|_| found.is_empty()) {
-            found = self.cause_of_timeout(node, other, self.story.turns[begun].at);
+        let mut causes = self.facts.latest_of(commands.chain(promotions));
+        causes.retain(|&cause| cause > begun);
+
+        // Fall back to a lost connection, then to any change of role, slots or epoch.
+        if causes.is_empty()
+            && let Some(peer) = peer
+        {
+            causes = self.cause_of_timeout(node, peer, self.story.turns[begun].at);
         }
-        if found.is_empty() {
-            found = self.facts.latest_of(both().map(Fact::Own));
+        if causes.is_empty() {
+            causes = self.facts.latest_of(participants.map(Fact::Own));
         }
-        found.push(begun);
-        found.sort_unstable();
-        found.dedup();
-        found
+
+        causes.push(begun);
+        causes.sort_unstable();
+        causes.dedup();
+        causes
     }
 
     /// Returns the reason why a node changed its view of a peer. This is either an admin command or
     /// a change that the peer announced.
-    fn cause_of_update(&self, event: &StoryEvent, node: NodeNo, of: Option<NodeNo>) -> Vec<usize> {
-        let memory = &self.facts;
-        let is_order = |&at: &usize| {
-            let order = &self.story.turns[at];
-            let is_own = of == Some(node) || event.heard_from.is_none();
-            order.event == event.event || is_own && event.at.since(order.at) <= MAX_SAVE_DELAY
-        };
-        if let Some(order) = memory.last(Fact::AdminCommand(node)).filter(is_order) {
-            return vec![order];
+    fn cause_of_update(
+        &self,
+        event: &StoryEvent,
+        node: NodeNo,
+        subject: Option<NodeNo>,
+    ) -> Vec<usize> {
+        let is_about_itself = subject == Some(node);
+        if let Some(index) = self.facts.last(Fact::AdminCommand(node)) {
+            // The notice of a local change may be delayed until nodes.conf is saved.
+            let command = &self.story.turns[index];
+            let is_immediate = command.event == event.event;
+            let is_local = is_about_itself || event.heard_from.is_none();
+            if is_immediate || (is_local && event.at.since(command.at) <= MAX_SAVE_DELAY) {
+                return vec![index];
+            }
         }
-        let from_sender = event.heard_from.filter(|_| of == Some(node)).map(Fact::Own);
-        let announced = memory.latest_of(of.map(Fact::Own).into_iter().chain(from_sender));
-        match announced.is_empty() {
-            true => memory.latest_of([Fact::AdminCommand(node), Fact::Back(node)]),
-            false => announced,
+
+        // A node can also change itself in response to a change that the sender announced.
+        let sender = if is_about_itself { event.heard_from } else { None };
+        let announced = self.facts.latest_of(subject.into_iter().chain(sender).map(Fact::Own));
+        if !announced.is_empty() {
+            return announced;
         }
+
+        self.facts.latest_of([Fact::AdminCommand(node), Fact::Back(node)])
     }
 }
