@@ -31,7 +31,16 @@ pub(super) struct Absence {
 impl Absence {
     /// Returns the length of the period, ignoring any time after `until`.
     pub(super) fn length(&self, until: Time) -> Span {
-        self.to.filter(|_| !self.has_new_id).unwrap_or(until).min(until).since(self.from)
+        let end = match self.to {
+            Some(to) if !self.has_new_id => to.min(until),
+            _ => until,
+        };
+        end.since(self.from)
+    }
+
+    /// Returns the period as ended by `event` at time `at`.
+    fn ended_by(self, event: usize, at: Time) -> Absence {
+        Absence { to: Some(at), back: Some(event), ..self }
     }
 
     /// Returns the length of the period, or `None` if it had not ended by `until`.
@@ -55,63 +64,80 @@ impl Absence {
 
 /// Returns the periods in which a node was unavailable, within a range of events.
 pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
-    let (mut found, mut cuts) = (Vec::<Absence>::new(), Cuts::default());
+    let mut periods = absences_before(story, node, events.end);
+    periods.retain(|absence| absence.back.is_none_or(|back| back >= events.start));
+    periods.sort_by_key(|absence| absence.start_event);
+
+    // Link each period to the next one that does not overlap it.
+    for index in 0..periods.len() {
+        if let Some(end) = periods[index].to
+            && let Some(next) = periods[index + 1..].iter().find(|later| later.from >= end)
+        {
+            periods[index].next = next.start_event;
+        }
+    }
+    periods
+}
+
+/// Collects a node's absences up to event `end`, unsorted and not yet linked.
+fn absences_before(story: &Story<'_>, node: NodeNo, end: usize) -> Vec<Absence> {
+    let mut periods = Vec::new();
+    let mut cuts = Cuts::default();
     let mut id = story.initial_view().node(node).name();
-    let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);
-    let end = events.end;
-    for (at, event) in story.turns[..end].iter().enumerate() {
-        let begin = |is_cut| Absence {
-            start_event: at,
+    // The periods that are still open. A node can be down and partitioned at once.
+    let mut downtime: Option<Absence> = None;
+    let mut partition: Option<Absence> = None;
+
+    for (index, event) in story.turns[..end].iter().enumerate() {
+        let starting_now = Absence {
+            start_event: index,
             from: event.at,
             to: None,
             back: None,
-            is_cut,
+            is_cut: false,
             has_new_id: false,
             next: end,
         };
-        let over = |absence| Absence { to: Some(event.at), back: Some(at), ..absence };
         match event.act {
-            Act::Ended(affected, _)
-            | Act::Crashed(affected)
-            | Act::Fault(Fault::Pause(affected))
-                if affected == node =>
+            Act::Ended(actor, _) | Act::Crashed(actor) | Act::Fault(Fault::Pause(actor))
+                if actor == node =>
             {
-                away = away.or_else(|| Some(begin(false)));
+                downtime.get_or_insert(starting_now);
             }
-            Act::Started(who, _) | Act::Fault(Fault::Resume(who)) if who == node => {
-                found.extend(away.take().map(over));
-            }
-            Act::Notice(who, Notice::Myself(new)) if who == node => {
-                let old = id.replace(new);
-                if old.is_some_and(|old| old != new) {
-                    // CLUSTER RESET HARD changes the ID without a restart.
-                    found.extend((!event.is_found).then(|| over(begin(false))));
-                    if let Some(last) = found.iter_mut().rfind(|it| !it.is_cut) {
-                        last.has_new_id = true;
-                    }
+            Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) if actor == node => {
+                if let Some(open) = downtime.take() {
+                    periods.push(open.ended_by(index, event.at));
                 }
             }
-            Act::Notice(who, Notice::Asleep(span)) if who == node => {
-                found.push(Absence { to: Some(event.at + span), ..begin(false) });
+            Act::Notice(actor, Notice::Myself(new_id)) if actor == node => {
+                let old_id = id.replace(new_id);
+                if old_id.is_none_or(|old_id| old_id == new_id) {
+                    continue;
+                }
+                // CLUSTER RESET HARD changes the ID without a restart.
+                if !event.is_found {
+                    periods.push(starting_now.ended_by(index, event.at));
+                }
+                if let Some(last) = periods.iter_mut().rfind(|period| !period.is_cut) {
+                    last.has_new_id = true;
+                }
+            }
+            Act::Notice(actor, Notice::Asleep(span)) if actor == node => {
+                periods.push(Absence { to: Some(event.at + span), ..starting_now });
             }
             Act::Fault(ref fault) => {
                 cuts.apply(fault, story.plan.roster.all());
-                match cuts.is_cut_off_from_a_peer(node) {
-                    true => cut = cut.or_else(|| Some(begin(true))),
-                    false => found.extend(cut.take().map(over)),
+                if cuts.is_cut_off_from_a_peer(node) {
+                    partition.get_or_insert(Absence { is_cut: true, ..starting_now });
+                } else if let Some(open) = partition.take() {
+                    periods.push(open.ended_by(index, event.at));
                 }
             }
             _ => {}
         }
     }
-    found.extend(away.into_iter().chain(cut));
-    found.retain(|absence| absence.back.is_none_or(|back| back >= events.start));
-    found.sort_by_key(|absence| absence.start_event);
-    for at in 0..found.len() {
-        let is_later = |later: &&Absence| found[at].to.is_some_and(|to| later.from >= to);
-        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.start_event) {
-            found[at].next = next;
-        }
-    }
-    found
+
+    periods.extend(downtime);
+    periods.extend(partition);
+    periods
 }

@@ -6,10 +6,20 @@ use crate::story::why::no_failover::Blocker;
 use crate::story::why::subject::Subject;
 use crate::story::why::target::ConditionInterval;
 use sim_engine::network::NodeNo;
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::inquiry::QueryTarget;
 
 /// The INFO field that shows whether a replica is connected to its master.
 pub(super) const MASTER_LINK: &str = "master_link_status";
+
+/// Returns the queried node if the subject is the `master_link_status` of a single node.
+fn master_link_owner(subject: &Subject) -> Option<NodeNo> {
+    let Subject::Reply(query) = subject else { return None };
+    let QueryTarget::Nodes(nodes) = &query.asked else { return None };
+    match (query.field.as_deref(), nodes.as_slice()) {
+        (Some(MASTER_LINK), &[node]) => Some(node),
+        _ => None,
+    }
+}
 
 impl Explainer<'_> {
     /// Explains why a replication link is down, if the replica has a stale address for its master.
@@ -18,32 +28,27 @@ impl Explainer<'_> {
         subject: &Subject,
         interval: &ConditionInterval,
     ) -> Option<Blocker> {
-        let Subject::Reply(ClientQuery {
-            field: Some(field),
-            asked: QueryTarget::Nodes(nodes),
-            ..
-        }) = subject
-        else {
-            return None;
-        };
-        let [replica] = nodes.as_slice() else { return None };
-        let until = interval.to.unwrap_or(self.story.ended);
-        let end = self.story.turns.partition_point(|event| event.at <= until);
-        let master = self.master_of(*replica, end).filter(|_| field == MASTER_LINK)?;
-        let (at, occupant) = (0..end).rev().find_map(|at| match self.story.turns[at].act {
+        let replica = master_link_owner(subject)?;
+        let end = self.events_until(interval.to.unwrap_or(self.story.ended));
+        let master = self.master_of(replica, end)?;
+
+        // The last record of the stale address must fall within the interval.
+        let events = &self.story.turns;
+        let (event, occupant) = (0..end).rev().find_map(|event| match events[event].act {
             Act::Astray { node, ref about, there }
-                if node == *replica && about.contains(&master) =>
+                if node == replica && about.contains(&master) =>
             {
-                Some((at, there))
+                Some((event, there))
             }
             _ => None,
         })?;
-        if self.story.turns[at].at < interval.from {
+        if events[event].at < interval.from {
             return None;
         }
+
         let master_name = self.names.of_node(master);
         let because = match occupant {
-            Some(it) if it == *replica => {
+            Some(node) if node == replica => {
                 format!(
                     "it now has the old address of its master {master_name}, and connects to itself"
                 )
@@ -56,7 +61,7 @@ impl Explainer<'_> {
             }
             None => format!("it tries to reach its master {master_name} at its old address"),
         };
-        Some(Blocker::new(because, vec![at]))
+        Some(Blocker::new(because, vec![event]))
     }
 
     /// Returns true if any of the events shows that the node has a stale address.
@@ -65,8 +70,10 @@ impl Explainer<'_> {
         node: NodeNo,
         events: impl IntoIterator<Item = usize>,
     ) -> bool {
-        let is_match = |at: usize| matches!(self.story.turns[at].act, Act::Astray { node: it, .. } if it == node);
-        events.into_iter().any(is_match)
+        events.into_iter().any(|event| match self.story.turns[event].act {
+            Act::Astray { node: affected, .. } => affected == node,
+            _ => false,
+        })
     }
 
     /// Returns a suggested fix if any of the events involves a stale address.

@@ -42,7 +42,11 @@ impl Explainer<'_> {
         subject: &Subject,
         interval: &ConditionInterval,
     ) -> Option<String> {
-        let begin = interval.events_before.filter(|_| interval.to.is_none())?;
+        if interval.to.is_some() {
+            return None;
+        }
+
+        let begin = interval.events_before?;
         let end = self.story.turns.len();
         let Subject::Condition(Condition::Sees(observer, node, status)) = *subject else {
             return None;
@@ -73,7 +77,10 @@ impl Explainer<'_> {
         // A failover would only bring the slots of the node's own master.
         let master = self.master_id_of(node, end)?;
         let first_view = self.view_before(self.hindsight.first.min(end));
-        if [first_view.node(node), own_view].iter().any(|it| slots_of(it, master).contains(slot)) {
+        if [first_view.node(node), own_view]
+            .iter()
+            .any(|view| slots_of(view, master).contains(slot))
+        {
             return self.no_failover(node, end);
         }
         Some(Blocker { because: None, events: Vec::new() })

@@ -51,19 +51,29 @@ impl<'i, 's> Chain<'i, 's> {
     /// Describes the most recent direct cause of `targets`. The text is meant to follow the word
     /// "because".
     pub(super) fn nearest(&self, targets: &[usize]) -> Option<String> {
-        let is_target = |draft: &Draft| draft.described.iter().any(|event| targets.contains(event));
-        let target = self.drafts.iter().rposition(is_target);
-        let parent = target.and_then(|target| self.links[target].last());
-        let before = || self.drafts.iter().rfind(|draft| !is_target(draft));
-        // Only a fault or a command can be its own explanation.
-        let is_external = targets.iter().any(|&at| self.explainer.story.turns[at].is_external());
-        let itself = if is_external { self.drafts.last() } else { None };
-        let cause = parent.map(|&at| &self.drafts[at]).or_else(before).or(itself)?;
-        let text = self.text(cause);
+        let text = self.text(self.nearest_row(targets)?);
         let is_sentence = text.starts_with("the ")
             || text.starts_with("traffic ")
             || text.starts_with(|c: char| c.is_ascii_digit());
         Some(if is_sentence { text } else { format!("of `{text}`") })
+    }
+
+    /// Returns the row of the last direct cause of `targets`, or else the last other row.
+    fn nearest_row(&self, targets: &[usize]) -> Option<&Draft> {
+        let is_target = |draft: &Draft| draft.described.iter().any(|event| targets.contains(event));
+        if let Some(row) = self.drafts.iter().rposition(is_target)
+            && let Some(&cause) = self.links[row].last()
+        {
+            return Some(&self.drafts[cause]);
+        }
+        if let Some(other) = self.drafts.iter().rfind(|draft| !is_target(draft)) {
+            return Some(other);
+        }
+
+        // Only a fault or a command can be its own explanation.
+        let events = &self.explainer.story.turns;
+        let is_external = targets.iter().any(|&target| events[target].is_external());
+        if is_external { self.drafts.last() } else { None }
     }
 
     pub(super) fn turns(&self) -> &BTreeSet<usize> {
@@ -88,28 +98,27 @@ impl<'i, 's> Chain<'i, 's> {
 /// Drops the least important rows until at most `LINES_MAX` remain. The first and last rows are
 /// always kept.
 fn shorten(drafts: &mut Vec<Draft>) {
-    type Kind = fn(&RowContent) -> bool;
-    let kinds: [Kind; 6] = [
-        |content| matches!(content, RowContent::Tells { .. }),
-        |content| matches!(content, RowContent::Waits { .. }),
-        |content| matches!(content, RowContent::Suspects { allowed: None, .. }),
-        |content| {
-            matches!(
-                content,
-                RowContent::Asks(..) | RowContent::Hears { .. } | RowContent::Relieved { .. }
-            )
-        },
-        |content| matches!(content, RowContent::Votes { .. } | RowContent::Clears { .. }),
-        |_| true,
-    ];
-    for is_minor in kinds {
-        let mut at = 1;
-        while drafts.len() > LINES_MAX && at + 1 < drafts.len() {
-            if is_minor(&drafts[at].content) {
-                drafts.remove(at);
+    for level in 0..=MAX_IMPORTANCE {
+        let mut row = 1;
+        while drafts.len() > LINES_MAX && row + 1 < drafts.len() {
+            if importance(&drafts[row].content) <= level {
+                drafts.remove(row);
             } else {
-                at += 1;
+                row += 1;
             }
         }
+    }
+}
+
+const MAX_IMPORTANCE: u8 = 5;
+
+fn importance(content: &RowContent) -> u8 {
+    match content {
+        RowContent::Tells { .. } => 0,
+        RowContent::Waits { .. } => 1,
+        RowContent::Suspects { allowed: None, .. } => 2,
+        RowContent::Asks(..) | RowContent::Hears { .. } | RowContent::Relieved { .. } => 3,
+        RowContent::Votes { .. } | RowContent::Clears { .. } => 4,
+        _ => MAX_IMPORTANCE,
     }
 }

@@ -45,46 +45,60 @@ impl Explainer<'_> {
         replica: NodeNo,
         before: usize,
     ) -> Option<ManualFailoverKind> {
-        let notices = self.earlier_notices(replica, before);
-        let mut notices = notices.skip_while(|it| !matches!(it, Notice::Election { .. })).skip(1);
-        notices.next().filter(|&it| it == Notice::ManualElection)?;
+        // A manual election is announced by the notice just before it.
+        let mut notices = self.earlier_notices(replica, before);
+        notices.find(|notice| matches!(notice, Notice::Election { .. }))?;
+        let preceding = notices.next()?;
+        if preceding != Notice::ManualElection {
+            return None;
+        }
+
         notices.find_map(|notice| match notice {
             Notice::ManualFailover(kind) => Some(kind),
             _ => None,
         })
     }
 
-    /// Explains why `node`, called `it`, became a replica of `master` in event `at`.
+    /// Explains why `node`, called `subject` in the text, became a replica of `master` in `event`.
     pub(super) fn switch_reason(
         &self,
         node: NodeNo,
         master: NodeIx,
-        at: usize,
-        it: &str,
+        event: usize,
+        subject: &str,
     ) -> Option<String> {
-        let master = self.name_of(master);
-        let has_migrated = || {
-            let mut notices = self.earlier_notices(node, at);
-            let last =
-                notices.find(|it| matches!(it, Notice::Migrated { .. } | Notice::Ordered(_)));
-            matches!(last, Some(Notice::Migrated { .. }))
-        };
-        let cause = self.earlier_notices(node, at).find_map(|notice| match notice {
+        let cause = self.earlier_notices(node, event).find_map(|notice| match notice {
             Notice::MasterSwitched(cause) => Some(cause),
             _ => None,
-        });
-        Some(match cause? {
+        })?;
+
+        let master = self.name_of(master);
+        Some(match cause {
             SwitchCause::Claim => format!("{master} owns the slots"),
             SwitchCause::SubReplica => format!("its master had become a replica of {master}"),
-            SwitchCause::Reassigned if has_migrated() => format!("{master} had no working replica"),
-            SwitchCause::Reassigned => format!("{it} received CLUSTER REPLICATE"),
+            SwitchCause::Reassigned if self.has_migrated(node, event) => {
+                format!("{master} had no working replica")
+            }
+            SwitchCause::Reassigned => format!("{subject} received CLUSTER REPLICATE"),
         })
+    }
+
+    /// Returns true if a replica has migrated since its last admin command.
+    fn has_migrated(&self, replica: NodeNo, before: usize) -> bool {
+        self.earlier_notices(replica, before)
+            .take_while(|notice| !matches!(notice, Notice::Ordered(_)))
+            .any(|notice| matches!(notice, Notice::Migrated { .. }))
     }
 
     /// Explains a FAIL flag that was set without a quorum (`other-id-means-fail`).
     pub(super) fn other_id(&self, failed: NodeIx, chain: &Chain<'_, '_>) -> Option<String> {
-        let is_lost = |&at: &usize| matches!(self.story.turns[at].act, Act::Notice(_, Notice::AddressLost { about, .. }) if about == failed);
-        let text = "another node ID replied at its address, which Valkey treats as a failure";
-        chain.turns().iter().any(is_lost).then(|| text.to_owned())
+        let lost_address = chain.turns().iter().any(|&event| match self.story.turns[event].act {
+            Act::Notice(_, Notice::AddressLost { about, .. }) => about == failed,
+            _ => false,
+        });
+        if !lost_address {
+            return None;
+        }
+        Some("another node ID replied at its address, which Valkey treats as a failure".to_owned())
     }
 }

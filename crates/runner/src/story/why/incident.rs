@@ -2,7 +2,7 @@
 
 use crate::story::narration;
 use crate::story::why::absence::absences;
-use crate::story::why::{Answer, Explainer, NoAnswer};
+use crate::story::why::{Answer, Explainer, NoAnswer, SEE_TIMELINE};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
@@ -25,6 +25,11 @@ pub enum Incident {
     FailedMigration(Option<NodeNo>),
 }
 
+/// Builds the error for a question about something that the run does not contain.
+fn not_in_run(message: &str) -> NoAnswer {
+    NoAnswer { message: format!("{message} in this run"), hint: SEE_TIMELINE.to_owned() }
+}
+
 impl Explainer<'_> {
     /// Explains why an incident occurred, or why it did not.
     pub(super) fn happened(
@@ -35,11 +40,22 @@ impl Explainer<'_> {
         let Some(event) = self.find_incident(incident, at) else {
             return self.missing(incident, at);
         };
-        let Act::Notice(node, notice) = self.story.turns[event].act else {
+        let Some(claim) = self.describe_incident(event) else {
             return self.missing(incident, at);
         };
+
+        let mut answer = self.answer(claim, &[event]);
+        answer.from = Some(self.story.turns[event].at);
+        answer.is_moment = true;
+        Ok(answer)
+    }
+
+    /// States the incident that occurred in `event`, if any.
+    fn describe_incident(&self, event: usize) -> Option<String> {
+        let Act::Notice(node, notice) = self.story.turns[event].act else { return None };
         let name = |node| self.names.of_node(node);
-        let claim = match notice {
+
+        Some(match notice {
             Notice::Promoted { over, .. } => {
                 let over = self.story.node(over).map_or("its master", name);
                 format!("{} takes over from {over}", name(node))
@@ -58,46 +74,45 @@ impl Explainer<'_> {
                 let [from, to] = [from, to].map(|end| self.story.node(end).map_or("a node", name));
                 format!("{to} fails to import {} slots from {from}", narration::count(slots))
             }
-            _ => return self.missing(incident, at),
-        };
-        let mut answer = self.answer(claim, &[event]);
-        answer.from = Some(self.story.turns[event].at);
-        answer.is_moment = true;
-        Ok(answer)
+            _ => return None,
+        })
     }
 
     /// Returns the first event that matches the incident. If `until` is given, returns the last
     /// match up to that time instead.
     fn find_incident(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
+        let events = &self.story.turns;
+        let mut matching = (self.hindsight.first..events.len())
+            .filter(|&index| !events[index].is_found && self.is_incident(&events[index], incident));
+        match until {
+            Some(until) => matching.take_while(|&index| events[index].at <= until).last(),
+            None => matching.next(),
+        }
+    }
+
+    /// Returns true if `event` is an occurrence of `incident`.
+    fn is_incident(&self, event: &StoryEvent, incident: Incident) -> bool {
+        let Act::Notice(actor, notice) = event.act else { return false };
         let story = self.story;
-        let is_match = |event: &StoryEvent| match (incident, &event.act) {
+
+        match (incident, notice) {
             (
                 Incident::Failure(node),
-                Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }),
-            ) => story.node(*about) == Some(node),
-            (Incident::Failover(None), Act::Notice(_, Notice::Promoted { .. })) => true,
-            (
-                Incident::Failover(Some(node)),
-                Act::Notice(successor, Notice::Promoted { over, .. }),
-            ) => *successor == node || story.node(*over) == Some(node),
+                Notice::Fail { about, by: FailEvidence::Majority { .. } },
+            ) => story.node(about) == Some(node),
+            (Incident::Failover(None), Notice::Promoted { .. }) => true,
+            (Incident::Failover(Some(node)), Notice::Promoted { over, .. }) => {
+                actor == node || story.node(over) == Some(node)
+            }
             (
                 Incident::SlotsLost(node),
-                Act::Notice(
-                    _,
-                    Notice::Slots { from: Some(from), .. } | Notice::Promoted { over: from, .. },
-                ),
-            ) => story.node(*from) == Some(node),
+                Notice::Slots { from: Some(from), .. } | Notice::Promoted { over: from, .. },
+            ) => story.node(from) == Some(node),
             (
                 Incident::FailedMigration(node),
-                Act::Notice(_, Notice::SlotMigration { from, to, begins: false, .. }),
-            ) => node.is_none_or(|_| [*from, *to].map(|end| story.node(end)).contains(&node)),
+                Notice::SlotMigration { from, to, begins: false, .. },
+            ) => node.is_none() || story.node(from) == node || story.node(to) == node,
             _ => false,
-        };
-        let mut all = (self.hindsight.first..story.turns.len())
-            .filter(|&at| !story.turns[at].is_found && is_match(&story.turns[at]));
-        match until {
-            Some(until) => all.take_while(|&at| story.turns[at].at <= until).last(),
-            None => all.next(),
         }
     }
 
@@ -116,8 +131,7 @@ impl Explainer<'_> {
 
     /// Explains why an incident did not happen.
     pub(super) fn missing(&self, incident: Incident, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let until = at.unwrap_or(self.story.ended);
-        let end = self.events_until(until);
+        // If the incident did happen, explain its delay or reject the question.
         if let Some(event) = self.find_incident(incident, at)
             && let Ok(Answer { claim, from, .. }) = self.happened(incident, at)
         {
@@ -125,49 +139,44 @@ impl Explainer<'_> {
                 return Ok(answer);
             }
             let message = format!("{claim} at +{}s", offset(from.unwrap_or(self.zero), self.zero));
-            let suggestion = match incident {
-                Incident::Failure(node) => format!("why did {} fail?", self.names.of_node(node)),
-                Incident::Failover(None) => "why was there a failover?".to_owned(),
-                Incident::Failover(Some(node)) => {
-                    let name = self.names.of_node(node);
-                    match self.story.turns[event].act.node() == Some(node) {
-                        true => format!("why did {name} take over?"),
-                        false => format!("why was {name} replaced?"),
-                    }
-                }
-                Incident::SlotsLost(node) => {
-                    format!("why did {} lose its slots?", self.names.of_node(node))
-                }
-                Incident::FailedMigration(_) => "why did the migration fail?".to_owned(),
-            };
-            return Err(NoAnswer { message, hint: format!("ask \"{suggestion}\"") });
+            let hint = format!("ask \"{}\"", self.question_about_incident(incident, event));
+            return Err(NoAnswer { message, hint });
         }
-        let name = |node| self.names.of_node(node);
-        let (claim, obstacle) = match incident {
+
+        let end = self.events_until(at.unwrap_or(self.story.ended));
+        match incident {
             Incident::Failure(node) => {
-                let claim = format!("{} is not marked as FAIL", name(node));
-                (claim, self.no_failure(node, end))
+                let claim = format!("{} is not marked as FAIL", self.names.of_node(node));
+                Ok(self.blocked(claim, self.no_failure(node, end)))
             }
             Incident::Failover(node) => {
                 let Some(master) = self.unreplaced_master(node, end) else {
-                    let message = "no master was down or partitioned in this run".to_owned();
-                    let hint = "run `sim timeline` to see what happened".to_owned();
-                    return Err(NoAnswer { message, hint });
+                    return Err(not_in_run("no master was down or partitioned"));
                 };
-                self.why_not_replaced(master, end)
+                let (claim, obstacle) = self.why_not_replaced(master, end);
+                Ok(self.blocked(claim, obstacle))
             }
             Incident::SlotsLost(node) => {
-                let message = format!("{} did not lose any slots in this run", name(node));
-                let hint = "run `sim timeline` to see what happened".to_owned();
-                return Err(NoAnswer { message, hint });
+                Err(not_in_run(&format!("{} did not lose any slots", self.names.of_node(node))))
             }
-            Incident::FailedMigration(_) => {
-                let message = "no atomic slot migration failed in this run".to_owned();
-                let hint = "run `sim timeline` to see what happened".to_owned();
-                return Err(NoAnswer { message, hint });
+            Incident::FailedMigration(_) => Err(not_in_run("no atomic slot migration failed")),
+        }
+    }
+
+    /// Returns the question that asks why the incident in `event` occurred.
+    fn question_about_incident(&self, incident: Incident, event: usize) -> String {
+        let name = |node| self.names.of_node(node);
+        let actor = self.story.turns[event].act.node();
+        match incident {
+            Incident::Failure(node) => format!("why did {} fail?", name(node)),
+            Incident::Failover(None) => "why was there a failover?".to_owned(),
+            Incident::Failover(Some(node)) if actor == Some(node) => {
+                format!("why did {} take over?", name(node))
             }
-        };
-        Ok(self.blocked(claim, obstacle))
+            Incident::Failover(Some(node)) => format!("why was {} replaced?", name(node)),
+            Incident::SlotsLost(node) => format!("why did {} lose its slots?", name(node)),
+            Incident::FailedMigration(_) => "why did the migration fail?".to_owned(),
+        }
     }
 
     /// Explains what delayed a replica's promotion, if anything.
@@ -193,21 +202,30 @@ impl Explainer<'_> {
         if let Some(node) = node {
             return Some(self.master_of(node, end).unwrap_or(node));
         }
-        let view = self.view_before(self.hindsight.first.min(end));
-        let masters = view
-            .nodes()
-            .filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
-        let time = |master: NodeNo| {
-            let all = absences(self.story, master, self.hindsight.first.min(end)..end);
-            let lengths = all.iter().map(|absence| absence.length(self.story.ended));
-            lengths.max()
-        };
-        let away = masters.filter_map(|(master, _)| Some((time(master)?, master)));
-        let longest = away.max_by_key(|&(time, master)| (time, std::cmp::Reverse(master)));
-        let expired = |event: &StoryEvent| match event.act {
-            Act::Notice(node, Notice::ManualFailoverExpired(_)) => self.master_of(node, end),
+        if let Some(master) = self.longest_absent_master(end) {
+            return Some(master);
+        }
+        self.story.turns[..end].iter().find_map(|event| match event.act {
+            Act::Notice(replica, Notice::ManualFailoverExpired(_)) => self.master_of(replica, end),
             _ => None,
-        };
-        longest.map(|(_, it)| it).or_else(|| self.story.turns[..end].iter().find_map(expired))
+        })
+    }
+
+    /// Returns the initial slot owner with the longest absence. The lowest node number wins a tie.
+    fn longest_absent_master(&self, end: usize) -> Option<NodeNo> {
+        let begin = self.hindsight.first.min(end);
+        let mut downtimes = Vec::new();
+        for (node, view) in self.view_before(begin).nodes() {
+            if view.name().is_some_and(|id| view.owns_slots(id)) {
+                for absence in absences(self.story, node, begin..end) {
+                    downtimes.push((node, absence.length(self.story.ended)));
+                }
+            }
+        }
+
+        let (master, _) = downtimes
+            .into_iter()
+            .max_by_key(|&(node, length)| (length, std::cmp::Reverse(node)))?;
+        Some(master)
     }
 }

@@ -1,8 +1,9 @@
 //! Explains lost writes, based on the causes recorded by the audits of workloads and other clients.
 
-use crate::story::clients::{ClientLoss, ClientTraffic};
+use crate::story::clients::ClientLoss;
 use crate::story::narration::Names;
-use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
+use crate::story::why::target::last_notice;
+use crate::story::why::{Answer, Explainer, MAX_SUGGESTIONS, NoAnswer, Reason, suggest};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
@@ -11,85 +12,124 @@ use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_scenario::step::quote_word;
 use sim_store::time::Time;
 
+/// A lost write of a workload or of another client.
+struct LostWrite {
+    description: String,
+    acknowledged: Option<(Time, NodeNo)>,
+    cause: Cause,
+    lost_at: Time,
+}
+
+/// Inserts a row without causes into a chronological chain, and renumbers the links to later rows.
+fn insert_reason(reasons: &mut Vec<Reason>, at: Time, text: String) {
+    let index = reasons.partition_point(|reason| reason.at <= at);
+    reasons.insert(index, Reason { at, until: at, text, after: Vec::new() });
+    for link in reasons.iter_mut().flat_map(|reason| &mut reason.after) {
+        if *link >= index {
+            *link += 1;
+        }
+    }
+}
+
+/// Returns the index of the event in which `replica` was promoted with `config_epoch`.
+fn find_promotion(events: &[StoryEvent], replica: NodeNo, config_epoch: u64) -> Option<usize> {
+    last_notice(events, |node, notice| match notice {
+        Notice::Promoted { epoch, .. } => node == replica && epoch.0 == config_epoch,
+        _ => false,
+    })
+}
+
+/// Returns the indices of the exit and the start that make up a node's last restart.
+fn last_restart(events: &[StoryEvent], node: NodeNo) -> Vec<usize> {
+    let start = events
+        .iter()
+        .rposition(|event| matches!(event.act, Act::Started(actor, _) if actor == node));
+    let Some(start) = start else { return Vec::new() };
+
+    let exit = events[..start].iter().rposition(
+        |event| matches!(event.act, Act::Ended(actor, _) | Act::Crashed(actor) if actor == node),
+    );
+    exit.into_iter().chain([start]).collect()
+}
+
 impl Explainer<'_> {
     /// Explains the first lost write, optionally restricted to one key.
     pub(super) fn lost(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let is_match = |lost: &str| key.is_none_or(|key| lost == key);
-        let of_workloads = self.story.workloads.iter().find_map(|clients| {
-            let loss = clients.losses.iter().find(|loss| is_match(&loss.key))?;
-            let write = format!("{} = {}", loss.key, loss.value);
-            let event = clients.events[loss.event];
-            Some((write, loss.acknowledged, event.cause, event.at))
-        });
-        let found = of_workloads.or_else(|| {
-            let loss = self.client_losses().iter().find(|loss| is_match(&loss.key))?;
-            let write = format!("{} {}", loss.command, loss.key);
-            let lost_at = self.story.client_loss_times.get(&loss.key).unwrap_or(&self.story.ended);
-            Some((write, Some(loss.acknowledged), loss.cause, *lost_at))
-        });
-        let (write, acknowledged, cause, lost_at) = found.ok_or_else(|| self.no_loss(key))?;
-        let by = acknowledged.map(|(_, by)| self.names.of_node(by));
-        let by = by.map_or(String::new(), |by| format!(", acknowledged by {by},"));
-        let claim = format!("the write {write}{by} is lost");
-        let mut answer = self.answer(claim, &self.loss_events(cause, lost_at));
-        answer.because = Some(describe_loss(&self.names, cause, "it"));
-        if let Some((at, by)) = acknowledged {
-            let text = format!("{} acknowledges the write", self.names.of_node(by));
-            let index = answer.reasons.partition_point(|reason| reason.at <= at);
-            answer.reasons.insert(index, Reason { at, until: at, text, after: Vec::new() });
-            for reason in &mut answer.reasons {
-                reason.after.iter_mut().filter(|it| **it >= index).for_each(|it| *it += 1);
-            }
+        let write = self.first_lost_write(key).ok_or_else(|| self.no_loss(key))?;
+        let acknowledgement = match write.acknowledged {
+            Some((_, node)) => format!(", acknowledged by {},", self.names.of_node(node)),
+            None => String::new(),
+        };
+        let claim = format!("the write {}{acknowledgement} is lost", write.description);
+
+        let mut answer = self.answer(claim, &self.loss_events(write.cause, write.lost_at));
+        answer.because = Some(describe_loss(&self.names, write.cause, "it"));
+        if let Some((at, node)) = write.acknowledged {
+            let text = format!("{} acknowledges the write", self.names.of_node(node));
+            insert_reason(&mut answer.reasons, at, text);
         }
         Ok(answer)
+    }
+
+    /// Finds a lost write to `key`, or to any key. Workloads take precedence over other clients.
+    fn first_lost_write(&self, key: Option<&str>) -> Option<LostWrite> {
+        let is_match = |lost: &str| key.is_none_or(|key| lost == key);
+        for workload in &self.story.workloads {
+            if let Some(loss) = workload.losses.iter().find(|loss| is_match(&loss.key)) {
+                let event = workload.events[loss.event];
+                return Some(LostWrite {
+                    description: format!("{} = {}", loss.key, loss.value),
+                    acknowledged: loss.acknowledged,
+                    cause: event.cause,
+                    lost_at: event.at,
+                });
+            }
+        }
+
+        let loss = self.client_losses().iter().find(|loss| is_match(&loss.key))?;
+        Some(LostWrite {
+            description: format!("{} {}", loss.command, loss.key),
+            acknowledged: Some(loss.acknowledged),
+            cause: loss.cause,
+            lost_at: *self.story.client_loss_times.get(&loss.key).unwrap_or(&self.story.ended),
+        })
     }
 
     /// Finds the events that caused a write to be lost at `lost_at`.
     pub(super) fn loss_events(&self, cause: Cause, lost_at: Time) -> Vec<usize> {
         let earlier = &self.story.turns[..self.events_until(lost_at)];
-        let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
-            earlier.iter().rposition(|event| match event.act {
-                Act::Notice(node, notice) => fits(node, notice),
-                _ => false,
-            })
-        };
-        let promoted = |successor: NodeNo, number: u64| {
-            last(&|node, notice| match notice {
-                Notice::Promoted { epoch, .. } => node == successor && epoch.0 == number,
-                _ => false,
-            })
-        };
-        let events = match cause {
-            Cause::Failover { heir, epoch, .. } => [promoted(heir, epoch), None],
+        match cause {
+            Cause::Failover { heir, epoch, .. } => {
+                find_promotion(earlier, heir, epoch).into_iter().collect()
+            }
             Cause::Merge { master, heir, epoch, .. } => {
-                let follows = last(&|node, notice| match notice {
+                let demotion = last_notice(earlier, |node, notice| match notice {
                     Notice::Role { of, role: NodeRole::Replica(_) } => {
                         node == master && self.story.node(of) == Some(master)
                     }
                     _ => false,
                 });
-                let Some(promotion) = promoted(heir, epoch) else {
+
+                // Without a promotion in that epoch, show how the new owner got its claim.
+                let Some(promotion) = find_promotion(earlier, heir, epoch) else {
                     let mut events = self.claim_events(heir, earlier.len());
-                    events.extend(follows);
+                    events.extend(demotion);
                     return events;
                 };
-                [Some(promotion), follows.filter(|&follows| follows > promotion)]
+                match demotion {
+                    Some(demotion) if demotion > promotion => vec![promotion, demotion],
+                    _ => vec![promotion],
+                }
             }
-            Cause::Restart(back) => {
-                let started =
-                    |event: &StoryEvent| matches!(event.act, Act::Started(node, _) if node == back);
-                let started = earlier.iter().rposition(started);
-                let ended = self.story.turns[..started.unwrap_or(0)].iter().rposition(|event| {
-                    matches!(event.act, Act::Ended(node, _) | Act::Crashed(node) if node == back)
+            Cause::Restart(node) => last_restart(earlier, node),
+            Cause::Flush(node) => {
+                let flush = last_notice(earlier, |actor, notice| {
+                    actor == node && notice == Notice::Flushed
                 });
-                [ended, started]
+                flush.into_iter().collect()
             }
-            Cause::Flush(by) => {
-                [last(&|node, notice| node == by && notice == Notice::Flushed), None]
-            }
-            Cause::Unseen(_) => [None, None],
-        };
-        events.into_iter().flatten().collect()
+            Cause::Unseen(_) => Vec::new(),
+        }
     }
 
     /// Returns the last events before `end` that gave a node its slots and its config epoch.
@@ -125,16 +165,17 @@ impl Explainer<'_> {
     /// loss of writes that were examined.
     fn no_loss(&self, key: Option<&str>) -> NoAnswer {
         let write = key.map_or_else(|| "write".to_owned(), |key| format!("write to `{key}`"));
-        let is_undecided = |clients: &ClientTraffic| match key {
+        let is_undecided = self.story.clients.as_ref().is_some_and(|clients| match key {
             Some(key) => clients.undecided.contains(key),
             None => !clients.undecided.is_empty(),
-        };
+        });
+
         let (message, scope) = match &self.story.clients {
             None => (
                 format!("no workload lost a {write} in this run"),
                 "the writes of other clients were not examined",
             ),
-            Some(clients) if is_undecided(clients) => (
+            Some(_) if is_undecided => (
                 format!("it is unknown whether a {write} was lost"),
                 "the slot has no running master, or the origin of the master's data is unknown",
             ),
@@ -144,18 +185,16 @@ impl Explainer<'_> {
                  are not examined",
             ),
         };
+
+        // Suggest the keys that did lose a write.
         let of_workloads = self.story.workloads.iter().flat_map(|clients| &clients.losses);
         let keys = of_workloads.map(|loss| &loss.key);
         let keys = keys.chain(self.client_losses().iter().map(|loss| &loss.key));
         let mut others: Vec<String> =
             keys.map(|key| format!("`lost {}`", quote_word(key))).collect();
         others.dedup();
-        others.truncate(4);
-        let hint = match others.is_empty() {
-            true => scope.to_owned(),
-            false => format!("you can ask about: {}", others.join(", ")),
-        };
-        NoAnswer { message, hint }
+        others.truncate(MAX_SUGGESTIONS);
+        NoAnswer { message, hint: suggest(&others, scope) }
     }
 }
 
@@ -164,16 +203,16 @@ pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, it: &str) -> 
     let name = |node: NodeNo| names.of_node(node);
     match cause {
         Cause::Failover { heir, .. } => format!("{} was promoted without {it}", name(heir)),
-        Cause::Merge { master, heir, over, .. } => match over {
-            true => {
-                format!(
-                    "{0} had taken the slot from {1}, and {1} then dropped its data",
-                    name(heir),
-                    name(master)
-                )
-            }
-            false => format!("{} has replaced {}", name(heir), name(master)),
-        },
+        Cause::Merge { master, heir, over: true, .. } => {
+            let master = name(master);
+            format!(
+                "{} had taken the slot from {master}, and {master} then dropped its data",
+                name(heir)
+            )
+        }
+        Cause::Merge { master, heir, over: false, .. } => {
+            format!("{} has replaced {}", name(heir), name(master))
+        }
         Cause::Restart(node) => format!("{} restarted with older data or none", name(node)),
         Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
         Cause::Unseen(node) => {

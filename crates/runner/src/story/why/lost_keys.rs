@@ -40,14 +40,11 @@ impl Explainer<'_> {
     /// the first loss of each kind is used.
     fn lost_write_or_key(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
         let lost_write = self.lost(key);
-        let is_match = |loss: &&KeyLoss| {
+        let key_loss = self.story.data.losses.iter().find(|loss| {
             key.is_none_or(|key| loss.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
-        };
-        let Some(loss @ &KeyLoss { event: Some(event), .. }) =
-            self.story.data.losses.iter().find(is_match)
-        else {
-            return lost_write;
-        };
+        });
+        let Some(loss) = key_loss else { return lost_write };
+        let Some(event) = loss.event else { return lost_write };
         let text = data_loss::describe(loss, event, &self.names);
 
         if let Ok(mut answer) = lost_write {
@@ -57,12 +54,10 @@ impl Explainer<'_> {
         }
 
         // A copy may still be in flight, and the write audit waits for a new master before it decides.
-        let is_undecided = self
-            .story
-            .clients
-            .as_ref()
-            .is_some_and(|clients| key.is_some_and(|key| clients.undecided.contains(key)));
-        if is_undecided {
+        if let Some(key) = key
+            && let Some(clients) = &self.story.clients
+            && clients.undecided.contains(key)
+        {
             return lost_write;
         }
 
@@ -78,15 +73,16 @@ impl Explainer<'_> {
     pub(super) fn fate_of_data(&self, event: Event) -> Vec<String> {
         let mut writes = Vec::new();
         for summary in &self.story.workloads {
-            writes
-                .extend(summary.losses.iter().filter(|it| summary.events[it.event].at == event.at));
+            let losses = summary.losses.iter();
+            writes.extend(losses.filter(|loss| summary.events[loss.event].at == event.at));
         }
-        let Some((written, writer)) = writes.iter().find_map(|it| it.acknowledged) else {
+        let Some((written, writer)) = writes.iter().find_map(|write| write.acknowledged) else {
             return Vec::new();
         };
         let is_affected =
-            |name: &KeyName| writes.iter().any(|it| *name.bytes == *it.key.as_bytes());
+            |name: &KeyName| writes.iter().any(|write| *name.bytes == *write.key.as_bytes());
 
+        // Find the events that dropped the last copy of an affected key after it was written.
         let data = &self.story.data;
         let mut drops = Vec::new();
         for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
@@ -95,18 +91,8 @@ impl Explainer<'_> {
             }
         }
 
-        let mut resyncs = Vec::new();
-        if let Cause::Failover { heir, .. } = event.cause {
-            resyncs.extend(self.first_resync(heir, written, event.at).map(|at| (heir, at)));
-        }
-        if matches!(event.cause, Cause::Failover { .. } | Cause::Merge { .. }) {
-            resyncs.extend(
-                self.first_resync(writer, event.at, self.story.ended).map(|at| (writer, at)),
-            );
-        }
-
         let mut notes = Vec::new();
-        for (node, at) in resyncs {
+        for (node, at) in self.resyncs_around(event, writer, written) {
             // A resync that drops a last copy is described below.
             if drops.iter().any(|(_, dropped)| dropped.node == node && dropped.at == at) {
                 continue;
@@ -128,6 +114,23 @@ impl Explainer<'_> {
         notes
     }
 
+    /// Returns the full resyncs that may have erased a write: that of the promoted replica before
+    /// the loss, and that of the acknowledging node `writer` after it.
+    fn resyncs_around(&self, loss: Event, writer: NodeNo, written: Time) -> Vec<(NodeNo, Time)> {
+        let mut resyncs = Vec::new();
+        if let Cause::Failover { heir, .. } = loss.cause
+            && let Some(at) = self.first_resync(heir, written, loss.at)
+        {
+            resyncs.push((heir, at));
+        }
+        if matches!(loss.cause, Cause::Failover { .. } | Cause::Merge { .. })
+            && let Some(at) = self.first_resync(writer, loss.at, self.story.ended)
+        {
+            resyncs.push((writer, at));
+        }
+        resyncs
+    }
+
     /// Returns the time of a node's first full resync after `after`, up to and including `until`.
     fn first_resync(&self, node: NodeNo, after: Time, until: Time) -> Option<Time> {
         self.decisions_of(node, self.events_until(until))
@@ -137,15 +140,16 @@ impl Explainer<'_> {
     }
 
     pub(super) fn key_losses(&self) -> Vec<Prompt> {
-        let prompt = |loss: &KeyLoss| {
-            let event = loss.event?;
-            let key = loss.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
-            let node = self.names.of_node(event.node);
-            let what =
-                format!("{node} drops the last copy of {}", data_loss::keys(loss.keys.len()));
-            Some(Prompt { at: event.at, what, question: format!("lost {}", quote_word(key)) })
-        };
-        self.story.data.losses.iter().filter_map(prompt).chain(self.stranded_prompt()).collect()
+        let dropped = self.story.data.losses.iter().filter_map(|loss| self.key_loss_prompt(loss));
+        dropped.chain(self.stranded_prompt()).collect()
+    }
+
+    fn key_loss_prompt(&self, loss: &KeyLoss) -> Option<Prompt> {
+        let event = loss.event?;
+        let key = loss.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
+        let node = self.names.of_node(event.node);
+        let what = format!("{node} drops the last copy of {}", data_loss::keys(loss.keys.len()));
+        Some(Prompt { at: event.at, what, question: format!("lost {}", quote_word(key)) })
     }
 
     fn stranded_prompt(&self) -> Option<Prompt> {

@@ -20,17 +20,20 @@ impl Candidacy<'_, '_> {
         else {
             return None;
         };
+
         let master = self.explainer.name_of(self.name);
-        let what = match story.node(occupant) == story.node(self.name) {
-            true if absence.has_new_id => format!("{master} now has a new ID"),
+        let is_same_node = story.node(occupant) == story.node(self.name);
+        let cause = if is_same_node && absence.has_new_id {
+            format!("{master} now has a new ID")
+        } else if !is_same_node && absence.to.is_none() {
+            format!("{} has the address of {master}", self.explainer.name_of(occupant))
+        } else {
             // A node that returns with its old ID announces its new address.
-            false if absence.to.is_none() => {
-                format!("{} has the address of {master}", self.explainer.name_of(occupant))
-            }
-            _ => return None,
+            return None;
         };
-        let then = "the other nodes flag the old entry `noaddr` and stop pinging it";
-        Some(Blocker::new(format!("{what}: {then}, so it is never marked as FAIL"), lost))
+
+        let effect = "the other nodes flag the old entry `noaddr` and stop pinging it";
+        Some(Blocker::new(format!("{cause}: {effect}, so it is never marked as FAIL"), lost))
     }
 
     /// Returns a clause that names those `voters` that have forgotten the master, and the events.
@@ -38,15 +41,24 @@ impl Candidacy<'_, '_> {
         let events = self.notices(self.begin, |node, notice| {
             voters.contains(&node) && notice == Notice::Forgotten(self.name)
         });
+
+        // A voter may have learned of the master again since.
+        let story = self.explainer.story;
         let view = self.explainer.view_before(self.end);
-        let has_forgotten = |&node: &NodeNo| {
-            !view.node(node).knows(self.name)
-                && events.iter().any(|&at| self.explainer.story.turns[at].act.node() == Some(node))
-        };
-        let nodes: Vec<NodeNo> = voters.iter().copied().filter(has_forgotten).collect();
-        let (list, have) = (self.explainer.names.list(&nodes), verb(nodes.len(), "has", "have"));
-        let text = format!("{list} {have} forgotten {}", self.explainer.name_of(self.name));
-        (!nodes.is_empty()).then_some((text, events))
+        let mut unaware = Vec::new();
+        for &voter in voters {
+            let forgot = events.iter().any(|&event| story.turns[event].act.node() == Some(voter));
+            if forgot && !view.node(voter).knows(self.name) {
+                unaware.push(voter);
+            }
+        }
+        if unaware.is_empty() {
+            return None;
+        }
+
+        let list = self.explainer.names.list(&unaware);
+        let have = verb(unaware.len(), "has", "have");
+        Some((format!("{list} {have} forgotten {}", self.explainer.name_of(self.name)), events))
     }
 
     /// Explains that the node had stopped being the master's replica before event `before`.
@@ -61,16 +73,17 @@ impl Candidacy<'_, '_> {
                     _ => false,
                 }
         });
-        changes.retain(|&at| at < before);
-        let is_forget = |&at: &usize| {
-            matches!(explainer.story.turns[at].act, Act::Notice(_, Notice::Forgotten(_)))
-        };
+        changes.retain(|&event| event < before);
+        let forgot_master = changes.iter().any(|&event| {
+            matches!(explainer.story.turns[event].act, Act::Notice(_, Notice::Forgotten(_)))
+        });
+
         let view = explainer.view_before(before);
         let because = match view.node(self.replica).role() {
             NodeRole::Replica(Some(other)) if other != self.name => {
                 format!("it had become a replica of {}", explainer.name_of(other))
             }
-            NodeRole::Replica(None) if changes.iter().any(is_forget) => {
+            NodeRole::Replica(None) if forgot_master => {
                 format!("it has forgotten {master}, so it has no master to replace")
             }
             NodeRole::Master => format!("it was no longer a replica of {master}"),

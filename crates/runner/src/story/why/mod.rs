@@ -46,7 +46,7 @@ use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::target::{
     ConditionInterval, intervals, obstacles, similar, triggering_event,
 };
-use crate::story::{Act, Causes, Story, StoryEvent, service_text};
+use crate::story::{Act, Causes, Story, service_text};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, State};
@@ -55,6 +55,12 @@ use sim_store::time::Time;
 
 /// The note on an answer that no recorded decision supports.
 const UNKNOWN_CAUSE: &str = "the cause is unknown: no recorded decision explains this";
+
+/// The hint for when there is no better question to suggest.
+const SEE_TIMELINE: &str = "run `sim timeline` to see what happened";
+
+/// The maximum number of similar questions in a hint.
+const MAX_SUGGESTIONS: usize = 4;
 
 /// The answer to a `sim why` question.
 #[derive(Debug, Clone)]
@@ -147,22 +153,32 @@ pub fn answer(
             Err(none) => explainer.outage(None, at).or(Err(none)),
         },
         Question::Broken(invariant) => {
-            let violations = story.breaches.iter();
-            match violations.clone().find(|violation| violation.violates(*invariant)) {
+            match story.breaches.iter().find(|violation| violation.violates(*invariant)) {
                 Some(violation) => Ok(explainer.violated(violation)),
-                None => {
-                    let broken: Vec<String> = violations
-                        .map(|violation| format!("`broken {}`", violation.invariant))
-                        .collect();
-                    let hint = match broken.is_empty() {
-                        true => "no invariant was violated in this run".to_owned(),
-                        false => format!("you can ask about: {}", broken.join(", ")),
-                    };
-                    Err(NoAnswer { message: format!("`{invariant}` was not violated"), hint })
-                }
+                None => Err(NoAnswer {
+                    message: format!("`{invariant}` was not violated"),
+                    hint: suggest_violations(story),
+                }),
             }
         }
     }
+}
+
+fn suggest_violations(story: &Story<'_>) -> String {
+    let questions: Vec<String> = story
+        .breaches
+        .iter()
+        .map(|violation| format!("`broken {}`", violation.invariant))
+        .collect();
+    suggest(&questions, "no invariant was violated in this run")
+}
+
+/// Returns a hint that lists `questions`, or `fallback` if there are none.
+fn suggest(questions: &[String], fallback: &str) -> String {
+    if questions.is_empty() {
+        return fallback.to_owned();
+    }
+    format!("you can ask about: {}", questions.join(", "))
 }
 
 /// Explains an invariant violation.
@@ -236,35 +252,50 @@ impl<'s> Explainer<'s> {
             None => matching.clone().find(|interval| interval.to.is_none_or(|to| to > self.zero)),
         };
         let Some(interval) = selected else { return Err(self.always(subject, at)) };
-        if let Some(Blocker { because, events: turns }) = self.lost_master(subject, interval) {
-            let mut answer = self.answer(self.claim(subject, false), &turns);
+
+        if let Some(Blocker { because, events }) = self.lost_master(subject, interval) {
+            let mut answer = self.answer(self.claim(subject, false), &events);
             answer.because = because;
             // The link may have gone down earlier, but for another reason.
-            answer.from = turns.last().map(|&event| self.story.turns[event].at);
+            answer.from = events.last().map(|&event| self.story.turns[event].at);
             answer.to = interval.to;
-            answer.notes = self.notes(&turns, interval);
+            answer.notes = self.notes(&events, interval);
             return Ok(answer);
         }
+
+        // The subject became false after the first fault or command, so explain that change.
         if self.has_begun(interval) {
             let mut answer = self.of_interval(subject, interval);
             answer.notes.extend(self.later_blocker(subject, interval));
             return Ok(answer);
         }
-        let claim = self.claim(subject, false);
-        let Blocker { because, events: targets } = self.obstacle(subject, interval);
-        let obstacle = because.or_else(|| self.too_few(&targets)).or_else(|| self.rival(&targets));
+
         let next = intervals.iter().find(|next| Some(next.from) == interval.to);
+        Ok(self.why_still_false(subject, interval, next))
+    }
+
+    /// Explains a subject that was false from the start. It becomes true in `next`, if ever.
+    fn why_still_false(
+        &self,
+        subject: &Subject,
+        interval: &ConditionInterval,
+        next: Option<&ConditionInterval>,
+    ) -> Answer {
+        let claim = self.claim(subject, false);
+        let Blocker { because, events } = self.obstacle(subject, interval);
+        let because = because.or_else(|| self.too_few(&events)).or_else(|| self.rival(&events));
         let change =
             next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
+
         let mut answer = match change {
             // Nothing prevented the change. It simply had not happened yet.
-            Some(change) if obstacle.is_none() && self.are_suspicions(&targets) => {
+            Some(change) if because.is_none() && self.are_suspicions(&events) => {
                 Answer { because: None, ..self.answer(claim, &[change]) }
             }
-            _ => self.blocked(claim, Blocker { because: obstacle, events: targets }),
+            _ => self.blocked(claim, Blocker { because, events }),
         };
         answer.to = interval.to;
-        Ok(answer)
+        answer
     }
 
     /// Returns true if the interval started no earlier than the first fault or command.
@@ -318,36 +349,34 @@ impl<'s> Explainer<'s> {
         if !events[event].act.ends() {
             return vec![event];
         }
-        let mut last = BTreeMap::new();
-        let ends_or_begins = |(_, entry): &(usize, &StoryEvent)| entry.act.ends_or_begins();
-        for (at, entry) in events[..=event].iter().enumerate().filter(ends_or_begins) {
-            last.insert(entry.act.node(), at);
+
+        let mut last_start_or_exit = BTreeMap::new();
+        for (index, earlier) in events[..=event].iter().enumerate() {
+            if earlier.act.ends_or_begins() {
+                last_start_or_exit.insert(earlier.act.node(), index);
+            }
         }
-        let mut ended: Vec<usize> =
-            last.into_values().filter(|&at| events[at].act.ends()).collect();
-        ended.sort_unstable();
-        ended
+
+        let mut exits: Vec<usize> =
+            last_start_or_exit.into_values().filter(|&index| events[index].act.ends()).collect();
+        exits.sort_unstable();
+        exits
     }
 
     /// Builds the error for a "why not" question when the subject was in fact true, either at `at`
     /// or throughout the run.
     fn always(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
-        const LOOK: &str = "run `sim timeline` to see what happened";
+        let when = if at.is_some() { "at that time" } else { "throughout the run" };
+        let message = format!("{} {when}", self.claim(subject, true));
+
         let is_serving = matches!(
             subject,
             Subject::Condition(Condition::Cluster(State::Ok) | Condition::State(_, State::Ok))
         );
-        let (text, question_text) = (self.claim(subject, true), self.question_about(subject));
-        let (message, hint) = match (subject, at) {
-            (_, Some(_)) if is_serving => (format!("{text} at that time"), LOOK.to_owned()),
-            (_, None) if is_serving => (format!("{text} throughout the run"), LOOK.to_owned()),
-            (_, Some(_)) => {
-                (format!("{text} at that time"), format!("ask \"{question_text}\" to see why"))
-            }
-            (_, None) => (
-                format!("{text} throughout the run"),
-                format!("ask \"{question_text}\" to see why"),
-            ),
+        let hint = if is_serving {
+            SEE_TIMELINE.to_owned()
+        } else {
+            format!("ask \"{}\" to see why", self.question_about(subject))
         };
         NoAnswer { message, hint }
     }
@@ -358,26 +387,21 @@ impl<'s> Explainer<'s> {
         &self,
         subject: &Subject,
         at: Option<Time>,
-        other: Option<&ConditionInterval>,
+        first_true: Option<&ConditionInterval>,
     ) -> NoAnswer {
-        let text = self.claim(subject, false);
-        match (at, other) {
-            (Some(_), Some(spell)) => {
-                let hint =
-                    format!("it becomes true at +{}s", seconds(spell.from.since(self.zero), 3));
-                NoAnswer { message: format!("{text} at that time"), hint }
-            }
-            _ => {
-                let others = similar(self, subject);
-                let others = match others.is_empty() {
-                    true => "run `sim timeline` to see what happened".to_owned(),
-                    false => format!("you can ask about: {}", others.join(", ")),
-                };
-                let question_text = self.question_about(subject);
-                let hint = format!("ask \"not {question_text}\" to see why; {others}");
-                NoAnswer { message: format!("{text} at any time in this run"), hint }
-            }
+        let claim = self.claim(subject, false);
+        if at.is_some()
+            && let Some(interval) = first_true
+        {
+            let hint =
+                format!("it becomes true at +{}s", seconds(interval.from.since(self.zero), 3));
+            return NoAnswer { message: format!("{claim} at that time"), hint };
         }
+
+        let alternatives = suggest(&similar(self, subject), SEE_TIMELINE);
+        let question = self.question_about(subject);
+        let hint = format!("ask \"not {question}\" to see why; {alternatives}");
+        NoAnswer { message: format!("{claim} at any time in this run"), hint }
     }
 
     /// Explains why a command that starts with `command` was refused. If `node` is `None`, refusals
@@ -389,41 +413,45 @@ impl<'s> Explainer<'s> {
         at: Option<Time>,
     ) -> Result<Answer, NoAnswer> {
         let from = at.unwrap_or(Time::ZERO);
-        let begins = |text: &str| text.to_lowercase().starts_with(&command.to_lowercase());
-        let refused = self.story.turns.iter().enumerate().filter_map(|(event, it)| match &it.act {
-            Act::Refused(by, text, error) if it.at >= from => Some((event, *by, text, error)),
-            _ => None,
-        });
-        let is_match = |by: NodeNo, text: &str| node.is_none_or(|node| by == node) && begins(text);
-        if let Some((event, by, text, error)) =
-            refused.clone().find(|(_, by, text, _)| is_match(*by, text))
-        {
-            let name = self.names.of_node(by);
-            let outage = self.outage_behind(by, error, self.story.turns[event].at);
-            let mut targets = vec![event];
-            targets.extend(outage.iter().flat_map(|period| self.triggers(period)));
-            let mut answer = self.answer(format!("{name} refused {text} ({error})"), &targets);
-            if let Some(period) = outage {
-                answer.because = Some(match period.service.setting() {
-                    Some(setting) => format!("of {setting}"),
-                    None => service_text::reason(&period.service, &[by], &self.names),
-                });
+        let prefix = command.to_lowercase();
+        let mut others = Vec::new();
+        for (index, event) in self.story.turns.iter().enumerate() {
+            let Act::Refused(server, text, error) = &event.act else { continue };
+            if event.at < from {
+                continue;
             }
-            answer.from = Some(self.story.turns[event].at);
-            answer.is_moment = true;
-            return Ok(answer);
+            if node.is_none_or(|node| node == *server) && text.to_lowercase().starts_with(&prefix) {
+                return Ok(self.explain_refusal(index, *server, text, error));
+            }
+            others.push(format!("`{} refused {text}`", self.names.of_node(*server)));
         }
-        let mut others: Vec<String> = refused
-            .map(|(_, by, text, _)| format!("`{} refused {text}`", self.names.of_node(by)))
-            .collect();
+
+        // Nothing matched, so suggest the refusals that did occur.
         others.dedup();
-        others.truncate(4);
-        let hint = match others.is_empty() {
-            true => "no command was refused in this run".to_owned(),
-            false => format!("you can ask about: {}", others.join(", ")),
-        };
+        others.truncate(MAX_SUGGESTIONS);
+        let hint = suggest(&others, "no command was refused in this run");
         let name = node.map_or("a node", |node| self.names.of_node(node));
-        let what = if command.is_empty() { "any command" } else { command };
-        Err(NoAnswer { message: format!("{name} did not refuse {what}"), hint })
+        let command = if command.is_empty() { "any command" } else { command };
+        Err(NoAnswer { message: format!("{name} did not refuse {command}"), hint })
+    }
+
+    /// Explains why `node` replied to `command` with `error` in `event`.
+    fn explain_refusal(&self, event: usize, node: NodeNo, command: &str, error: &str) -> Answer {
+        let refused_at = self.story.turns[event].at;
+        let outage = self.outage_behind(node, error, refused_at);
+        let mut targets = vec![event];
+        targets.extend(outage.iter().flat_map(|period| self.triggers(period)));
+
+        let name = self.names.of_node(node);
+        let mut answer = self.answer(format!("{name} refused {command} ({error})"), &targets);
+        if let Some(period) = outage {
+            answer.because = Some(match period.service.setting() {
+                Some(setting) => format!("of {setting}"),
+                None => service_text::reason(&period.service, &[node], &self.names),
+            });
+        }
+        answer.from = Some(refused_at);
+        answer.is_moment = true;
+        answer
     }
 }

@@ -90,25 +90,30 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
     if let Some(key) = lost_key(text, roster) {
         return Ok(Question::Lost(Some(key.to_owned())));
     }
-    let text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
-    let text = FAILED_TO.iter().fold(text, |text, failed_to| text.replace(failed_to, " not "));
-    let trim = |word: &str| word.trim_matches(['?', '!', '.', ',', '"']).to_owned();
-    let mut words: Vec<String> = text.split_whitespace().map(trim).collect();
+
+    let mut words = normalised_words(text);
     let slot = take_slot(&mut words);
-    let (mut nodes, mut topics, mut is_negated) = (Vec::new(), Vec::new(), false);
+
+    // Apart from fillers, each word must be a node, a negation or a keyword.
+    let mut nodes = Vec::new();
+    let mut topics = Vec::new();
+    let mut is_negated = false;
     for word in words.iter().filter(|word| !word.is_empty() && !is_in(FILLERS, word)) {
         if let Ok(node) = roster.find(word.strip_suffix("'s").unwrap_or(word)) {
             nodes.push(node);
         } else if is_in(NEGATIONS, word) {
             is_negated = !is_negated;
         } else {
-            let known = TOPICS.iter().find(|(_, words)| is_in(words, word));
-            let topic = known.ok_or_else(|| Some(word.clone()))?.0;
+            let Some(&(topic, _)) = TOPICS.iter().find(|(_, keywords)| is_in(keywords, word))
+            else {
+                return Err(Some(word.clone()));
+            };
             if !topics.contains(&topic) {
                 topics.push(topic);
             }
         }
     }
+
     // In a question about data, "gone" means "lost". Elsewhere, as in "a node has gone down", it is
     // ignored.
     if topics == [QuestionTopic::Data] && words.iter().any(|word| word == "gone") {
@@ -118,6 +123,8 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
     if topics.contains(&QuestionTopic::Data) {
         topics.retain(|&topic| topic != QuestionTopic::Cluster);
     }
+
+    // Only a question about an outage can name a slot.
     if nodes.is_empty() && is_about_outage(&topics, is_negated) {
         return Ok(Question::Outage(slot));
     }
@@ -125,6 +132,18 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
         return Err(None);
     }
     question(&nodes, &topics, is_negated).ok_or(None)
+}
+
+/// Splits a question into lowercase words without punctuation. Phrases such as "take over" and
+/// "failed to" become one word.
+fn normalised_words(text: &str) -> Vec<String> {
+    let mut text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
+    for phrase in FAILED_TO {
+        text = text.replace(phrase, " not ");
+    }
+    text.split_whitespace()
+        .map(|word| word.trim_matches(['?', '!', '.', ',', '"']).to_owned())
+        .collect()
 }
 
 /// Removes and returns the number that follows the word "slot".
@@ -151,111 +170,101 @@ fn is_about_outage(topics: &[QuestionTopic], is_negated: bool) -> bool {
 /// Returns the key in "why was KEY lost?" or "why was key KEY lost?". The first form does not accept
 /// words that have a meaning in questions, such as "data".
 fn lost_key<'t>(text: &'t str, roster: &Roster) -> Option<&'t str> {
-    let is = |list: &str, word: &str| is_in(list, &word.to_lowercase());
     let words = text.trim_end_matches(['?', ' ']).split_whitespace();
-    let words: Vec<&str> = words.skip_while(|word| is("why", word)).collect();
+    let words: Vec<&str> = words.skip_while(|word| word.to_lowercase() == "why").collect();
     let [verb, subject @ .., state] = words.as_slice() else { return None };
-    let has_meaning = |word: &str| {
-        let mut lists = TOPICS.iter().map(|(_, words)| *words).chain([FILLERS, NEGATIONS]);
-        // An article cannot be the subject.
-        word != "a" && lists.any(|list| is(list, word))
-            || is("anything something", word)
-            || roster.find(word).is_ok()
-    };
+    if !is_in("was is", &verb.to_lowercase()) || !is_in("lost gone missing", &state.to_lowercase())
+    {
+        return None;
+    }
+
     let key = match *subject {
         ["key", key] | ["the", "key", key] => key,
-        [key] if !has_meaning(key) => key,
+        [key] if !is_reserved(key) && roster.find(key).is_err() => key,
         _ => return None,
     };
-    (is("was is", verb) && is("lost gone missing", state))
-        .then(|| key.trim_matches(['`', '\'', '"']))
+    Some(key.trim_matches(['`', '\'', '"']))
 }
 
+/// Returns true if a word has a meaning as the subject of a question.
+fn is_reserved(word: &str) -> bool {
+    // An article cannot be the subject.
+    if word == "a" {
+        return false;
+    }
+    let word = word.to_lowercase();
+    let keywords = TOPICS.iter().map(|(_, keywords)| *keywords);
+    keywords.chain([FILLERS, NEGATIONS, "anything something"]).any(|list| is_in(list, &word))
+}
+
+/// Builds the question for the nodes and topics that were mentioned, in order of appearance.
 fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Option<Question> {
-    let ask = |condition: Condition, negated: bool| {
-        let subject = Subject::Condition(condition);
-        Some(if negated { Question::WhyNot(subject) } else { Question::Why(subject) })
+    use QuestionTopic::{
+        Cluster, Data, Failover, Failure, Loss, Master, Migration, Refusal, Replica, Service, Slots,
     };
-    let happened = |incident: Incident| {
-        Some(match is_negated {
-            true => Question::Missing(incident),
-            false => Question::Incident(incident),
-        })
+
+    let node = match *nodes {
+        [] => None,
+        [node] => Some(node),
+        _ => return None,
     };
-    match (nodes, topics) {
-        (
-            &[node],
-            [QuestionTopic::Failure]
-            | [QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failure],
-        ) => happened(Incident::Failure(node)),
-        (
-            &[],
-            [QuestionTopic::Failover]
-            | [
-                QuestionTopic::Cluster | QuestionTopic::Master | QuestionTopic::Replica,
-                QuestionTopic::Failover,
-            ]
-            | [QuestionTopic::Failover, QuestionTopic::Master | QuestionTopic::Replica]
-            | [QuestionTopic::Replica, QuestionTopic::Failover, QuestionTopic::Master]
-            | [QuestionTopic::Replica, QuestionTopic::Master],
-        ) => happened(Incident::Failover(None)),
+    if let Some(incident) = incident(node, topics) {
+        return Some(if is_negated {
+            Question::Missing(incident)
+        } else {
+            Question::Incident(incident)
+        });
+    }
+
+    let ask = |condition, negated| Question::about(Subject::Condition(condition), negated);
+    Some(match (node, topics) {
         // "Why did the failover fail?" asks why there was no failover.
-        (&[], [QuestionTopic::Failover, QuestionTopic::Failure]) if !is_negated => {
-            Some(Question::Missing(Incident::Failover(None)))
+        (None, [Failover, Failure]) if !is_negated => Question::Missing(Incident::Failover(None)),
+
+        // Slot migrations.
+        (_, [Migration, Failure]) if !is_negated => {
+            Question::Incident(Incident::FailedMigration(node))
         }
-        (
-            &[node],
-            [QuestionTopic::Failover]
-            | [QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failover]
-            | [QuestionTopic::Failover, QuestionTopic::Master | QuestionTopic::Replica],
-        ) => happened(Incident::Failover(Some(node))),
-        (&[node], [QuestionTopic::Loss, QuestionTopic::Slots]) => {
-            happened(Incident::SlotsLost(node))
+        (_, [Migration] | [Migration, Slots] | [Slots, Migration]) if is_negated => {
+            Question::Incident(Incident::FailedMigration(node))
         }
-        (&[] | &[_], [QuestionTopic::Migration, QuestionTopic::Failure]) if !is_negated => {
-            Some(Question::Incident(Incident::FailedMigration(nodes.first().copied())))
-        }
-        (
-            &[] | &[_],
-            [QuestionTopic::Migration]
-            | [QuestionTopic::Migration, QuestionTopic::Slots]
-            | [QuestionTopic::Slots, QuestionTopic::Migration],
-        ) if is_negated => {
-            Some(Question::Incident(Incident::FailedMigration(nodes.first().copied())))
-        }
-        (&[node], [QuestionTopic::Master]) => {
-            ask(Condition::Sees(node, node, PeerStatus::Master), is_negated)
-        }
-        (&[node], [QuestionTopic::Replica]) => {
+
+        // The state of a node or of the cluster.
+        (Some(node), [Master]) => ask(Condition::Sees(node, node, PeerStatus::Master), is_negated),
+        (Some(node), [Replica]) => {
             ask(Condition::Sees(node, node, PeerStatus::Replica), is_negated)
         }
-        (&[node], [QuestionTopic::Refusal]) => ask(Condition::State(node, State::Fail), is_negated),
-        (
-            &[],
-            [QuestionTopic::Data, QuestionTopic::Refusal | QuestionTopic::Failure]
-            | [QuestionTopic::Refusal, QuestionTopic::Data],
-        ) if !is_negated => Some(Question::Refusal),
-        (&[], [QuestionTopic::Data]) if is_negated => Some(Question::Refusal),
-        (
-            &[node],
-            [QuestionTopic::Data, QuestionTopic::Refusal]
-            | [QuestionTopic::Refusal, QuestionTopic::Data],
-        ) if !is_negated => Some(Question::Refused(node, String::new())),
-        (&[node], [QuestionTopic::Service]) => ask(Condition::State(node, State::Ok), is_negated),
-        (
-            &[],
-            [QuestionTopic::Cluster, QuestionTopic::Failure | QuestionTopic::Refusal]
-            | [QuestionTopic::Refusal],
-        ) => ask(Condition::Cluster(State::Ok), !is_negated),
-        (&[], [QuestionTopic::Cluster, QuestionTopic::Service] | [QuestionTopic::Service]) => {
-            ask(Condition::Cluster(State::Ok), is_negated)
+        (Some(node), [Refusal]) => ask(Condition::State(node, State::Fail), is_negated),
+        (Some(node), [Service]) => ask(Condition::State(node, State::Ok), is_negated),
+        (None, [Cluster, Failure | Refusal] | [Refusal]) => {
+            ask(Condition::Cluster(State::Ok), !is_negated)
         }
-        (
-            &[],
-            [QuestionTopic::Loss]
-            | [QuestionTopic::Loss, QuestionTopic::Data]
-            | [QuestionTopic::Data, QuestionTopic::Loss],
-        ) if !is_negated => Some(Question::Lost(None)),
+        (None, [Cluster, Service] | [Service]) => ask(Condition::Cluster(State::Ok), is_negated),
+
+        // Refused commands and lost writes.
+        (None, [Data, Refusal | Failure] | [Refusal, Data]) if !is_negated => Question::Refusal,
+        (None, [Data]) if is_negated => Question::Refusal,
+        (Some(node), [Data, Refusal] | [Refusal, Data]) if !is_negated => {
+            Question::Refused(node, String::new())
+        }
+        (None, [Loss] | [Loss, Data] | [Data, Loss]) if !is_negated => Question::Lost(None),
+        _ => return None,
+    })
+}
+
+/// Returns the failure, failover or loss of slots that the topics describe.
+fn incident(node: Option<NodeNo>, topics: &[QuestionTopic]) -> Option<Incident> {
+    use QuestionTopic::{Cluster, Failover, Failure, Loss, Master, Replica, Slots};
+
+    match (node, topics) {
+        (Some(node), [Failure] | [Master | Replica, Failure]) => Some(Incident::Failure(node)),
+        (Some(node), [Loss, Slots]) => Some(Incident::SlotsLost(node)),
+        (_, [Failover] | [Master | Replica, Failover] | [Failover, Master | Replica]) => {
+            Some(Incident::Failover(node))
+        }
+        (None, [Cluster, Failover] | [Replica, Failover, Master] | [Replica, Master]) => {
+            Some(Incident::Failover(None))
+        }
         _ => None,
     }
 }

@@ -4,17 +4,17 @@
 //! a quorum marks it as FAIL (§6.3). The replica then becomes eligible to request votes (§8.2) and
 //! wins a majority (§8.4).
 
+use crate::story::Act;
 use crate::story::narration::{duration, millis, verb};
 use crate::story::why::Explainer;
 use crate::story::why::absence::{Absence, absences};
-use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
-use sim_store::time::Span;
+use sim_store::time::{Millis, Span};
 
 /// The reason why something did not happen.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,16 @@ impl Blocker {
     pub(super) fn new(because: String, events: Vec<usize>) -> Blocker {
         Blocker { because: Some(because), events }
     }
+}
+
+/// The progress of failure detection during an `Absence`.
+struct Detection {
+    /// True if any node, even a replica, flagged the master as PFAIL.
+    is_suspected: bool,
+    /// The number of masters that flagged it.
+    reporters: usize,
+    voters: usize,
+    node_timeout: Millis,
 }
 
 /// The context for working out why a replica did not replace its master.
@@ -54,9 +64,14 @@ impl Explainer<'_> {
         });
         let has_moved =
             self.view_before(end).node(replica).role() != NodeRole::Replica(Some(original.name));
-        let begin = changed.last().filter(|_| has_moved);
-        let latest = begin.and_then(|&begin| self.no_failover_since(replica, begin, end));
-        Some(latest.unwrap_or_else(|| original.obstacle()))
+        if has_moved
+            && let Some(&begin) = changed.last()
+            && let Some(blocker) = self.no_failover_since(replica, begin, end)
+        {
+            return Some(blocker);
+        }
+
+        Some(original.obstacle())
     }
 
     /// Explains what keeps a replica from taking over at event `end`, ignoring earlier obstacles.
@@ -108,8 +123,10 @@ impl Explainer<'_> {
         let absence = candidacy.furthest()?;
         let declines = candidacy.view().node(successor).settings().replica_no_failover
             && !candidacy.failures(&absence).is_empty();
-        (declines || !candidacy.refusals(absence.start_event).is_empty())
-            .then(|| candidacy.obstacle())
+        if !declines && candidacy.refusals(absence.start_event).is_empty() {
+            return None;
+        }
+        Some(candidacy.obstacle())
     }
 
     fn candidacy(&self, replica: NodeNo, end: usize) -> Option<Candidacy<'_, '_>> {
@@ -124,24 +141,26 @@ impl Explainer<'_> {
     pub(super) fn why_not_replaced(&self, master: NodeNo, end: usize) -> (String, Blocker) {
         let replicas = self.replicas_of(master, end);
         let master_name = self.names.of_node(master);
-        let was_running = |&node: &NodeNo| {
-            self.candidacy(node, end).is_some_and(|candidacy| candidacy.was_running())
-        };
-        let replica = replicas.iter().copied().find(was_running).or(replicas.first().copied());
-        let obstacle = replica.and_then(|replica| Some(self.candidacy(replica, end)?.obstacle()));
-        let (Some(replica), Some(obstacle)) = (replica, obstacle) else {
+
+        // Prefer a replica that was running, since it had a chance to take over.
+        let running = replicas.iter().find(|&&replica| {
+            self.candidacy(replica, end).is_some_and(|candidacy| candidacy.was_running())
+        });
+        let chosen = running.or(replicas.first());
+        let Some(candidacy) = chosen.and_then(|&replica| self.candidacy(replica, end)) else {
             let down_event =
                 absences(self.story, master, 0..end).last().map(|absence| absence.start_event);
             let because = "it has no replicas".to_owned();
             let claim = format!("no replica replaces {master_name}");
             return (claim, Blocker::new(because, down_event.into_iter().collect()));
         };
-        let replica = self.names.of_node(replica);
+
+        let replica = self.names.of_node(candidacy.replica);
         let claim = match replicas.len() {
             1 => format!("{replica}, the only replica of {master_name}, does not take over"),
             _ => format!("{replica}, a replica of {master_name}, does not take over"),
         };
-        (claim, obstacle)
+        (claim, candidacy.obstacle())
     }
 
     /// Explains why a node had not been marked as FAIL by the time of event `end`.
@@ -180,41 +199,53 @@ impl Candidacy<'_, '_> {
     }
 
     /// Returns the indices of the matching notices, starting at event `from`.
-    pub(super) fn notices(&self, from: usize, fits: impl Fn(NodeNo, Notice) -> bool) -> Vec<usize> {
-        let is_match = |event: &StoryEvent| match event.act {
-            Act::Notice(node, notice) if !event.is_found => fits(node, notice),
-            _ => false,
-        };
-        (from..self.end).filter(|&at| is_match(&self.explainer.story.turns[at])).collect()
+    pub(super) fn notices(
+        &self,
+        from: usize,
+        is_match: impl Fn(NodeNo, Notice) -> bool,
+    ) -> Vec<usize> {
+        let mut indices = Vec::new();
+        for index in from..self.end {
+            let event = &self.explainer.story.turns[index];
+            if let Act::Notice(node, notice) = event.act
+                && !event.is_found
+                && is_match(node, notice)
+            {
+                indices.push(index);
+            }
+        }
+        indices
+    }
+
+    fn is_data_too_old(&self, event: usize) -> bool {
+        matches!(self.explainer.story.turns[event].act, Act::Notice(_, Notice::DataTooOld { .. }))
     }
 
     /// Finds out why there was no failover. The search stops at the master's next `Absence`.
     fn obstacle(&self) -> Blocker {
         let absence = self.furthest();
-        let (since, end) =
-            absence.map_or((self.begin, self.end), |absence| (absence.start_event, absence.next));
-        let then = Candidacy { end, ..*self };
-        let down = absence.and_then(|absence| then.down_with_master(&absence));
-        if let Some(&first) = then.refusals(since).first().filter(|_| down.is_none()) {
-            let mut blocker = then.refused(first);
-            if let Some(because) = &mut blocker.because
-                && let Some(&last) = then.refusals(since).last()
-                && matches!(
-                    self.explainer.story.turns[last].act,
-                    Act::Notice(_, Notice::DataTooOld { .. })
-                )
-            {
-                because.push_str("; later, its data was too old for another election");
-            }
-            return blocker;
+        let since = absence.map_or(self.begin, |absence| absence.start_event);
+        let end = absence.map_or(self.end, |absence| absence.next);
+        let attempt = Candidacy { end, ..*self };
+        let replica_downtime = absence.and_then(|absence| attempt.down_with_master(&absence));
+
+        // A failover that started and did not succeed is the most direct explanation.
+        if replica_downtime.is_none()
+            && let Some(refusal) = attempt.first_refusal(since)
+        {
+            return refusal;
         }
         if let Some(rival) = self.rival() {
             return rival;
         }
-        let is_failed = absence.is_some_and(|absence| !then.failures(&absence).is_empty());
-        if let Some(expired) = self.expired_manual_failover().filter(|_| !is_failed) {
+        let marked_failed = absence.and_then(|absence| attempt.failures(&absence).first().copied());
+        if marked_failed.is_none()
+            && let Some(expired) = self.expired_manual_failover()
+        {
             return expired;
         }
+
+        // Otherwise, find the first step of the protocol that is missing.
         let Some(absence) = absence else {
             let text = format!("its master {} never stopped replying", self.name_of(self.master));
             return Blocker::new(text, Vec::new());
@@ -222,61 +253,82 @@ impl Candidacy<'_, '_> {
         if let Some(departure) = self.departure(absence.start_event) {
             return departure;
         }
-        if let Some(downtime) = down {
-            return Blocker::new(
-                "it was down too".to_owned(),
-                vec![absence.start_event, downtime.start_event],
-            );
+        if let Some(downtime) = replica_downtime {
+            let events = vec![absence.start_event, downtime.start_event];
+            return Blocker::new("it was down too".to_owned(), events);
         }
-        match then.failures(&absence).first() {
-            None => then.not_failed(&absence),
-            Some(&failed) => {
-                then.departure(end).unwrap_or_else(|| then.no_vote_request(&absence, failed))
-            }
-        }
+        let Some(failed) = marked_failed else {
+            return attempt.not_failed(&absence);
+        };
+        attempt.departure(end).unwrap_or_else(|| attempt.no_vote_request(&absence, failed))
     }
 
+    /// Explains the first time since event `since` that the replica was ineligible or lost an
+    /// election.
+    fn first_refusal(&self, since: usize) -> Option<Blocker> {
+        let refusals = self.refusals(since);
+        let first = *refusals.first()?;
+        let last = *refusals.last()?;
+
+        let mut blocker = self.refused(first);
+        if let Some(because) = &mut blocker.because
+            && self.is_data_too_old(last)
+        {
+            because.push_str("; later, its data was too old for another election");
+        }
+        Some(blocker)
+    }
+
+    /// Explains what keeps the replica from taking over, judging by its final view.
     fn current_obstacle(&self) -> Option<Blocker> {
-        let story = self.explainer.story;
         let view = self.view();
-        let own = view.node(self.replica);
+        let replica_view = view.node(self.replica);
         let name = self.name_of(self.master);
-        let mut followed = None;
-        let mut refused = None;
-        let mut cleared = None;
+
+        // The latest event of each kind. In the comparisons below, `None` precedes every event.
+        let mut role_change = None;
+        let mut refusal = None;
+        let mut fail_cleared = None;
         for (index, notice) in self.explainer.decisions_of(self.replica, self.end) {
             match notice {
-                Notice::Role { of, .. } if own.name() == Some(of) => followed = Some(index),
-                Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => refused = Some(index),
-                Notice::FailCleared(about) if about == self.name => cleared = Some(index),
+                Notice::Role { of, .. } if replica_view.name() == Some(of) => {
+                    role_change = Some(index)
+                }
+                Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => refusal = Some(index),
+                Notice::FailCleared(about) if about == self.name => fail_cleared = Some(index),
                 _ => {}
             }
         }
 
-        if !own.owns_slots(self.name) {
+        if !replica_view.owns_slots(self.name) {
             let because = format!("it follows {name}, which has no slots in its view");
             let mut events = self.rival().map_or_else(Vec::new, |rival| rival.events);
-            events.extend(followed);
+            events.extend(role_change);
             return Some(Blocker::new(because, events));
         }
 
-        let all = absences(story, self.master, self.begin..self.end);
-        let absence = all.iter().rfind(|it| it.to.is_none() || it.has_new_id);
-        if own.marks_failed(self.name) {
-            if refused > followed {
-                return Some(self.refused(refused?));
+        let absences = absences(self.explainer.story, self.master, self.begin..self.end);
+        let ongoing = absences.iter().rfind(|absence| absence.to.is_none() || absence.has_new_id);
+
+        // The replica has detected the failure, so the obstacle is in the election.
+        if replica_view.marks_failed(self.name) {
+            if refusal > role_change {
+                return Some(self.refused(refusal?));
             }
-            let absence = absence?;
-            return Some(self.no_vote_request(absence, *self.failures(absence).first()?));
+            let absence = ongoing?;
+            let failed = *self.failures(absence).first()?;
+            return Some(self.no_vote_request(absence, failed));
         }
 
-        let Some(absence) = absence else { return self.departure(self.end) };
+        // Otherwise, explain why it does not mark its master as FAIL.
+        let Some(absence) = ongoing else { return self.departure(self.end) };
         let Some(&failed) = self.failures(absence).first() else {
             return Some(self.not_failed(absence));
         };
-        if cleared > Some(failed) {
+        if fail_cleared > Some(failed) {
             let because = format!("it has cleared FAIL for {name} after a reply");
-            let events = [refused, cleared].into_iter().flatten().filter(|&at| at > failed);
+            let events =
+                [refusal, fail_cleared].into_iter().flatten().filter(|&event| event > failed);
             return Some(Blocker::new(because, events.collect()));
         }
         Some(Blocker::new(format!("it has not marked {name} as FAIL"), vec![failed]))
@@ -299,20 +351,19 @@ impl Candidacy<'_, '_> {
     /// have gone down before it could request votes and stayed down until the master came back.
     fn down_with_master(&self, absence: &Absence) -> Option<Absence> {
         let story = self.explainer.story;
-        let timeout =
-            self.explainer.view_before(absence.start_event).node(self.replica).node_timeout();
-        let is_too_old =
-            |&at: &usize| matches!(story.turns[at].act, Act::Notice(_, Notice::DataTooOld { .. }));
-        let latest = match self.failures(absence).is_empty() {
+        let deadline = if self.failures(absence).is_empty() {
             // No failover could have started before the node timeout.
-            true => absence.from + timeout.span(),
-            false => match self.refusals(absence.start_event).into_iter().find(is_too_old) {
-                Some(refused) => story.turns[refused].at,
-                None => story.ended,
-            },
+            let view = self.explainer.view_before(absence.start_event);
+            absence.from + view.node(self.replica).node_timeout().span()
+        } else {
+            let refusals = self.refusals(absence.start_event);
+            let ineligible = refusals.into_iter().find(|&event| self.is_data_too_old(event));
+            ineligible.map_or(story.ended, |event| story.turns[event].at)
         };
-        let all = absences(story, self.replica, 0..self.end);
-        all.into_iter().find(|downtime| !downtime.is_cut && absence.is_covered_by(downtime, latest))
+
+        absences(story, self.replica, 0..self.end)
+            .into_iter()
+            .find(|downtime| !downtime.is_cut && absence.is_covered_by(downtime, deadline))
     }
 
     /// Returns the `Absence` in which the failover got furthest.
@@ -362,14 +413,14 @@ impl Candidacy<'_, '_> {
 
     /// Returns the events in which nodes flagged the master as PFAIL during `absence`.
     fn suspicions(&self, absence: &Absence) -> Vec<usize> {
-        let is_then =
-            |&at: &usize| absence.to.is_none_or(|to| self.explainer.story.turns[at].at <= to);
-        let mut all = self.notices(
+        let mut events = self.notices(
             absence.start_event,
             |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.name),
         );
-        all.retain(is_then);
-        all
+        if let Some(end) = absence.to {
+            events.retain(|&event| self.explainer.story.turns[event].at <= end);
+        }
+        events
     }
 
     /// Returns the events in which nodes marked the master as FAIL because of `absence`.
@@ -397,140 +448,178 @@ impl Candidacy<'_, '_> {
         if let Some(lost) = self.address_lost(absence) {
             return lost;
         }
-        let explainer = self.explainer;
-        let (name, suspicions) = (self.name_of(self.master), self.suspicions(absence));
-        let view = explainer.view_before(absence.start_event);
-        let node_view = view.node(self.replica);
-        let timeout = millis(node_view.node_timeout());
-        let all = node_view.voters().len();
-        let needed = majority(all);
-        let mut masters: Vec<NodeNo> = Vec::new();
-        for node in suspicions.iter().filter_map(|&at| explainer.story.turns[at].act.node()) {
-            if view.node(node).role() == NodeRole::Master && !masters.contains(&node) {
-                masters.push(node);
-            }
-        }
-        let ended = explainer.story.ended;
-        let voters = node_view.voters().into_iter().filter(|&it| it != self.name);
-        let voters: Vec<NodeNo> = voters.filter_map(|it| explainer.story.node(it)).collect();
-        let last_view = self.view();
-        let aware = voters.iter().filter(|&&voter| last_view.node(voter).knows(self.name));
-        if let Some((forgotten, mut events)) = self.forgotten_by(&voters)
-            && absence.lasted(ended).is_none()
-            && aware.count() < needed
+
+        let story = self.explainer.story;
+        let view = self.explainer.view_before(absence.start_event);
+        let voters = view.node(self.replica).voters();
+        let lasted = absence.lasted(story.ended);
+        if lasted.is_none()
+            && let Some(forgotten) = self.unknown_to_quorum(&voters, absence)
         {
-            events.push(absence.start_event);
-            return Blocker::new(format!("{forgotten}, so no quorum marks it as FAIL"), events);
+            return forgotten;
         }
-        let because = match absence.lasted(ended) {
-            None if suspicions.is_empty()
-                && ended.since(absence.from) <= node_view.node_timeout().span().times(2) =>
-            {
-                let away = duration(ended.since(absence.from));
-                format!(
-                    "{name} had been unreachable for only {away}, and the node timeout is {timeout}"
-                )
+
+        // Only the suspicions of masters count towards the quorum.
+        let suspicions = self.suspicions(absence);
+        let mut reporters = Vec::new();
+        for node in suspicions.iter().filter_map(|&event| story.turns[event].act.node()) {
+            if view.node(node).role() == NodeRole::Master && !reporters.contains(&node) {
+                reporters.push(node);
             }
-            None if masters.is_empty() => {
-                format!(
-                    "no master flags {name} as PFAIL: only masters count, and the quorum is {needed}"
-                )
-            }
-            None if masters.len() >= needed => {
-                format!("the masters that flag {name} as PFAIL have not exchanged failure reports")
-            }
-            None => {
-                let flag = verb(masters.len(), "flags", "flag");
-                format!(
-                    "only {} of {all} masters {flag} {name} as PFAIL, and the quorum is {needed}",
-                    masters.len()
-                )
-            }
-            Some(lasted) => {
-                let back = match absence.back.map(|back| &explainer.story.turns[back].act) {
-                    Some(Act::Started(..)) => "was back",
-                    Some(_) if absence.is_cut => "was reachable again",
-                    _ => "replied again",
-                };
-                let then = match masters.len() {
-                    _ if suspicions.is_empty() => {
-                        format!("before any node flagged it as PFAIL (node timeout {timeout})")
-                    }
-                    0 => "before any master flagged it as PFAIL".to_owned(),
-                    count if count < needed => {
-                        let suspected =
-                            format!("only {count} of {all} masters had flagged it as PFAIL");
-                        format!("when {suspected} and the quorum was {needed}")
-                    }
-                    _ => "before the masters had exchanged failure reports".to_owned(),
-                };
-                match lasted < Span::millis(1) {
-                    true => format!("{name} {back} immediately, {then}"),
-                    false => format!("{name} {back} after {}, {then}", duration(lasted)),
-                }
-            }
+        }
+        let detection = Detection {
+            is_suspected: !suspicions.is_empty(),
+            reporters: reporters.len(),
+            voters: voters.len(),
+            node_timeout: view.node(self.replica).node_timeout(),
+        };
+
+        let because = match lasted {
+            None => self.describe_pending_detection(absence, &detection),
+            Some(lasted) => self.describe_early_return(absence, lasted, &detection),
         };
         let events = [absence.start_event].into_iter().chain(absence.back).chain(suspicions);
         Blocker::new(because, events.collect())
     }
 
+    /// Returns a `Blocker` if so many voters have forgotten the master that no quorum knows it.
+    fn unknown_to_quorum(&self, voters: &[NodeIx], absence: &Absence) -> Option<Blocker> {
+        let peers: Vec<NodeNo> = voters
+            .iter()
+            .filter(|&&id| id != self.name)
+            .filter_map(|&id| self.explainer.story.node(id))
+            .collect();
+        let (forgotten, mut events) = self.forgotten_by(&peers)?;
+
+        let view = self.view();
+        let aware = peers.iter().filter(|&&peer| view.node(peer).knows(self.name)).count();
+        if aware >= majority(voters.len()) {
+            return None;
+        }
+
+        events.push(absence.start_event);
+        Some(Blocker::new(format!("{forgotten}, so no quorum marks it as FAIL"), events))
+    }
+
+    /// Describes why a master that is still unavailable has not been marked as FAIL.
+    fn describe_pending_detection(&self, absence: &Absence, detection: &Detection) -> String {
+        let Detection { is_suspected, reporters, voters, node_timeout } = *detection;
+        let name = self.name_of(self.master);
+        let quorum = majority(voters);
+        let elapsed = self.explainer.story.ended.since(absence.from);
+
+        if !is_suspected && elapsed <= node_timeout.span().times(2) {
+            let away = duration(elapsed);
+            let timeout = millis(node_timeout);
+            format!(
+                "{name} had been unreachable for only {away}, and the node timeout is {timeout}"
+            )
+        } else if reporters == 0 {
+            format!(
+                "no master flags {name} as PFAIL: only masters count, and the quorum is {quorum}"
+            )
+        } else if reporters < quorum {
+            let flag = verb(reporters, "flags", "flag");
+            format!(
+                "only {reporters} of {voters} masters {flag} {name} as PFAIL, and the quorum is {quorum}"
+            )
+        } else {
+            format!("the masters that flag {name} as PFAIL have not exchanged failure reports")
+        }
+    }
+
+    /// Describes how far failure detection had got when the master returned.
+    fn describe_early_return(
+        &self,
+        absence: &Absence,
+        lasted: Span,
+        detection: &Detection,
+    ) -> String {
+        let Detection { is_suspected, reporters, voters, node_timeout } = *detection;
+        let quorum = majority(voters);
+        let stage = if !is_suspected {
+            format!("before any node flagged it as PFAIL (node timeout {})", millis(node_timeout))
+        } else if reporters == 0 {
+            "before any master flagged it as PFAIL".to_owned()
+        } else if reporters < quorum {
+            let suspected = format!("only {reporters} of {voters} masters had flagged it as PFAIL");
+            format!("when {suspected} and the quorum was {quorum}")
+        } else {
+            "before the masters had exchanged failure reports".to_owned()
+        };
+
+        let name = self.name_of(self.master);
+        let returned = match absence.back.map(|event| &self.explainer.story.turns[event].act) {
+            Some(Act::Started(..)) => "was back",
+            Some(_) if absence.is_cut => "was reachable again",
+            _ => "replied again",
+        };
+        if lasted < Span::millis(1) {
+            format!("{name} {returned} immediately, {stage}")
+        } else {
+            format!("{name} {returned} after {}, {stage}", duration(lasted))
+        }
+    }
+
     /// Explains why the replica did not request votes although the master was marked as FAIL.
     fn no_vote_request(&self, absence: &Absence, failed: usize) -> Blocker {
-        let (view, name) = (self.view(), self.name_of(self.master));
-        let node_view = view.node(self.replica);
-        let own = self.notices(failed, |node, notice| {
-            node == self.replica
-                && match notice {
-                    Notice::Fail { about, .. } | Notice::FailCleared(about) => about == self.name,
-                    Notice::Candidate { .. } | Notice::Election { .. } => true,
-                    _ => false,
-                }
-        });
-        let story = self.explainer.story;
-        let is_cleared =
-            |&at: &usize| matches!(story.turns[at].act, Act::Notice(_, Notice::FailCleared(_)));
-        let events = |last: Option<usize>| vec![last.unwrap_or(failed)];
-        if own.is_empty() {
-            return Blocker::new(format!("it has not marked {name} as FAIL"), events(None));
-        }
-        if node_view.settings().replica_no_failover {
+        let name = self.name_of(self.master);
+        let steps = self.failover_steps(failed);
+        let (Some(&first), Some(&last)) = (steps.first(), steps.last()) else {
+            return Blocker::new(format!("it has not marked {name} as FAIL"), vec![failed]);
+        };
+
+        if self.view().node(self.replica).settings().replica_no_failover {
             let text = "it is configured not to fail over (cluster-replica-no-failover yes)";
-            return Blocker::new(text.to_owned(), events(own.first().copied()));
+            return Blocker::new(text.to_owned(), vec![first]);
         }
-        let votes = self.votes_in_last_election(&own);
-        if let Some(&cleared) = own.last().filter(|at| is_cleared(at)) {
-            if let Some((count, mut events)) = votes {
-                events.push(cleared);
-                let then =
-                    format!("then cleared FAIL for {name} after a reply, and did not try again");
-                return Blocker::new(format!("it got {count}, {then}"), events);
-            }
-            let text = match absence.lasted(story.turns[cleared].at) {
-                Some(lasted) => format!("{name} was back after {}", duration(lasted)),
-                None => format!("it cleared FAIL for {name} after a reply"),
-            };
-            return Blocker::new(format!("{text}, before the election started"), vec![cleared]);
+
+        let last_step = &self.explainer.story.turns[last].act;
+        if matches!(last_step, Act::Notice(_, Notice::FailCleared(_))) {
+            return self.abandoned_failover(absence, &steps, last);
         }
-        let has_slots = self
-            .explainer
-            .view_before(absence.start_event)
-            .node(self.replica)
-            .owns_slots(self.name);
-        if !has_slots {
+
+        let before_absence = self.explainer.view_before(absence.start_event);
+        if !before_absence.node(self.replica).owns_slots(self.name) {
             let text = format!("{name} had no slots, so there is nothing to take over");
-            return Blocker::new(text, events(own.first().copied()));
+            return Blocker::new(text, vec![first]);
         }
-        if let Some((count, events)) = votes {
-            return Blocker::new(format!("it got {count}"), events);
+
+        if let Some((votes, events)) = self.votes_in_last_election(&steps) {
+            return Blocker::new(format!("it got {votes}"), events);
         }
-        if let Some(&last) = own.last()
-            && matches!(story.turns[last].act, Act::Notice(_, Notice::Candidate { .. }))
-        {
-            return Blocker::new(
-                "its election was scheduled but had not started".to_owned(),
-                vec![last],
-            );
+        if matches!(last_step, Act::Notice(_, Notice::Candidate { .. })) {
+            let text = "its election was scheduled but had not started";
+            return Blocker::new(text.to_owned(), vec![last]);
         }
-        Blocker { because: None, events: events(own.last().copied()) }
+        Blocker { because: None, events: vec![last] }
+    }
+
+    /// Returns the events in which the replica set or cleared its master's FAIL flag, or scheduled
+    /// or started an election.
+    fn failover_steps(&self, since: usize) -> Vec<usize> {
+        self.notices(since, |node, notice| match notice {
+            _ if node != self.replica => false,
+            Notice::Fail { about, .. } | Notice::FailCleared(about) => about == self.name,
+            Notice::Candidate { .. } | Notice::Election { .. } => true,
+            _ => false,
+        })
+    }
+
+    /// Explains a failover that ended when the replica cleared the FAIL flag in event `cleared`.
+    fn abandoned_failover(&self, absence: &Absence, steps: &[usize], cleared: usize) -> Blocker {
+        let name = self.name_of(self.master);
+        if let Some((votes, mut events)) = self.votes_in_last_election(steps) {
+            events.push(cleared);
+            let outcome =
+                format!("then cleared FAIL for {name} after a reply, and did not try again");
+            return Blocker::new(format!("it got {votes}, {outcome}"), events);
+        }
+
+        let text = match absence.lasted(self.explainer.story.turns[cleared].at) {
+            Some(lasted) => format!("{name} was back after {}", duration(lasted)),
+            None => format!("it cleared FAIL for {name} after a reply"),
+        };
+        Blocker::new(format!("{text}, before the election started"), vec![cleared])
     }
 }

@@ -12,6 +12,7 @@ use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 
 impl Explainer<'_> {
+    /// Explains why the replica that should migrate to `orphan` has not done so by event `end`.
     pub(super) fn stalled_migration(
         &self,
         view: &View,
@@ -20,15 +21,16 @@ impl Explainer<'_> {
     ) -> Option<ViewEvidence> {
         let orphan_id = view.node(orphan).name()?;
         let candidate = self.migration_candidate(view, orphan)?;
-        let own = view.node(candidate);
+        let candidate_view = view.node(candidate);
         let orphan_name = self.names.of_node(orphan);
 
-        let replicas = listed_replicas(own, orphan_id);
-        let obstacle = if !own.is_responsive() {
+        let replicas = listed_replicas(candidate_view, orphan_id);
+        let obstacle = if !candidate_view.is_responsive() {
             "it is down".to_owned()
-        } else if view.node(orphan).marks_failed(own.name()?) {
+        } else if view.node(orphan).marks_failed(candidate_view.name()?) {
             "it is marked as FAIL".to_owned()
-        } else if let Some(&replica) = replicas.iter().find(|&&replica| !own.marks_failed(replica))
+        } else if let Some(&replica) =
+            replicas.iter().find(|&&replica| !candidate_view.marks_failed(replica))
         {
             format!("it counts {} as a working replica of {orphan_name}", self.name_of(replica))
         } else if replicas.is_empty() {
@@ -47,16 +49,18 @@ impl Explainer<'_> {
 
     /// Returns the replica that should migrate, in the view of the orphaned master.
     fn migration_candidate(&self, view: &View, orphan: NodeNo) -> Option<NodeNo> {
-        let own = view.node(orphan);
-        if own.settings().version.has(Rule::DeadReplicasDoNotMigrate) {
+        let orphan_view = view.node(orphan);
+        if orphan_view.settings().version.has(Rule::DeadReplicasDoNotMigrate) {
             return None;
         }
 
+        // The spares are all replicas of the masters that have the most working replicas.
         let mut most = 0;
         let mut spares = Vec::new();
-        for master in own.known() {
-            let replicas = listed_replicas(own, master);
-            let working = replicas.iter().filter(|&&replica| !own.marks_failed(replica)).count();
+        for master in orphan_view.known() {
+            let replicas = listed_replicas(orphan_view, master);
+            let working =
+                replicas.iter().filter(|&&replica| !orphan_view.marks_failed(replica)).count();
             if working > most {
                 most = working;
                 spares.clear();
@@ -88,7 +92,8 @@ impl Explainer<'_> {
                     if node == candidate && !event.is_found =>
                 {
                     let before = view.node(node).role_of(of);
-                    if of == orphan && matches!(before, NodeRole::Replica(_)) {
+                    let orphan_was_replica = of == orphan && matches!(before, NodeRole::Replica(_));
+                    if orphan_was_replica {
                         cleared = None;
                     } else if before == NodeRole::Replica(Some(orphan)) {
                         cleared = Some("that master's last replica left");

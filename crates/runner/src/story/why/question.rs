@@ -48,6 +48,11 @@ pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any
     refused COMMAND`; `broken INVARIANT`";
 
 impl Question {
+    /// Asks why the subject is true or, if negated, why it is false.
+    pub(super) fn about(subject: Subject, is_negated: bool) -> Question {
+        if is_negated { Question::WhyNot(subject) } else { Question::Why(subject) }
+    }
+
     /// Returns the recording options needed to answer the question.
     #[must_use]
     pub fn recording_options(&self) -> RecordingOptions {
@@ -88,6 +93,7 @@ impl Question {
         if let Ok(question) = read(text, &source, plan, condition) {
             return Ok(question);
         }
+
         // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
         // question about an incident and not about a flag.
         let unknown = match natural_language::read(text, &plan.roster) {
@@ -96,25 +102,27 @@ impl Question {
         };
         let reworded =
             read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
-        reworded.map_err(|diagnostic| {
-            let is_question = text.trim_start().to_lowercase().starts_with("why");
-            let unknown = unknown.filter(|_| is_question);
-            let unknown = unknown.and_then(|word| not_understood(text, &word, &source, plan));
-            let diagnostic = unknown.unwrap_or_else(|| match is_question {
-                true => {
-                    let all = 0..source.file().text.len();
-                    let label = "if the question is about a node, name that node";
-                    Diagnostic::new("unrecognised question", all, label)
-                }
-                false => diagnostic,
-            });
-            let diagnostic = match matches!(diagnostic.topic, Topic::UnknownNode | Topic::Wording) {
-                true => diagnostic,
-                false => diagnostic.hint(format!("supported questions: {FORMS}")),
-            };
-            Box::new(Rejected { source, diagnostics: vec![diagnostic] })
-        })
+        let mut diagnostic = match reworded {
+            Ok(question) => return Ok(question),
+            Err(diagnostic) => diagnostic,
+        };
+
+        // An error about the syntax of conditions would not help with a plain-English question.
+        if text.trim_start().to_lowercase().starts_with("why") {
+            diagnostic = unknown
+                .and_then(|word| not_understood(text, &word, &source, plan))
+                .unwrap_or_else(|| unrecognised(&source));
+        }
+        if !matches!(diagnostic.topic, Topic::UnknownNode | Topic::Wording) {
+            diagnostic = diagnostic.hint(format!("supported questions: {FORMS}"));
+        }
+        Err(Box::new(Rejected { source, diagnostics: vec![diagnostic] }))
     }
+}
+
+fn unrecognised(source: &Source) -> Diagnostic {
+    let label = "if the question is about a node, name that node";
+    Diagnostic::new("unrecognised question", 0..source.file().text.len(), label)
 }
 
 /// Builds the diagnostic for an unknown word in a plain-English question.
@@ -131,6 +139,8 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
     Some(Diagnostic::new(message, found.span, "not recognised"))
 }
 
+/// Parses `lost KEY`, `broken INVARIANT` or `NODE refused COMMAND`. Any other text is passed to the
+/// parser `condition`.
 fn read(
     text: &str,
     source: &Source,
@@ -158,16 +168,14 @@ fn read(
 fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     if inquiry::begins(cursor) {
         let query = inquiry::parse(cursor)?;
-        if let Some(condition) = query.role_condition() {
-            let subject = Subject::Condition(condition);
-            return Ok(match query.negated {
-                true => Question::WhyNot(subject),
-                false => Question::Why(subject),
-            });
-        }
-        let subject = Subject::Reply(ClientQuery { negated: false, ..query.clone() });
-        return Ok(if query.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
+        let is_negated = query.negated;
+        let subject = match query.role_condition() {
+            Some(condition) => Subject::Condition(condition),
+            None => Subject::Reply(ClientQuery { negated: false, ..query }),
+        };
+        return Ok(Question::about(subject, is_negated));
     }
+
     let condition = condition::parse(cursor)?;
     cursor.finish()?;
     Ok(match condition {

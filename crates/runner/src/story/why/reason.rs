@@ -1,11 +1,11 @@
 //! Builds the "because" clause of an answer from the evidence behind a decision.
 
+use crate::story::Act;
 use crate::story::narration::{millis, the_slots, verb};
 use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::sentence::was_never_linked;
 use crate::story::why::Explainer;
 use crate::story::why::chain::Chain;
-use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -19,7 +19,9 @@ impl Explainer<'_> {
     /// Returns the view of every node just before an event.
     pub(super) fn view_before(&self, event: usize) -> View {
         let mut view = self.story.initial_view().clone();
-        self.story.turns[..event].iter().for_each(|event| event.act.apply_to(&mut view));
+        for earlier in &self.story.turns[..event] {
+            earlier.act.apply_to(&mut view);
+        }
         view
     }
 
@@ -59,12 +61,19 @@ impl Explainer<'_> {
                 masters.push(node);
             }
         }
-        let (peer, first) = (peer?, *masters.first()?);
-        let (count, all) = (masters.len(), view.node(first).voters().len());
-        let needed = majority(all);
+
+        let count = masters.len();
+        let voters = view.node(*masters.first()?).voters().len();
+        let quorum = majority(voters);
+        if count >= quorum {
+            return None;
+        }
+
         let flag = verb(count, "flags", "flag");
-        let text = format!("{count} of {all} masters {flag} {} as PFAIL", self.name_of(peer));
-        (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
+        let peer = self.name_of(peer?);
+        Some(format!(
+            "only {count} of {voters} masters {flag} {peer} as PFAIL, and the quorum is {quorum}"
+        ))
     }
 
     /// Explains that another replica was promoted first. Returns `None` unless `targets` is a
@@ -99,19 +108,29 @@ impl Explainer<'_> {
         targets: &[usize],
         chain: &Chain<'_, '_>,
     ) -> Option<String> {
-        let (&first, &last) = (targets.first()?, targets.last()?);
-        let of_event = |at: usize| match self.story.turns[at].act {
-            Act::Notice(node, notice) => {
-                let name = self.names.of_node(node);
-                let is_known = claim.split(' ').next() == Some(name);
-                self.evidence(at, node, notice, chain, if is_known { "it" } else { name })
-            }
-            _ => None,
+        let first = *targets.first()?;
+        let last = *targets.last()?;
+
+        // A refused command carries no evidence itself, so try its causes first, newest first.
+        let refusal_causes = match self.story.turns[last].act {
+            Act::Refused(..) => self.causes.because(last),
+            _ => &[],
         };
-        let is_refused = matches!(self.story.turns[last].act, Act::Refused(..));
-        let state = self.causes.because(last).iter().copied().rev().filter(|_| is_refused);
-        let found = state.chain([first]).find_map(of_event);
-        found.or_else(|| chain.nearest(targets))
+        for &event in refusal_causes.iter().rev().chain([&first]) {
+            let Act::Notice(node, notice) = self.story.turns[event].act else { continue };
+            let subject = self.name_or_pronoun(claim, node);
+            if let Some(reason) = self.evidence(event, node, notice, chain, subject) {
+                return Some(reason);
+            }
+        }
+
+        chain.nearest(targets)
+    }
+
+    /// Returns "it" if `claim` starts with the node's name, and otherwise the name.
+    fn name_or_pronoun(&self, claim: &str, node: NodeNo) -> &str {
+        let name = self.names.of_node(node);
+        if claim.split(' ').next() == Some(name) { "it" } else { name }
     }
 
     /// Describes the last of `events` if it is an obstacle. Any other event only shows how far the
@@ -143,143 +162,198 @@ impl Explainer<'_> {
 
     /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
-        let node = self.story.turns[event].act.node()?;
+        let events = &self.story.turns;
+        let node = events[event].act.node()?;
+
         // Find the process start, skipping the notices for state that was loaded from disk.
-        let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
-        let start =
-            (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;
-        if !matches!(self.story.turns[start].act, Act::Started(..)) {
+        let start = events[..=event]
+            .iter()
+            .rposition(|earlier| earlier.act.node() == Some(node) && !earlier.is_found)?;
+        if !matches!(events[start].act, Act::Started(..)) {
             return None;
         }
+
+        // Apply the loaded state, up to the node's first event of another kind.
         let mut view = self.view_before(start + 1);
-        let loaded = self.story.turns[start + 1..].iter();
-        let loaded = loaded.take_while(|event| event.act.node() != Some(node) || event.is_found);
-        loaded.filter(|event| event.is_found).for_each(|event| event.act.apply_to(&mut view));
-        let (node_view, name) = (view.node(node), self.names.of_node(node));
-        let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
-        Some(match node_view.role() {
-            _ if node_view.voters().is_empty() => {
-                format!("{it} has just started and knows no other master")
+        for later in &events[start + 1..] {
+            if later.is_found {
+                later.act.apply_to(&mut view);
+            } else if later.act.node() == Some(node) {
+                break;
             }
-            NodeRole::Master => {
-                format!("{it} has just started, and a master waits 2 s before serving")
-            }
-            NodeRole::Replica(_) | NodeRole::Unknown => format!("{it} has just started"),
-        })
+        }
+
+        let node_view = view.node(node);
+        let detail = if node_view.voters().is_empty() {
+            " and knows no other master"
+        } else if node_view.role() == NodeRole::Master {
+            ", and a master waits 2 s before serving"
+        } else {
+            ""
+        };
+        Some(format!("{} has just started{detail}", self.name_or_pronoun(claim, node)))
     }
 
+    /// Describes the evidence behind the `notice` that `node` emitted in `event`. The text refers to
+    /// the node as `subject`, which is its name or "it".
     fn evidence(
         &self,
-        at: usize,
+        event: usize,
         node: NodeNo,
         notice: Notice,
         chain: &Chain<'_, '_>,
-        it: &str,
+        subject: &str,
     ) -> Option<String> {
-        let node_view = || self.view_before(at).node(node).clone();
         Some(match notice {
-            Notice::Fail { about, .. } => {
-                if let Some(reason) = self.other_id(about, chain) {
-                    return Some(reason);
-                }
-                let counted = |event: &StoryEvent| match event.act {
-                    Act::Notice(
-                        _,
-                        Notice::Fail { about: same, by: FailEvidence::Majority { reporters, .. } },
-                    ) if same == about => Some(reporters),
-                    _ => None,
-                };
-                let mut events = chain.turns().iter().rev();
-                let reporters = events.find_map(|&event| counted(&self.story.turns[event]))?;
-                let (count, masters) =
-                    (self.story.named(reporters).len(), node_view().voters().len());
-                format!("{count} of {masters} masters could not reach it")
-            }
+            // Failure detection.
+            Notice::Fail { about, .. } => self.evidence_of_failure(event, node, about, chain)?,
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
                 let silence = format!("within the node timeout of {}", millis(allowed));
-                format!("{it} got no reply from {} {silence}", self.name_of(about))
+                format!("{subject} got no reply from {} {silence}", self.name_of(about))
             }
             Notice::PfailCleared(about) | Notice::FailCleared(about)
-                if self.follows_only_its_failure(at) =>
+                if self.follows_only_its_failure(event) =>
             {
-                format!("{it} got a reply from {}", self.name_of(about))
+                format!("{subject} got a reply from {}", self.name_of(about))
             }
+
+            // Cluster state.
             Notice::State { ok: true, why: Coverage::Served { reachable, masters } } => {
-                let majority = format!("{it} reaches {reachable} of {masters} masters");
-                if node_view().settings().require_full_coverage {
+                let majority = format!("{subject} reaches {reachable} of {masters} masters");
+                if self.view_before(event).node(node).settings().require_full_coverage {
                     format!("{majority}, and every slot has a master that is not marked as FAIL")
                 } else {
                     majority
                 }
             }
-            Notice::State { ok: false, why } => match why {
-                Coverage::Minority { reachable, masters }
-                    if self.has_stale_address(node, chain.turns().iter().copied()) =>
-                {
-                    let reaches = format!("reaches {reachable} of {masters} masters");
-                    format!("{it} has stale addresses for its peers and {reaches}")
-                }
-                Coverage::Minority { masters: 0, .. } => format!("{it} knows no master with slots"),
-                Coverage::Minority { reachable, masters } => {
-                    let current = node_view();
-                    let all = current.known().filter(|&it| current.role_of(it) == NodeRole::Master);
-                    let kind = if all.count() > masters as usize { " with slots" } else { "" };
-                    format!("{it} reaches {reachable} of {masters} masters{kind}, not a majority")
-                }
-                Coverage::OwnerFailed(owner) => {
-                    let slots = slots_of(&node_view(), owner);
-                    format!(
-                        "{} are not served: their master {} is marked as FAIL",
-                        the_slots(&slots),
-                        self.name_of(owner)
-                    )
-                }
-                Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
-                Coverage::Served { .. } => return None,
-            },
-            Notice::Promoted { over, by: PromotionBasis::Votes { from, .. }, .. } => {
-                let (count, masters) = (self.story.named(from).len(), node_view().voters().len());
-                let votes = format!("{count} of {masters} masters voted for {it}");
-                let master = self.name_of(over);
-                match self.manual_failover(node, at) {
-                    Some(ManualFailoverKind::Coordinated) => {
-                        format!("{it} received CLUSTER FAILOVER, and {votes}")
-                    }
-                    Some(ManualFailoverKind::Forced) => {
-                        format!("{it} received CLUSTER FAILOVER FORCE, and {votes}")
-                    }
-                    Some(ManualFailoverKind::MasterShutdown) => {
-                        format!("{master} requested a failover while shutting down, and {votes}")
-                    }
-                    None if node_view().marks_failed(over) => {
-                        format!("{master} was marked as FAIL, and {votes}")
-                    }
-                    None => votes,
-                }
+            Notice::State { ok: false, why } => {
+                self.evidence_of_outage(event, node, why, chain, subject)?
             }
+
+            // Role changes.
+            Notice::Promoted { over, by: PromotionBasis::Votes { from, .. }, .. } => {
+                let votes = self.story.named(from).len();
+                self.evidence_of_election(event, node, over, votes, subject)
+            }
+            Notice::Promoted { .. } => format!("{subject} received CLUSTER FAILOVER TAKEOVER"),
             Notice::Role { of, role: NodeRole::Replica(Some(master)) }
                 if self.story.node(of) == Some(node) =>
             {
-                self.switch_reason(node, master, at, it)?
+                self.switch_reason(node, master, event, subject)?
             }
-            Notice::Promoted { .. } => format!("{it} received CLUSTER FAILOVER TAKEOVER"),
+
+            // Unsuccessful failovers.
             Notice::DataTooOld { age, .. } if was_never_linked(age) => {
-                format!("{it} had not synced since it started or got this master")
+                format!("{subject} had not synced since it started or got this master")
             }
             Notice::DataTooOld { age, allowed } => {
-                let node_timeout = node_view().node_timeout();
-                let (age, allowed) = (millis(age + node_timeout), millis(allowed + node_timeout));
-                match it {
+                let node_timeout = self.view_before(event).node(node).node_timeout();
+                let age = millis(age + node_timeout);
+                let allowed = millis(allowed + node_timeout);
+                match subject {
                     "it" => format!("its data was {age} old, and the limit is {allowed}"),
-                    _ => format!("{it}'s data was {age} old, and the limit is {allowed}"),
+                    _ => format!("{subject}'s data was {age} old, and the limit is {allowed}"),
                 }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
                 format!(
-                    "{it} got only {votes} of the {needed} votes needed before the election timed out"
+                    "{subject} got only {votes} of the {needed} votes needed before the election timed out"
                 )
             }
             _ => return None,
         })
+    }
+
+    /// Describes why `node` marked `peer` as FAIL in `event`.
+    fn evidence_of_failure(
+        &self,
+        event: usize,
+        node: NodeNo,
+        peer: NodeIx,
+        chain: &Chain<'_, '_>,
+    ) -> Option<String> {
+        if let Some(reason) = self.other_id(peer, chain) {
+            return Some(reason);
+        }
+
+        // Another node may have counted the quorum, so search the whole chain.
+        for &cause in chain.turns().iter().rev() {
+            if let Act::Notice(_, Notice::Fail { about, by }) = self.story.turns[cause].act
+                && about == peer
+                && let FailEvidence::Majority { reporters, .. } = by
+            {
+                let count = self.story.named(reporters).len();
+                let masters = self.view_before(event).node(node).voters().len();
+                return Some(format!("{count} of {masters} masters could not reach it"));
+            }
+        }
+        None
+    }
+
+    /// Describes why `node` entered `cluster_state:fail` in `event`.
+    fn evidence_of_outage(
+        &self,
+        event: usize,
+        node: NodeNo,
+        coverage: Coverage,
+        chain: &Chain<'_, '_>,
+        subject: &str,
+    ) -> Option<String> {
+        Some(match coverage {
+            Coverage::Minority { reachable, masters }
+                if self.has_stale_address(node, chain.turns().iter().copied()) =>
+            {
+                let reaches = format!("reaches {reachable} of {masters} masters");
+                format!("{subject} has stale addresses for its peers and {reaches}")
+            }
+            Coverage::Minority { masters: 0, .. } => {
+                format!("{subject} knows no master with slots")
+            }
+            Coverage::Minority { reachable, masters } => {
+                let view = self.view_before(event);
+                let node_view = view.node(node);
+                let known_masters = node_view
+                    .known()
+                    .filter(|&id| node_view.role_of(id) == NodeRole::Master)
+                    .count();
+                let kind = if known_masters > masters as usize { " with slots" } else { "" };
+                format!("{subject} reaches {reachable} of {masters} masters{kind}, not a majority")
+            }
+            Coverage::OwnerFailed(owner) => {
+                let slots = the_slots(&slots_of(self.view_before(event).node(node), owner));
+                let master = self.name_of(owner);
+                format!("{slots} are not served: their master {master} is marked as FAIL")
+            }
+            Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
+            Coverage::Served { .. } => return None,
+        })
+    }
+
+    /// Describes the trigger and the result of the election that `node` won in `event`.
+    fn evidence_of_election(
+        &self,
+        event: usize,
+        node: NodeNo,
+        old_master: NodeIx,
+        votes: usize,
+        subject: &str,
+    ) -> String {
+        let view = self.view_before(event);
+        let node_view = view.node(node);
+        let result = format!("{votes} of {} masters voted for {subject}", node_view.voters().len());
+
+        let master = self.name_of(old_master);
+        let trigger = match self.manual_failover(node, event) {
+            Some(ManualFailoverKind::Coordinated) => format!("{subject} received CLUSTER FAILOVER"),
+            Some(ManualFailoverKind::Forced) => {
+                format!("{subject} received CLUSTER FAILOVER FORCE")
+            }
+            Some(ManualFailoverKind::MasterShutdown) => {
+                format!("{master} requested a failover while shutting down")
+            }
+            None if node_view.marks_failed(old_master) => format!("{master} was marked as FAIL"),
+            None => return result,
+        };
+        format!("{trigger}, and {result}")
     }
 }

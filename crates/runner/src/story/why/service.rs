@@ -1,7 +1,7 @@
 //! Answers questions about outages from the [record of service](sim_engine::service).
 
 use crate::story::narration::{the_slots, verb};
-use crate::story::why::{Answer, Explainer, NoAnswer, Reason, Subject};
+use crate::story::why::{Answer, Explainer, NoAnswer, Reason, SEE_TIMELINE, Subject};
 use crate::story::{Act, StoryEvent, service_text};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{Access, Downtime, Obstacle, OutageCause, OutagePeriod, PauseReason};
@@ -43,15 +43,17 @@ impl Explainer<'_> {
 
     /// Explains the ongoing interval of a cause, or else its longest one.
     fn of_outage(&self, cause: &OutageCause) -> Answer {
+        // The order is reversed so that the earliest interval wins a tie.
         let intervals = cause.downtime.intervals().into_iter().rev();
         let (from, to) = intervals
             .max_by_key(|&(from, to)| {
-                (cause.downtime.lasts() && to == self.story.ended, to.since(from))
+                let is_ongoing = cause.downtime.lasts() && to == self.story.ended;
+                (is_ongoing, to.since(from))
             })
             .expect("a cause has at least one outage");
         let downtime = cause.downtime.filter(|period| (from..=to).contains(&period.from));
         let mut nodes: Vec<NodeNo> =
-            downtime.periods().iter().filter_map(|it| it.service.node).collect();
+            downtime.periods().iter().filter_map(|period| period.service.node).collect();
         nodes.sort_unstable();
         nodes.dedup();
 
@@ -69,6 +71,8 @@ impl Explainer<'_> {
         answer.because = Some(service_text::reason(&cause.service, &nodes, &self.names));
         answer.from = Some(from);
         answer.to = if downtime.lasts() { None } else { Some(to) };
+
+        // Extend the chain to the start of the outage if it stops short of it.
         if answer.reasons.last().is_some_and(|last| last.until < from) {
             let after = vec![answer.reasons.len() - 1];
             answer.reasons.push(Reason {
@@ -92,7 +96,7 @@ impl Explainer<'_> {
             Some(_) => format!("{subject} served at that time"),
             None => format!("{subject} served throughout the run"),
         };
-        NoAnswer { message, hint: "run `sim timeline` to see what happened".to_owned() }
+        NoAnswer { message, hint: SEE_TIMELINE.to_owned() }
     }
 
     /// Returns the first sentence of the timeline's heading.
@@ -162,14 +166,17 @@ impl Explainer<'_> {
         let mut replicas = view.nodes().filter(|(_, node)| node.role() == role).peekable();
         if replicas.peek().is_none() {
             let mut decisions = self.decisions_of(master, end);
-            let promotion = decisions.rfind(|(_, it)| matches!(it, Notice::Promoted { .. }));
+            let promotion =
+                decisions.rfind(|(_, notice)| matches!(notice, Notice::Promoted { .. }));
             return Vec::from_iter(promotion.map(|(index, _)| index));
         }
 
         let mut exits = Vec::new();
         for (replica, _) in replicas.filter(|(_, node)| !node.is_running()) {
             let mut events = self.story.turns[..end].iter();
-            exits.extend(events.rposition(|it| it.act.ends() && it.act.node() == Some(replica)));
+            exits.extend(
+                events.rposition(|event| event.act.ends() && event.act.node() == Some(replica)),
+            );
         }
         exits
     }
@@ -181,7 +188,9 @@ fn raises(event: &StoryEvent, obstacle: Obstacle, node: NodeNo, period: &OutageP
     match (obstacle, &event.act) {
         (Obstacle::StaleAddress, Act::Fault(Fault::Move(moved, _))) => *moved == node,
         (Obstacle::Frozen, Act::Fault(Fault::Pause(paused))) => *paused == node,
-        (Obstacle::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(it))) => *it == node,
+        (Obstacle::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(stopped))) => {
+            *stopped == node
+        }
         (Obstacle::Unreachable, Act::Fault(Fault::Cut(paths))) => {
             client_paths.iter().any(|path| paths.contains(path))
         }
@@ -191,6 +200,8 @@ fn raises(event: &StoryEvent, obstacle: Obstacle, node: NodeNo, period: &OutageP
         (Obstacle::RedirectLoop, Act::Notice(_, Notice::Ordered(AdminCommand::Migrate(slot)))) => {
             *slot == period.first
         }
+
+        // The remaining obstacles arise on the node itself.
         (_, act) if act.node() != Some(node) => false,
         (Obstacle::Stopped, act) => act.ends(),
         (Obstacle::Blocked, Act::Notice(_, Notice::Asleep(span))) => event.at + *span > period.from,

@@ -65,8 +65,8 @@ impl Explainer<'_> {
         }
 
         let Notice::Slots { first, last, from, to } = notice else { return None };
-        let own = view.node(node);
-        let own_id = Some(own.name()?);
+        let node_view = view.node(node);
+        let own_id = Some(node_view.name()?);
         let is_relevant = observers.contains(&node) || from == own_id || to == own_id;
         if !is_relevant || !(first..=last).contains(&slot) {
             return None;
@@ -75,12 +75,12 @@ impl Explainer<'_> {
         let mut text = match to {
             None => format!("{name} unassigns slot {slot}"),
             Some(_) if to == own_id => {
-                format!("{name} claims slot {slot} with config epoch {}", own.config_epoch())
+                format!("{name} claims slot {slot} with config epoch {}", node_view.config_epoch())
             }
             Some(owner) => format!(
                 "{name} assigns slot {slot} to {} (config epoch {})",
                 self.name_of(owner),
-                own.config_epoch_of(owner)
+                node_view.config_epoch_of(owner)
             ),
         };
         if event.is_found {
@@ -93,8 +93,8 @@ impl Explainer<'_> {
 
     fn listed_owner(&self, view: &View, observer: NodeNo, slot: Slot) -> String {
         let name = self.names.of_node(observer);
-        let own = view.node(observer);
-        let Some(owner) = own.slots().owner(slot) else {
+        let node_view = view.node(observer);
+        let Some(owner) = node_view.slots().owner(slot) else {
             return format!("{name} lists no owner for slot {slot}");
         };
         let owner_name = self.name_of(owner);
@@ -104,7 +104,7 @@ impl Explainer<'_> {
 
         let mut note = format!(
             "{name} assigns slot {slot} to {owner_name} (config epoch {})",
-            own.config_epoch_of(owner)
+            node_view.config_epoch_of(owner)
         );
         let owner_view = view.node(owner_node);
         if claims(owner_view, slot) {
@@ -123,10 +123,10 @@ impl Explainer<'_> {
     /// Returns a note for each node that claims `slot`.
     fn claims_on(&self, view: &View, slot: Slot, observers: &[NodeNo]) -> Vec<String> {
         let mut notes = Vec::new();
-        for (claimant, own) in view.nodes().filter(|(_, own)| claims(own, slot)) {
+        for (claimant, node_view) in view.nodes().filter(|(_, node_view)| claims(node_view, slot)) {
             let name = self.names.of_node(claimant);
-            let epoch = own.config_epoch();
-            if !own.is_responsive() {
+            let epoch = node_view.config_epoch();
+            if !node_view.is_responsive() {
                 notes.push(format!(
                     "{name} claimed slot {slot} with config epoch {epoch}, but is down and cannot \
                      announce it"
@@ -136,7 +136,8 @@ impl Explainer<'_> {
 
             let mut note = format!("{name} claims slot {slot} with config epoch {epoch}");
             for &observer in observers.iter().filter(|&&observer| observer != claimant) {
-                if let Some(doubt) = own.name().and_then(|id| doubt(view.node(observer), id)) {
+                if let Some(doubt) = node_view.name().and_then(|id| doubt(view.node(observer), id))
+                {
                     note += &format!("; {} {doubt}", self.names.of_node(observer));
                 }
             }

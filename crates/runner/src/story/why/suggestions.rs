@@ -1,11 +1,13 @@
 //! Suggests questions about the main events of a run.
 
-use crate::story::why::absence::{Absence, absences};
+use crate::story::why::absence::absences;
 use crate::story::why::{Answer, Explainer};
 use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
 use sim_scenario::step::quote_word;
+use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of suggestions, not counting invariant violations.
@@ -27,6 +29,8 @@ pub struct Prompt {
 #[must_use]
 pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
     let explainer = Explainer::new(story);
+
+    // Earlier kinds take priority when the list is truncated.
     let mut all = Vec::new();
     for find in [
         Explainer::key_losses,
@@ -45,6 +49,8 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
         all.extend(found);
     }
     all.truncate(PROMPTS_MAX);
+
+    // Violations are always listed.
     for violation in &story.breaches {
         let question = format!("broken {}", violation.invariant);
         all.push(Prompt { at: violation.at, what: violation.way.to_owned(), question });
@@ -62,7 +68,8 @@ impl Explainer<'_> {
         let mut found: Vec<Prompt> = Vec::new();
         for at in self.hindsight.first..self.story.turns.len() {
             let event = &self.story.turns[at];
-            if let Some((what, question)) = ask(at, &event.act).filter(|_| !event.is_found)
+            if let Some((what, question)) = ask(at, &event.act)
+                && !event.is_found
                 && found.iter().all(|other| other.question != question)
             {
                 found.push(Prompt { at: event.at, what, question });
@@ -84,7 +91,8 @@ impl Explainer<'_> {
     fn takeovers(&self) -> Vec<Prompt> {
         self.collect_prompts(|_, act| match act {
             Act::Notice(successor, Notice::Promoted { over, .. }) => {
-                let (successor, over) = (self.names.of_node(*successor), self.story.node(*over)?);
+                let successor = self.names.of_node(*successor);
+                let over = self.story.node(*over)?;
                 let what = format!("{successor} takes over from {}", self.names.of_node(over));
                 Some((what, format!("why did {successor} take over?")))
             }
@@ -166,47 +174,62 @@ impl Explainer<'_> {
 
     /// Suggests questions about masters that were unavailable but were not replaced.
     fn not_replaced(&self) -> Vec<Prompt> {
-        let (story, first) = (self.story, self.hindsight.first);
-        let view = self.view_before(first);
-        let masters = view
-            .nodes()
-            .filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
-        let ask = |(master, node_view): (_, &sim_engine::world::view::NodeView)| {
-            let has_failed = story.turns[first..].iter().any(|event| match event.act {
-                Act::Notice(_, Notice::Fail { about, .. }) => Some(about) == node_view.name(),
-                _ => false,
-            });
-            let matters = |absence: &Absence| {
-                has_failed || !absence.is_cut && absence.length(story.ended) >= Span::secs(1)
-            };
-            let absences = absences(story, master, first..story.turns.len());
-            let absence = absences.into_iter().find(matters)?;
-            let is_replaced = story.turns.iter().any(|event| match event.act {
-                Act::Notice(_, Notice::Promoted { over, .. }) => Some(over) == node_view.name(),
-                _ => false,
-            });
-            let name = self.names.of_node(master);
-            (!is_replaced).then(|| Prompt {
-                at: absence.from,
-                what: format!("{name} is unreachable and is not replaced"),
-                question: format!("why was {name} not replaced?"),
-            })
-        };
-        masters.filter_map(ask).collect()
+        let mut prompts = Vec::new();
+        for (node, view) in self.view_before(self.hindsight.first).nodes() {
+            if let Some(id) = view.name()
+                && view.owns_slots(id)
+            {
+                prompts.extend(self.prompt_if_not_replaced(node, id));
+            }
+        }
+        prompts
+    }
+
+    /// Suggests a question if `master` was unavailable and no replica ever took over.
+    fn prompt_if_not_replaced(&self, master: NodeNo, id: NodeIx) -> Option<Prompt> {
+        let events = &self.story.turns;
+        let first = self.hindsight.first;
+
+        // Partitions and quick restarts only matter if the master was marked as FAIL.
+        let has_failed = events[first..].iter().any(|event| match event.act {
+            Act::Notice(_, Notice::Fail { about, .. }) => about == id,
+            _ => false,
+        });
+        let absences = absences(self.story, master, first..events.len());
+        let absence = absences.iter().find(|absence| {
+            has_failed || (!absence.is_cut && absence.length(self.story.ended) >= Span::secs(1))
+        })?;
+
+        let is_replaced = events.iter().any(|event| match event.act {
+            Act::Notice(_, Notice::Promoted { over, .. }) => over == id,
+            _ => false,
+        });
+        if is_replaced {
+            return None;
+        }
+
+        let name = self.names.of_node(master);
+        Some(Prompt {
+            at: absence.from,
+            what: format!("{name} is unreachable and is not replaced"),
+            question: format!("why was {name} not replaced?"),
+        })
     }
 
     fn losses(&self) -> Vec<Prompt> {
-        let all = self.story.workloads.iter().flat_map(|clients| &clients.losses);
-        let ask = |loss: &sim_engine::workload::Loss| Prompt {
-            at: loss.acknowledged.map_or(self.zero, |(at, _)| at),
-            what: "an acknowledged write is lost".to_owned(),
-            question: format!("lost {}", quote_word(&loss.key)),
-        };
-        let of_clients = self.client_losses().iter().map(|loss| Prompt {
+        if let Some(loss) = self.story.workloads.iter().find_map(|clients| clients.losses.first()) {
+            return vec![Prompt {
+                at: loss.acknowledged.map_or(self.zero, |(at, _)| at),
+                what: "an acknowledged write is lost".to_owned(),
+                question: format!("lost {}", quote_word(&loss.key)),
+            }];
+        }
+
+        let Some(loss) = self.client_losses().first() else { return Vec::new() };
+        vec![Prompt {
             at: loss.acknowledged.0,
             what: format!("an acknowledged {} is lost", loss.command),
             question: format!("lost {}", quote_word(&loss.key)),
-        });
-        all.map(ask).chain(of_clients).take(1).collect()
+        }]
     }
 }

@@ -1,15 +1,14 @@
 //! Finds the intervals in which a condition held, the events that changed its value, and the events
 //! that kept it false.
 
-use crate::story::why::Explainer;
 use crate::story::why::subject::Subject;
+use crate::story::why::{Explainer, MAX_SUGGESTIONS};
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_scenario::condition::{Condition, PeerStatus, State};
-use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
 /// The maximum delay between a change and its notice. A notice may be delayed until nodes.conf is
@@ -34,14 +33,16 @@ impl ConditionInterval {
 
 /// Splits a run into the intervals in which the watched condition was true or false.
 pub(super) fn intervals(story: &Story<'_>) -> Vec<ConditionInterval> {
-    let changes = &story.changes;
-    let interval = |(index, change): (usize, &super::super::Change)| ConditionInterval {
-        holds: change.holds,
-        from: change.at,
-        to: changes.get(index + 1).map(|next| next.at),
-        events_before: (index > 0).then_some(change.turns),
-    };
-    changes.iter().enumerate().map(interval).collect()
+    let mut intervals = Vec::with_capacity(story.changes.len());
+    for (index, change) in story.changes.iter().enumerate() {
+        intervals.push(ConditionInterval {
+            holds: change.holds,
+            from: change.at,
+            to: story.changes.get(index + 1).map(|next| next.at),
+            events_before: if index == 0 { None } else { Some(change.turns) },
+        });
+    }
+    intervals
 }
 
 /// Returns the event that made the subject true or false at the start of `interval`.
@@ -49,41 +50,48 @@ pub(super) fn triggering_event(
     explainer: &Explainer<'_>,
     subject: &Subject,
     interval: &ConditionInterval,
-    events: usize,
+    events_before: usize,
 ) -> Option<usize> {
     let story = explainer.story;
-    let fits = |at: &usize| match subject {
+    let events = &story.turns;
+    let is_relevant = |&index: &usize| match subject {
         Subject::Condition(condition) => {
-            could_cause(story, condition, interval.holds, &story.turns[*at])
+            could_cause(story, condition, interval.holds, &events[index])
         }
-        Subject::Reply(inquiry) => explainer.may_change(inquiry, &story.turns[*at]),
+        Subject::Reply(inquiry) => explainer.may_change(inquiry, &events[index]),
     };
-    let at = |event: &usize| story.turns[*event].at;
-    let now = (0..events).rev().take_while(|event| at(event) == interval.from).find(fits);
-    let may_lag = matches!(subject, Subject::Condition(_));
-    let soon = || {
-        let mut soon =
-            (events..story.turns.len()).take_while(|it| at(it) <= interval.from + MAX_SAVE_DELAY);
-        soon.find(|event| may_lag && fits(event))
-    };
+
+    let mut simultaneous =
+        (0..events_before).rev().take_while(|&index| events[index].at == interval.from);
+    if let Some(trigger) = simultaneous.clone().find(is_relevant) {
+        return Some(trigger);
+    }
+
     // A process that starts or ends changes its whole view without a notice.
-    let process = || {
-        let mut simultaneous = (0..events).rev().take_while(|event| at(event) == interval.from);
-        simultaneous.find(|&event| story.turns[event].act.ends_or_begins())
-    };
+    if let Some(trigger) = simultaneous.find(|&index| events[index].act.ends_or_begins()) {
+        return Some(trigger);
+    }
+
+    // The notice may have been delayed until nodes.conf was saved.
+    if matches!(subject, Subject::Condition(_)) {
+        let mut delayed = (events_before..events.len())
+            .take_while(|&index| events[index].at <= interval.from + MAX_SAVE_DELAY);
+        if let Some(trigger) = delayed.find(is_relevant) {
+            return Some(trigger);
+        }
+    }
+
     // An older event did not change the subject when it happened, so to name it would be a guess.
-    let recent = (0..events).rev().take_while(|event| at(event) + MAX_SAVE_DELAY >= interval.from);
-    now.or_else(process)
-        .or_else(soon)
-        .or_else(|| recent.clone().find(fits))
-        .or_else(|| recent.clone().find(|&event| story.turns[event].is_external()))
+    let mut recent = (0..events_before)
+        .rev()
+        .take_while(|&index| events[index].at + MAX_SAVE_DELAY >= interval.from);
+    recent.clone().find(is_relevant).or_else(|| recent.find(|&index| events[index].is_external()))
 }
 
 /// Returns true if an event could have changed the condition's value to `holds`.
 fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &StoryEvent) -> bool {
-    let is = |name: NodeIx, node: NodeNo| story.node(name) == Some(node);
-    let own = event.act.node();
     match (condition, &event.act) {
+        // Compound conditions.
         (Condition::Not(inner), _) => could_cause(story, inner, !holds, event),
         (Condition::Every(each) | Condition::Each(each), _) => {
             each.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
@@ -91,9 +99,8 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
         (Condition::All(parts), _) => {
             parts.iter().any(|part| could_cause(story, part, holds, event))
         }
-        (Condition::RangeOwner(from, to, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
-            first <= to && from <= last
-        }
+
+        // The state of a process or of the cluster.
         (Condition::Running(node, runs), act) => match act {
             Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => {
                 actor == node && *runs == holds
@@ -107,149 +114,200 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
         (Condition::State(node, _), Act::Ended(who, _) | Act::Crashed(who)) => {
             !holds && who == node
         }
-        (Condition::State(node, state), Act::Notice(who, Notice::State { ok, .. })) => {
-            who == node && *ok == ((*state == State::Ok) == holds)
+        (Condition::State(node, state), Act::Notice(actor, Notice::State { ok, .. })) => {
+            let is_in_state = *ok == (*state == State::Ok);
+            actor == node && is_in_state == holds
         }
         (Condition::Cluster(state), Act::Notice(_, Notice::State { ok, .. })) => {
-            *ok == ((*state == State::Ok) == holds)
+            let is_in_state = *ok == (*state == State::Ok);
+            is_in_state == holds
         }
-        (Condition::Sees(node, ..) | Condition::Knows(node, _) | Condition::Field(node, ..), _)
-            if own != Some(*node) =>
-        {
-            false
+
+        // One node's view, which only its own notices change.
+        (Condition::Sees(observer, peer, status), Act::Notice(actor, notice)) => {
+            actor == observer
+                && affected_peer(story, *observer, *notice, status, holds) == Some(*peer)
         }
-        (Condition::Sees(_, whom, status), Act::Notice(_, notice)) => match (notice, status) {
-            (Notice::Fail { about, .. }, PeerStatus::Fail) => holds && is(*about, *whom),
-            (Notice::FailCleared(about), PeerStatus::Fail) => !holds && is(*about, *whom),
-            (Notice::Pfail { about, .. }, PeerStatus::Pfail) => holds && is(*about, *whom),
-            (Notice::PfailCleared(about) | Notice::Fail { about, .. }, PeerStatus::Pfail) => {
-                !holds && is(*about, *whom)
-            }
-            (Notice::Pfail { about, .. } | Notice::Fail { about, .. }, PeerStatus::Ok) => {
-                !holds && is(*about, *whom)
-            }
-            (Notice::PfailCleared(about) | Notice::FailCleared(about), PeerStatus::Ok) => {
-                holds && is(*about, *whom)
-            }
-            (Notice::Promoted { .. }, PeerStatus::Master) => holds && own == Some(*whom),
-            (Notice::Role { of, role }, PeerStatus::Master | PeerStatus::Replica) => {
-                let is_master = *role == NodeRole::Master;
-                is(*of, *whom) && is_master == ((*status == PeerStatus::Master) == holds)
-            }
-            (Notice::Role { of, .. }, PeerStatus::ReplicaOf(_)) => is(*of, *whom),
-            (Notice::Known(about) | Notice::Stranger(about), PeerStatus::Unknown) => {
-                !holds && is(*about, *whom)
-            }
-            (
-                Notice::Known(about) | Notice::Stranger(about),
-                PeerStatus::Ok | PeerStatus::Handshake,
-            ) => is(*about, *whom),
-            (Notice::Forgotten(about), _) => {
-                is(*about, *whom) && holds == (*status == PeerStatus::Unknown)
-            }
-            _ => false,
-        },
+        (Condition::Knows(node, _), Act::Notice(actor, notice)) => {
+            actor == node && changes_membership(*notice)
+        }
+        (Condition::Field(node, field, ..), Act::Notice(actor, notice)) => {
+            actor == node && changes_info_field(*notice, field.0.as_str())
+        }
+        (Condition::SlotCount(node, ..), Act::Notice(actor, Notice::Slots { .. })) => actor == node,
+
+        // Slots, epochs and data.
+        (Condition::RangeOwner(from, to, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
+            first <= to && from <= last
+        }
         (Condition::SlotOwner(slot, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
             (first..=last).contains(&slot)
         }
-        (Condition::SlotCount(node, ..), Act::Notice(who, Notice::Slots { .. })) => who == node,
         (Condition::NodesAgree, Act::Notice(_, Notice::Slots { .. })) => true,
         (Condition::EpochsDiffer, Act::Notice(_, Notice::ConfigEpoch { .. })) => true,
-        (Condition::Knows(..), Act::Notice(_, notice)) => {
-            matches!(notice, Notice::Known(_) | Notice::Stranger(_) | Notice::Forgotten(_))
-        }
-        (Condition::Field(_, field, ..), Act::Notice(_, notice)) => match field.0.as_str() {
-            "cluster_known_nodes" => {
-                matches!(notice, Notice::Known(_) | Notice::Stranger(_) | Notice::Forgotten(_))
-            }
-            "cluster_current_epoch" => matches!(notice, Notice::CurrentEpoch(_)),
-            "cluster_my_epoch" => matches!(notice, Notice::ConfigEpoch { .. }),
-            "cluster_slots_fail" | "cluster_slots_pfail" | "cluster_slots_ok" => matches!(
-                notice,
-                Notice::Slots { .. }
-                    | Notice::Pfail { .. }
-                    | Notice::PfailCleared(_)
-                    | Notice::Fail { .. }
-                    | Notice::FailCleared(_)
-            ),
-            _ => matches!(notice, Notice::Slots { .. } | Notice::Role { .. }),
-        },
         (Condition::Key(..) | Condition::Output(_), Act::Typed(_)) => true,
         _ => false,
+    }
+}
+
+/// Returns the peer that may have gained `status` through a notice of `observer`, or lost it if
+/// `gained` is false.
+fn affected_peer(
+    story: &Story<'_>,
+    observer: NodeNo,
+    notice: Notice,
+    status: &PeerStatus,
+    gained: bool,
+) -> Option<NodeNo> {
+    use Notice::{
+        Fail, FailCleared, Forgotten, Known, Pfail, PfailCleared, Promoted, Role, Stranger,
+    };
+
+    let id = match (status, notice) {
+        // Failure flags. FAIL replaces PFAIL.
+        (PeerStatus::Fail, Fail { about, .. }) if gained => about,
+        (PeerStatus::Fail, FailCleared(about)) if !gained => about,
+        (PeerStatus::Pfail, Pfail { about, .. }) if gained => about,
+        (PeerStatus::Pfail, PfailCleared(about) | Fail { about, .. }) if !gained => about,
+        (PeerStatus::Ok, PfailCleared(about) | FailCleared(about)) if gained => about,
+        (PeerStatus::Ok, Pfail { about, .. } | Fail { about, .. }) if !gained => about,
+
+        // Roles.
+        (PeerStatus::Master, Promoted { .. }) if gained => return Some(observer),
+        (PeerStatus::Master, Role { of, role }) if gained == (role == NodeRole::Master) => of,
+        (PeerStatus::Replica, Role { of, role }) if gained == (role != NodeRole::Master) => of,
+        (PeerStatus::ReplicaOf(_), Role { of, .. }) => of,
+
+        // Membership. A forgotten peer becomes unknown and loses every other status.
+        (PeerStatus::Unknown, Known(about) | Stranger(about)) if !gained => about,
+        (PeerStatus::Ok | PeerStatus::Handshake, Known(about) | Stranger(about)) => about,
+        (_, Forgotten(about)) if gained == (*status == PeerStatus::Unknown) => about,
+        _ => return None,
+    };
+    story.node(id)
+}
+
+fn changes_membership(notice: Notice) -> bool {
+    matches!(notice, Notice::Known(_) | Notice::Stranger(_) | Notice::Forgotten(_))
+}
+
+/// Returns true if a notice could change a field of CLUSTER INFO.
+fn changes_info_field(notice: Notice, field: &str) -> bool {
+    match field {
+        "cluster_known_nodes" => changes_membership(notice),
+        "cluster_current_epoch" => matches!(notice, Notice::CurrentEpoch(_)),
+        "cluster_my_epoch" => matches!(notice, Notice::ConfigEpoch { .. }),
+        "cluster_slots_fail" | "cluster_slots_pfail" | "cluster_slots_ok" => matches!(
+            notice,
+            Notice::Slots { .. }
+                | Notice::Pfail { .. }
+                | Notice::PfailCleared(_)
+                | Notice::Fail { .. }
+                | Notice::FailCleared(_)
+        ),
+        _ => matches!(notice, Notice::Slots { .. } | Notice::Role { .. }),
     }
 }
 
 /// Returns the events that kept a condition false before `until`.
 pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    let story = explainer.story;
-    let end = story.turns.partition_point(|event| event.at < until);
-    let begin = explainer.hindsight.first.min(end);
-    let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
-        story.turns[..end].iter().rposition(|event| match event.act {
-            Act::Notice(node, notice) => fits(node, notice),
-            _ => false,
-        })
-    };
-    let down_event = |it: NodeNo| {
-        let is_process_event =
-            |event: &&StoryEvent| event.act.node() == Some(it) && event.act.ends_or_begins();
-        let last = story.turns[..end].iter().rfind(is_process_event);
-        last.filter(|event| !matches!(event.act, Act::Started(..)))
-            .and_then(|gone| story.turns.iter().position(|event| std::ptr::eq(event, gone)))
-    };
-    let suspicions = |peer: NodeNo| -> Vec<usize> {
-        let is_match = |event: &StoryEvent| match event.act {
-            Act::Notice(_, Notice::Pfail { about, .. }) => story.node(about) == Some(peer),
-            _ => false,
-        };
-        (begin..end).filter(|&at| is_match(&story.turns[at])).collect()
-    };
-    match condition {
+    let end = explainer.story.turns.partition_point(|event| event.at < until);
+    let earlier = &explainer.story.turns[..end];
+
+    match *condition {
         Condition::Sees(_, successor, PeerStatus::Master)
         | Condition::SlotOwner(_, Some(successor)) => {
-            if let Some(gone) = down_event(*successor) {
-                return vec![gone];
-            }
-            let own = last(&|node, notice| {
-                let matters =
-                    matches!(notice, Notice::DataTooOld { .. } | Notice::ElectionExpired { .. });
-                node == *successor && matters
-            });
-            let master = explainer.master_of(*successor, end);
-            let rival = last(&|node, notice| match notice {
-                Notice::Promoted { over, .. } => node != *successor && story.node(over) == master,
-                _ => false,
-            });
-            match (own.filter(|&at| at >= begin).or(rival), master) {
-                (Some(turn), _) => vec![turn],
-                (None, Some(master)) => suspicions(master),
-                (None, None) => Vec::new(),
-            }
+            obstacles_to_promotion(explainer, successor, end)
         }
-        Condition::Sees(_, whom, PeerStatus::Fail | PeerStatus::Pfail) => suspicions(*whom),
+        Condition::Sees(_, peer, PeerStatus::Fail | PeerStatus::Pfail) => {
+            suspicions(explainer, peer, end)
+        }
         Condition::State(node, State::Ok) => {
-            let down = last(&|actor, notice| {
-                actor == *node && matches!(notice, Notice::State { ok: false, .. })
+            let down = last_notice(earlier, |actor, notice| {
+                actor == node && matches!(notice, Notice::State { ok: false, .. })
             });
-            down.or_else(|| down_event(*node)).into_iter().collect()
+            down.or_else(|| final_exit(earlier, node)).into_iter().collect()
         }
         Condition::Cluster(State::Ok) => {
-            last(&|_, notice| matches!(notice, Notice::State { ok: false, .. }))
-                .into_iter()
-                .collect()
+            let down =
+                last_notice(earlier, |_, notice| matches!(notice, Notice::State { ok: false, .. }));
+            down.into_iter().collect()
         }
-        Condition::Running(node, true) => down_event(*node).into_iter().collect(),
+        Condition::Running(node, true) => final_exit(earlier, node).into_iter().collect(),
         _ => Vec::new(),
     }
+}
+
+/// Returns the events that kept `replica` from being promoted before event `end`.
+fn obstacles_to_promotion(explainer: &Explainer<'_>, replica: NodeNo, end: usize) -> Vec<usize> {
+    let story = explainer.story;
+    let earlier = &story.turns[..end];
+    if let Some(exit) = final_exit(earlier, replica) {
+        return vec![exit];
+    }
+
+    // Attempts from before the first fault or command do not count.
+    let failed_attempt = last_notice(earlier, |node, notice| {
+        node == replica
+            && matches!(notice, Notice::DataTooOld { .. } | Notice::ElectionExpired { .. })
+    });
+    if let Some(attempt) = failed_attempt
+        && attempt >= explainer.hindsight.first
+    {
+        return vec![attempt];
+    }
+
+    let master = explainer.master_of(replica, end);
+    let rival_promotion = last_notice(earlier, |node, notice| match notice {
+        Notice::Promoted { over, .. } => node != replica && story.node(over) == master,
+        _ => false,
+    });
+    if let Some(promotion) = rival_promotion {
+        return vec![promotion];
+    }
+
+    // Otherwise, show how far failure detection got.
+    master.map_or_else(Vec::new, |master| suspicions(explainer, master, end))
+}
+
+/// Returns the index of the last matching notice.
+pub(super) fn last_notice(
+    events: &[StoryEvent],
+    is_match: impl Fn(NodeNo, Notice) -> bool,
+) -> Option<usize> {
+    events.iter().rposition(|event| match event.act {
+        Act::Notice(node, notice) => is_match(node, notice),
+        _ => false,
+    })
+}
+
+/// Returns the index of a node's last exit, unless it has started again since.
+fn final_exit(events: &[StoryEvent], node: NodeNo) -> Option<usize> {
+    let last = events
+        .iter()
+        .rposition(|event| event.act.node() == Some(node) && event.act.ends_or_begins())?;
+    if matches!(events[last].act, Act::Started(..)) { None } else { Some(last) }
+}
+
+/// Returns the PFAIL events about `peer` between the first fault or command and event `end`.
+fn suspicions(explainer: &Explainer<'_>, peer: NodeNo, end: usize) -> Vec<usize> {
+    let story = explainer.story;
+    (explainer.hindsight.first..end)
+        .filter(|&index| match story.turns[index].act {
+            Act::Notice(_, Notice::Pfail { about, .. }) => story.node(about) == Some(peer),
+            _ => false,
+        })
+        .collect()
 }
 
 /// Suggests similar conditions that were true at some point in the run.
 pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<String> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    /// The maximum number of suggestions.
-    const MOST: usize = 4;
-    let (story, name) = (explainer.story, |node| explainer.names.of_node(node));
+    let story = explainer.story;
+    let name = |node| explainer.names.of_node(node);
+
+    // Each notice of the kind that the question is about yields a suggestion.
     let mut found: Vec<String> = Vec::new();
     for event in story.turns.iter().filter(|event| !event.is_found) {
         let Act::Notice(node, notice) = event.act else { continue };
@@ -268,14 +326,19 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
             }
             _ => None,
         };
-        found.extend(text.filter(|text| !found.contains(text)));
+        if let Some(text) = text
+            && !found.contains(&text)
+        {
+            found.push(text);
+        }
     }
+
     // List suggestions about the same node first.
-    let own = match condition {
+    let prefix = match condition {
         Condition::Sees(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
         _ => String::new(),
     };
-    found.sort_by_key(|text| !text.starts_with(&own));
-    found.truncate(MOST);
+    found.sort_by_key(|text| !text.starts_with(&prefix));
+    found.truncate(MAX_SUGGESTIONS);
     found
 }

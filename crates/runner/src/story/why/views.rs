@@ -85,6 +85,7 @@ impl Explainer<'_> {
         Some(&self.story.turns[index])
     }
 
+    /// Describes the slot that `node` reassigned to a claimant without a higher config epoch.
     fn accepted_claim(
         &self,
         view: &View,
@@ -93,9 +94,10 @@ impl Explainer<'_> {
     ) -> Option<ViewEvidence> {
         let first = self.story.turns.iter().position(|event| event.event == violation.event)?;
         let before = self.view_before(first);
-        for event in
-            self.story.turns[first..].iter().take_while(|event| event.event == violation.event)
-        {
+        let batch =
+            self.story.turns[first..].iter().take_while(|event| event.event == violation.event);
+
+        for event in batch {
             let Act::Notice(by, Notice::Slots { first: slot, from: Some(from), to: Some(to), .. }) =
                 event.act
             else {
@@ -116,11 +118,12 @@ impl Explainer<'_> {
         None
     }
 
+    /// Lists the masters that `node` counts for a quorum, and counts the slots that none of them owns.
     fn counted_masters(&self, view: &View, node: NodeNo) -> ViewEvidence {
-        let own = view.node(node);
-        let masters = own.voters();
+        let node_view = view.node(node);
+        let masters = node_view.voters();
         let mut covered = SlotSet::default();
-        for run in own.slots().runs().iter().filter(|run| masters.contains(&run.owner)) {
+        for run in node_view.slots().runs().iter().filter(|run| masters.contains(&run.owner)) {
             covered.insert_run(run.first, run.last);
         }
 
@@ -140,6 +143,7 @@ impl Explainer<'_> {
         ViewEvidence::from_note(note)
     }
 
+    /// Describes how soon `node` served clients after starting or after being in a minority.
     fn short_rejoin_delay(
         &self,
         violation: &Violation,
@@ -171,6 +175,7 @@ impl Explainer<'_> {
         Some(ViewEvidence::from_note(note))
     }
 
+    /// Describes a replica that follows another replica, and the role changes that led to this.
     fn replica_chain(&self, view: &View, replica: NodeNo, end: usize) -> Option<ViewEvidence> {
         let NodeRole::Replica(Some(followed_id)) = view.node(replica).role() else { return None };
         let followed = view.named(followed_id)?;
@@ -206,6 +211,7 @@ impl Explainer<'_> {
         Some(evidence)
     }
 
+    /// Describes two nodes of which only one knows the other.
     fn one_sided_membership(
         &self,
         view: &View,

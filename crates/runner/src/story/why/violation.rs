@@ -59,13 +59,13 @@ impl Explainer<'_> {
     fn violating_decisions(&self, violation: &Violation) -> Vec<usize> {
         let mut decisions = Vec::new();
         for (index, event) in self.story.turns.iter().enumerate() {
-            let is_then = if violation.event == EventId::OUTSIDE {
+            let is_violating_event = if violation.event == EventId::OUTSIDE {
                 matches!(event.act, Act::Notice(_, Notice::Promoted { .. }))
             } else {
                 event.event == violation.event
             };
             let is_involved = event.act.node().is_none_or(|node| violation.nodes.contains(&node));
-            if event.at == violation.at && is_then && is_involved {
+            if event.at == violation.at && is_violating_event && is_involved {
                 decisions.push(index);
             }
         }
@@ -147,7 +147,8 @@ impl Explainer<'_> {
             }
             (Invariant::DeadNodesAreDetected, &[.., observer]) => {
                 let mut decisions = self.decisions_of(observer, end);
-                let last = decisions.rfind(|&(_, it)| self.sets_state(violation, observer, it))?;
+                let last =
+                    decisions.rfind(|&(_, notice)| self.sets_state(violation, observer, notice))?;
                 let (index, Notice::AddressLost { about, .. }) = last else { return None };
                 let step = format!(
                     "{} no longer pings {}",
@@ -165,7 +166,8 @@ impl Explainer<'_> {
     fn sets_state(&self, violation: &Violation, node: NodeNo, notice: Notice) -> bool {
         use Invariant::{DeadNodesAreDetected, EpochsComeToDiffer, FailIsCleared};
 
-        let is_involved = |id| self.story.node(id).is_some_and(|it| violation.nodes.contains(&it));
+        let is_involved =
+            |id| self.story.node(id).is_some_and(|peer| violation.nodes.contains(&peer));
         match (violation.invariant, notice) {
             (
                 DeadNodesAreDetected | FailIsCleared,
@@ -174,10 +176,10 @@ impl Explainer<'_> {
                 | Notice::AddressLost { about, .. },
             ) => {
                 // The peer is listed before the observer, unless its ID no longer exists.
-                violation.nodes.last() == Some(&node)
-                    && (is_involved(about)
-                        || violation.nodes.len() == 1
-                            && matches!(notice, Notice::AddressLost { .. }))
+                let is_observer = violation.nodes.last() == Some(&node);
+                let is_vanished_id =
+                    violation.nodes.len() == 1 && matches!(notice, Notice::AddressLost { .. });
+                is_observer && (is_involved(about) || is_vanished_id)
             }
             (EpochsComeToDiffer, Notice::ConfigEpoch { of, .. }) => {
                 self.story.node(of) == Some(node)

@@ -10,53 +10,64 @@ use sim_node::effect::notice::{Denial, NodeRole};
 use sim_store::rules::majority;
 
 impl Candidacy<'_, '_> {
-    /// Explains why the replica was ineligible for failover or lost its election in event `at`.
-    pub(super) fn refused(&self, at: usize) -> Blocker {
+    /// Explains why the replica was ineligible for failover or lost its election in `event`.
+    pub(super) fn refused(&self, event: usize) -> Blocker {
         let story = self.explainer.story;
-        let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) = story.turns[at].act
+        let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) =
+            story.turns[event].act
         else {
-            return Blocker { because: None, events: vec![at] };
+            return Blocker { because: None, events: vec![event] };
         };
-        let view = self.explainer.view_before(at);
-        let me = view.node(self.replica).name();
+
+        // Collect the voters' decisions in this election.
+        let view = self.explainer.view_before(event);
+        let candidate = view.node(self.replica).name();
         let denials = self.notices(self.begin, |_, notice| match notice {
-            Notice::VoteRefused { to, epoch: same, .. } => Some(to) == me && same == epoch,
-            _ => false,
-        });
-        let votes_given = self.notices(self.begin, |_, notice| match notice {
-            Notice::Vote { to, epoch: same } => Some(to) == me && same == epoch,
-            _ => false,
-        });
-        let left = self.voters_left(&view);
-        let because = if left.len() < needed as usize {
-            self.too_few_voters(&view, left.len(), needed)
-        } else {
-            let answered = denials.iter().chain(&votes_given);
-            let answered: Vec<_> = answered.map(|&at| story.turns[at].act.node()).collect();
-            let unreached = left.into_iter().filter(|&node| !answered.contains(&Some(node)));
-            let unreached: Vec<NodeNo> = unreached.collect();
-            let count = format!("it got only {votes} of the {needed} votes needed");
-            let is_unknown = |&&at: &&usize| {
-                matches!(
-                    story.turns[at].act,
-                    Act::Notice(_, Notice::VoteRefused { why: Denial::MasterUnknown, .. })
-                )
-            };
-            let unaware = denials.iter().filter(is_unknown);
-            let unaware: Vec<NodeNo> =
-                unaware.filter_map(|&at| story.turns[at].act.node()).collect();
-            match unreached.is_empty() || !denials.is_empty() {
-                true => match self.forgotten_by(&unaware) {
-                    Some((forgotten, _)) => format!("{count}: {forgotten}"),
-                    None => count,
-                },
-                false => format!(
-                    "{count}: {} did not receive its request",
-                    self.explainer.names.list(&unreached)
-                ),
+            Notice::VoteRefused { to, epoch: requested, .. } => {
+                Some(to) == candidate && requested == epoch
             }
+            _ => false,
+        });
+        let grants = self.notices(self.begin, |_, notice| match notice {
+            Notice::Vote { to, epoch: requested } => Some(to) == candidate && requested == epoch,
+            _ => false,
+        });
+
+        let voters = self.voters_left(&view);
+        let because = if voters.len() < needed as usize {
+            self.too_few_voters(&view, voters.len(), needed)
+        } else if let Some(reason) = self.why_votes_are_missing(&voters, &grants, &denials) {
+            format!("it got only {votes} of the {needed} votes needed: {reason}")
+        } else {
+            format!("it got only {votes} of the {needed} votes needed")
         };
-        Blocker::new(because, denials.into_iter().chain([at]).collect())
+        Blocker::new(because, denials.into_iter().chain([event]).collect())
+    }
+
+    /// Names the voters that did not receive the request, or that had forgotten the master.
+    fn why_votes_are_missing(
+        &self,
+        voters: &[NodeNo],
+        grants: &[usize],
+        denials: &[usize],
+    ) -> Option<String> {
+        let events = &self.explainer.story.turns;
+        let voted: Vec<_> = grants.iter().filter_map(|&grant| events[grant].act.node()).collect();
+        let silent: Vec<_> = voters.iter().copied().filter(|node| !voted.contains(node)).collect();
+        if denials.is_empty() && !silent.is_empty() {
+            let names = self.explainer.names.list(&silent);
+            return Some(format!("{names} did not receive its request"));
+        }
+
+        let mut unaware = Vec::new();
+        for &denial in denials {
+            if let Act::Notice(voter, Notice::VoteRefused { why: Denial::MasterUnknown, .. }) =
+                events[denial].act
+            {
+                unaware.push(voter);
+            }
+        }
+        self.forgotten_by(&unaware).map(|(text, _)| text)
     }
 
     /// Describes the votes that the replica counted in the last election among `events`, and
@@ -116,7 +127,8 @@ impl Candidacy<'_, '_> {
         let list = self.explainer.names.list(&idle);
         match idle.len() {
             0 => {
-                let (are, all) = (verb(left, "is", "are"), me.voters().len());
+                let are = verb(left, "is", "are");
+                let all = me.voters().len();
                 format!(
                     "only {left} of {all} masters {are} left to vote, and the quorum is {needed}"
                 )
