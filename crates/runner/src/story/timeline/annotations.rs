@@ -38,36 +38,58 @@ impl Hindsight {
         let mut hindsight = Hindsight::default();
         let mut reports = Reports::new();
         let mut view = story.initial_view().clone();
-        for (at, event) in story.turns.iter().enumerate() {
-            hindsight.commands.extend(event.typed);
-            if matches!(&event.act, Act::Typed(text) if text.starts_with("pod ")) {
-                hindsight.commands.insert(at);
+
+        for (index, event) in story.turns.iter().enumerate() {
+            if let Some(command) = event.typed {
+                hindsight.commands.insert(command);
             }
-            if let Act::Notice(node, notice) = event.act {
-                match notice {
-                    Notice::Reported { about, by } => {
-                        reports.insert((node, about, by), at);
-                    }
-                    Notice::Promoted { .. } => {
-                        hindsight.promotions.insert(event.event);
-                    }
-                    Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } }
-                        if is_first(&view, node, about) =>
-                    {
-                        let by = story.named(reporters);
-                        let counted = by.iter().filter_map(|&by| reports.get(&(node, about, by)));
-                        let is_new = |&&it: &&usize| story.turns[it].event == event.event;
-                        hindsight.deciding.insert(at, !counted.clone().any(|it| is_new(&it)));
-                        let before = counted.filter(|it| !is_new(it));
-                        hindsight.counted.extend(before.map(|&it| (it, needed)));
-                    }
-                    _ => {}
+            match event.act {
+                Act::Typed(ref text) if text.starts_with("pod ") => {
+                    hindsight.commands.insert(index);
                 }
+                Act::Notice(node, Notice::Reported { about, by }) => {
+                    reports.insert((node, about, by), index);
+                }
+                Act::Notice(_, Notice::Promoted { .. }) => {
+                    hindsight.promotions.insert(event.event);
+                }
+                Act::Notice(
+                    node,
+                    Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } },
+                ) if is_first_fail(&view, node, about) => {
+                    let counted = story
+                        .named(reporters)
+                        .iter()
+                        .filter_map(|&reporter| reports.get(&(node, about, reporter)).copied());
+                    hindsight.record_quorum(story, index, counted, needed);
+                }
+                _ => {}
             }
             event.act.apply_to(&mut view);
         }
+
         hindsight.first = hindsight.first_action(story, end_of_startup(story));
         hindsight
+    }
+
+    /// Records a FAIL event and the earlier failure reports that counted towards it.
+    fn record_quorum(
+        &mut self,
+        story: &Story<'_>,
+        fail_index: usize,
+        report_indices: impl Iterator<Item = usize>,
+        quorum: u32,
+    ) {
+        let trigger = story.turns[fail_index].event;
+        let mut is_repeated_report = true;
+        for report in report_indices {
+            if story.turns[report].event == trigger {
+                is_repeated_report = false;
+            } else {
+                self.counted.insert(report, quorum);
+            }
+        }
+        self.deciding.insert(fail_index, is_repeated_report);
     }
 
     /// Returns the time of the first fault or command, or the end of the run if there was none.
@@ -82,20 +104,27 @@ impl Hindsight {
         losses.chain(outage).chain(lost_keys).fold(action, Time::min)
     }
 
-    fn first_action(&self, story: &Story<'_>, begun: usize) -> usize {
-        let is_action = |at: &usize| match story.turns[*at].act {
-            Act::Typed(_) => self.commands.contains(at),
+    /// Returns the index of the first action from `start` on, or the number of events if none.
+    fn first_action(&self, story: &Story<'_>, start: usize) -> usize {
+        let events = &story.turns;
+        let Some(first) = (start..events.len()).find(|&index| self.is_action(story, index)) else {
+            return events.len();
+        };
+
+        // A command may be entered just before the cluster is ready, and take effect just after.
+        let Some(command) = events[first].typed else { return first };
+        let had_effect = events[command..first].iter().any(|event| event.typed == Some(command));
+        if had_effect { first } else { command }
+    }
+
+    /// Returns true for a fault, a process start or exit, or a command that had an effect.
+    fn is_action(&self, story: &Story<'_>, index: usize) -> bool {
+        match story.turns[index].act {
+            Act::Typed(_) => self.commands.contains(&index),
             Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
             Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_) | Notice::Asleep(_)),
-        };
-        let Some(first) = (begun..story.turns.len()).find(is_action) else {
-            return story.turns.len();
-        };
-        // A command may be entered just before the cluster is ready, and take effect just after.
-        let is_first_effect =
-            |&typed: &usize| story.turns[typed..first].iter().all(|it| it.typed != Some(typed));
-        story.turns[first].typed.filter(is_first_effect).unwrap_or(first)
+        }
     }
 }
 
@@ -118,13 +147,16 @@ fn end_of_startup(story: &Story<'_>) -> usize {
 /// Returns the slots assigned to `owner` in a node's view.
 pub(in crate::story) fn slots_of(node_view: &NodeView, owner: NodeIx) -> SlotSet {
     let mut slots = SlotSet::default();
-    let runs = node_view.slots().runs().iter();
-    runs.filter(|run| run.owner == owner).for_each(|run| slots.insert_run(run.first, run.last));
+    for run in node_view.slots().runs() {
+        if run.owner == owner {
+            slots.insert_run(run.first, run.last);
+        }
+    }
     slots
 }
 
 /// Returns true if `about` is a master that no running node has marked as FAIL yet.
-fn is_first(view: &View, node: NodeNo, about: NodeIx) -> bool {
+fn is_first_fail(view: &View, node: NodeNo, about: NodeIx) -> bool {
     let mut others = view.nodes().filter(|(_, node_view)| node_view.is_responsive());
     view.node(node).role_of(about) == NodeRole::Master
         && !others.any(|(_, node_view)| node_view.marks_failed(about))

@@ -6,12 +6,12 @@ use crate::story::narration::{Names, duration};
 use crate::story::timeline::annotations::{Hindsight, slots_of};
 use crate::story::timeline::cuts::Cuts;
 use crate::story::timeline::partitions::Sides;
-use crate::story::timeline::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
+use crate::story::timeline::row::{Occupant, RowContent, StartKind, StopCause};
 use crate::story::{Act, Observation, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, View};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{Denial, NodeRole, Notice};
+use sim_node::effect::notice::{Coverage, Denial, NodeRole, Notice};
 use sim_node::effect::{Exit, notice::PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
@@ -77,9 +77,9 @@ impl<'s> TimelineBuilder<'s> {
         hindsight: &'s Hindsight,
         only: Option<&'s BTreeSet<usize>>,
     ) -> TimelineBuilder<'s> {
-        let ok = story.initial_view().nodes().filter(|(_, node_view)| node_view.state_ok());
+        let serving = story.initial_view().nodes().filter(|(_, node_view)| node_view.state_ok());
         TimelineBuilder {
-            served: ok.map(|(node, _)| node).collect(),
+            served: serving.map(|(node, _)| node).collect(),
             story,
             hindsight,
             view: story.initial_view().clone(),
@@ -96,20 +96,22 @@ impl<'s> TimelineBuilder<'s> {
     }
 
     /// Processes the next event.
-    pub(in crate::story) fn push(&mut self, at: usize, event: &StoryEvent) {
-        let content = self.content_of(at, event);
-        let is_shown = self.only.map_or(at >= self.hindsight.first, |only| only.contains(&at));
-        match content.filter(|_| is_shown) {
-            Some(plot) => self.add(plot, at, event.at),
-            None => {
+    pub(in crate::story) fn push(&mut self, index: usize, event: &StoryEvent) {
+        let content = self.content_of(index, event);
+        let is_shown =
+            self.only.map_or(index >= self.hindsight.first, |only| only.contains(&index));
+        match content {
+            Some(content) if is_shown => self.add(content, index, event.at),
+            _ => {
                 if let Some(last) = self.drafts.last_mut() {
-                    last.events.push(at);
+                    last.events.push(index);
                 }
             }
         }
         event.act.apply_to(&mut self.view);
     }
 
+    /// Merges an event into a recent row if possible, and starts a new row otherwise.
     fn add(&mut self, mut content: RowContent, event: usize, at: Time) {
         let window = match content {
             RowContent::Suspects { .. } | RowContent::Tells { .. } => SUSPICION_WINDOW,
@@ -121,6 +123,7 @@ impl<'s> TimelineBuilder<'s> {
             RowContent::Disturbed(_) => Sides::of(self.cuts.paths(), &self.story.plan.roster),
             _ => None,
         };
+
         for draft in self.drafts.iter_mut().rev() {
             if at.since(draft.until) > window {
                 break;
@@ -130,14 +133,16 @@ impl<'s> TimelineBuilder<'s> {
                     draft.until = at;
                     draft.sides = sides;
                     draft.described.push(event);
-                    return draft.events.push(event);
+                    draft.events.push(event);
+                    return;
                 }
-                Err(plot) => plot,
+                Err(unmerged) => unmerged,
             };
             if !content.may_skip(&draft.content) {
                 break;
             }
         }
+
         self.drafts.push(Draft {
             at,
             until: at,
@@ -149,10 +154,10 @@ impl<'s> TimelineBuilder<'s> {
     }
 
     /// Returns the row content for an event, or `None` if the event is not shown.
-    fn content_of(&mut self, at: usize, event: &StoryEvent) -> Option<RowContent> {
+    fn content_of(&mut self, index: usize, event: &StoryEvent) -> Option<RowContent> {
         match event.act {
             Act::Typed(ref text) => {
-                let matters = self.only.is_some() || self.hindsight.commands.contains(&at);
+                let matters = self.only.is_some() || self.hindsight.commands.contains(&index);
                 matters.then(|| RowContent::Typed(text.clone()))
             }
             Act::Fault(ref fault) => self.fault(fault),
@@ -167,22 +172,24 @@ impl<'s> TimelineBuilder<'s> {
                 self.crashed.insert(node);
                 Some(self.stopped(StopCause::Crashed, node))
             }
-            Act::Ended(node, exit) => self.ended(at, node, exit),
+            Act::Ended(node, exit) => self.ended(index, node, exit),
             Act::Refused(node, ref command, ref error) => {
                 Some(RowContent::Rejects(node, command.clone(), error.clone()))
             }
             Act::Astray { node, ref about, there } => {
                 let finds = match there {
                     None => Occupant::Nothing,
-                    Some(it) if it == node => Occupant::Itself,
+                    Some(occupant) if occupant == node => Occupant::Itself,
                     Some(other) => Occupant::Other(other),
                 };
                 let pairs = about.iter().map(|&about| (node, about)).collect();
                 Some(RowContent::Astray { pairs, finds })
             }
-            Act::Observed(node, ref it) => Some(RowContent::Observed(node, it.clone())),
+            Act::Observed(node, ref observation) => {
+                Some(RowContent::Observed(node, observation.clone()))
+            }
             Act::Notice(_, _) if event.is_found => None,
-            Act::Notice(node, notice) => self.notice(at, event, node, notice),
+            Act::Notice(node, notice) => self.notice(index, event, node, notice),
         }
     }
 
@@ -192,9 +199,12 @@ impl<'s> TimelineBuilder<'s> {
         if let Fault::Mend(paths) = fault {
             restored.extend(paths.iter().filter(|path| self.cuts.paths().contains(path)));
         }
-        if self.cuts.apply(fault, self.story.plan.roster.all()) {
+
+        let is_healed = self.cuts.apply(fault, self.story.plan.roster.all());
+        if is_healed {
             return Some(RowContent::Disturbed(vec![Fault::Heal]));
         }
+
         match *fault {
             // These faults get no row. The resulting process start or exit is shown instead.
             Fault::Start(_)
@@ -210,27 +220,31 @@ impl<'s> TimelineBuilder<'s> {
         }
     }
 
-    fn ended(&mut self, at: usize, node: NodeNo, exit: Option<Exit>) -> Option<RowContent> {
-        if self.crashed.remove(&node) || !self.view.node(node).is_running() {
+    fn ended(&mut self, index: usize, node: NodeNo, exit: Option<Exit>) -> Option<RowContent> {
+        // A crash already has a row.
+        let had_crashed = self.crashed.remove(&node);
+        if had_crashed || !self.view.node(node).is_running() {
             return None;
         }
-        let event = self.story.turns[at].event;
-        let before = self.story.turns[..at]
-            .iter()
-            .rev()
-            .take_while(|story_event| story_event.event == event);
-        let mut faults = before.filter_map(|story_event| match &story_event.act {
-            Act::Fault(fault) => Some(fault),
-            _ => None,
-        });
-        let how = match exit {
+
+        let cause = match exit {
             Some(Exit::Shutdown) => StopCause::ShutDown,
             Some(Exit::Crash) if self.story.is_real() => StopCause::Aborted,
             Some(Exit::Fatal | Exit::Crash) => StopCause::Failed,
-            None if faults.any(|fault| matches!(fault, Fault::PowerOff(_))) => StopCause::PowerLost,
+            None if self.follows_power_off(index) => StopCause::PowerLost,
             None => StopCause::Killed,
         };
-        Some(self.stopped(how, node))
+        Some(self.stopped(cause, node))
+    }
+
+    /// Returns true if power was cut earlier in the same simulation event.
+    fn follows_power_off(&self, index: usize) -> bool {
+        let event_id = self.story.turns[index].event;
+        self.story.turns[..index]
+            .iter()
+            .rev()
+            .take_while(|earlier| earlier.event == event_id)
+            .any(|earlier| matches!(earlier.act, Act::Fault(Fault::PowerOff(_))))
     }
 
     fn stopped(&self, how: StopCause, node: NodeNo) -> RowContent {
@@ -242,63 +256,33 @@ impl<'s> TimelineBuilder<'s> {
 
     fn notice(
         &mut self,
-        at: usize,
+        index: usize,
         event: &StoryEvent,
         node: NodeNo,
         notice: Notice,
     ) -> Option<RowContent> {
         let node_view = self.view.node(node);
-        let find = |name: NodeIx| self.story.node(name);
-        let is_self = |name: NodeIx| node_view.name() == Some(name);
-        let is_promotion = self.hindsight.promotions.contains(&event.event);
+        let story = self.story;
+
         match notice {
             Notice::Pfail { about, why } => self.suspects(node, about, why),
-            Notice::PfailCleared(about) => {
-                let is_shown =
-                    self.failures.contains(&about) && !self.is_marked_failed_anywhere(about);
-                Some(RowContent::Relieved {
-                    pairs: vec![(node, find(about).filter(|_| is_shown)?)],
-                })
+            Notice::PfailCleared(about) => self.pfail_cleared(node, about),
+            Notice::Reported { about, by } => self.failure_report(index, node, about, by),
+            Notice::Fail { about, by } => self.fails(index, event, node, about, by),
+            Notice::FailCleared(about) if self.failures.contains(&about) => {
+                Some(RowContent::Clears { nodes: vec![node], about: vec![story.node(about)?] })
             }
-            Notice::Reported { about, .. } if self.decides(at, node, about) => None,
-            Notice::Reported { about, by } => {
-                let needed = self.only.map(|_| majority(node_view.voters().len() as u32));
-                let needed = self.hindsight.counted.get(&at).copied().or(needed)?;
-                let with_itself = node_view.role() == NodeRole::Master && node_view.suspects(about);
-                let count = node_view.reporters(about).count() as u32 + 1 + u32::from(with_itself);
-                let tally = MasterCount { count, needed, with_itself };
-                let (by, about) = (vec![find(by)?], vec![find(about)?]);
-                Some(RowContent::Tells { to: node, by, about, tally })
-            }
-            Notice::Fail { about, by } => self.fails(at, event, node, about, by),
-            Notice::FailCleared(about) => {
-                let about = find(about).filter(|_| self.failures.contains(&about))?;
-                Some(RowContent::Clears { nodes: vec![node], about: vec![about] })
-            }
-            Notice::State { ok, why } => {
-                let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
-                let is_master =
-                    node_view.role() == NodeRole::Master && !self.becomes_replica(at, node);
-                let matters = has_slots && is_master && !is_promotion || self.only.is_some();
-                match ok {
-                    true => {
-                        let content = match self.served.insert(node) {
-                            true => RowContent::Begins(vec![node]),
-                            false => RowContent::Serves(vec![node]),
-                        };
-                        matters.then_some(content)
-                    }
-                    false => self.refuses(event.at, node, why).filter(|_| matters),
-                }
-            }
-            Notice::Candidate { delay, rank, .. } => {
-                (delay.0 > 0).then_some(RowContent::Waits { node, delay, rank })
+            Notice::State { ok, why } => self.state_change(index, event, node, ok, why),
+
+            Notice::Candidate { delay, rank, .. } if delay.0 > 0 => {
+                Some(RowContent::Waits { node, delay, rank })
             }
             Notice::DataTooOld { age, allowed } => {
                 // Redis subtracts one node timeout from the data age before comparing. Add it back
                 // to both values to show the real age.
                 let node_timeout = node_view.node_timeout();
-                let (age, allowed) = (age + node_timeout, allowed + node_timeout);
+                let age = age + node_timeout;
+                let allowed = allowed + node_timeout;
                 Some(RowContent::TooOld { node, age, allowed })
             }
             Notice::Election { epoch, .. } => Some(RowContent::Asks(node, epoch)),
@@ -306,16 +290,24 @@ impl<'s> TimelineBuilder<'s> {
                 Some(RowContent::GivesUp { nodes: vec![node], votes, needed })
             }
             Notice::Vote { to, epoch } => {
-                let to = find(to)?;
+                let to = story.node(to)?;
                 // The candidate counts the votes, so its own view decides the quorum.
                 let needed = majority(self.view.node(to).voters().len() as u32);
                 self.votes.insert((node, epoch), to);
                 Some(RowContent::Votes { to, epoch, from: vec![node], needed })
             }
             Notice::VoteRefused { to, epoch, why } => {
-                let rival = self.votes.get(&(node, epoch)).copied();
-                let rival = rival.filter(|_| why == Denial::AlreadyVoted);
-                Some(RowContent::Denies { to: find(to)?, epoch, from: vec![node], why, rival })
+                let rival = match why {
+                    Denial::AlreadyVoted => self.votes.get(&(node, epoch)).copied(),
+                    _ => None,
+                };
+                Some(RowContent::Denies {
+                    to: story.node(to)?,
+                    epoch,
+                    from: vec![node],
+                    why,
+                    rival,
+                })
             }
             Notice::Promoted { over, epoch, by } => {
                 let slots = Box::new(slots_of(node_view, over));
@@ -324,48 +316,45 @@ impl<'s> TimelineBuilder<'s> {
             }
             Notice::Migrated { from, to } => {
                 self.migrated = Some(event.event);
-                Some(RowContent::Migrates { node, from: find(from)?, to: find(to)? })
+                Some(RowContent::Migrates { node, from: story.node(from)?, to: story.node(to)? })
             }
             Notice::Role { of, role: role @ NodeRole::Replica(Some(master)) } => {
-                let is_new =
-                    is_self(of) && node_view.role() != role && self.migrated != Some(event.event);
-                Some(RowContent::Follows(vec![node], find(master).filter(|_| is_new)?))
+                let has_new_master = node_view.name() == Some(of) && node_view.role() != role;
+                // A replica migration already has a row.
+                if !has_new_master || self.migrated == Some(event.event) {
+                    return None;
+                }
+                Some(RowContent::Follows(vec![node], story.node(master)?))
             }
+            Notice::Yields(to) => Some(RowContent::Yields(node, story.node(to)?)),
+
+            // The row for the promotion already covers these slots.
             Notice::Slots { from: Some(from), .. } if self.promotions.get(&node) == Some(&from) => {
                 None
             }
             Notice::Slots { first, last, from, to } => {
                 let mut slots = Box::<SlotSet>::default();
                 slots.insert_run(first, last);
-                let is_mine = to.map_or_else(|| from.is_some_and(is_self), is_self);
-                let (from, to) = (from.and_then(find), to.and_then(find));
-                is_mine.then_some(RowContent::Moves { from, to, slots })
+                self.owner_change(node, slots, from, to)
             }
-            Notice::ConfigEpoch { of, epoch } => {
-                let is_new = is_self(of) && node_view.role() == NodeRole::Master && !is_promotion;
-                is_new.then_some(RowContent::Epoch(node, epoch))
+            Notice::ConfigEpoch { of, epoch } if node_view.name() == Some(of) => {
+                if node_view.role() != NodeRole::Master || self.is_promotion(event) {
+                    return None;
+                }
+                Some(RowContent::Epoch(node, epoch))
             }
-            Notice::Yields(to) => Some(RowContent::Yields(node, find(to)?)),
             Notice::SlotMigration { from, to, slots, begins } => {
-                let is_new = match begins {
-                    true => {
-                        self.failed_migrations.remove(&(from, to));
-                        true
-                    }
-                    false => self.failed_migrations.insert((from, to)),
-                };
-                is_new.then_some(RowContent::MovesAtOnce {
-                    from: find(from)?,
-                    to: find(to)?,
-                    slots,
-                    begins,
-                })
+                self.slot_migration(from, to, slots, begins)
             }
-            Notice::Known(about) => Some(RowContent::Meets(vec![(node, find(about)?)])),
-            Notice::Forgotten(about) => Some(RowContent::Forgets(vec![(node, find(about)?)])),
+
+            Notice::Known(about) => Some(RowContent::Meets(vec![(node, story.node(about)?)])),
+            Notice::Forgotten(about) => Some(RowContent::Forgets(vec![(node, story.node(about)?)])),
             // `Act::Astray` covers another node that has moved to the address.
             Notice::AddressLost { about, occupant } => {
-                let about = find(about).filter(|&it| find(occupant) == Some(it))?;
+                let about = story.node(about)?;
+                if story.node(occupant) != Some(about) {
+                    return None;
+                }
                 Some(RowContent::NewId(vec![(node, about)]))
             }
             Notice::ManualFailoverExpired(_) => Some(RowContent::Observed(
@@ -386,12 +375,91 @@ impl<'s> TimelineBuilder<'s> {
         }
     }
 
+    fn is_promotion(&self, event: &StoryEvent) -> bool {
+        self.hindsight.promotions.contains(&event.event)
+    }
+
+    /// Returns the row for a change of `cluster_state`. The full timeline shows these only for
+    /// masters that own slots and are not changing their role.
+    fn state_change(
+        &mut self,
+        index: usize,
+        event: &StoryEvent,
+        node: NodeNo,
+        is_ok: bool,
+        why: Coverage,
+    ) -> Option<RowContent> {
+        let node_view = self.view.node(node);
+        let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
+        let stays_master =
+            node_view.role() == NodeRole::Master && !self.becomes_replica(index, node);
+        let is_shown =
+            self.only.is_some() || (has_slots && stays_master && !self.is_promotion(event));
+
+        // Even a change that gets no row updates `served` or the preceding FAIL row.
+        let content = if is_ok {
+            let is_first_time = self.served.insert(node);
+            if is_first_time {
+                RowContent::Begins(vec![node])
+            } else {
+                RowContent::Serves(vec![node])
+            }
+        } else {
+            self.refuses(event.at, node, why)?
+        };
+        is_shown.then_some(content)
+    }
+
+    /// Returns the row for slots that change owner in the view of `node`.
+    fn owner_change(
+        &self,
+        node: NodeNo,
+        slots: Box<SlotSet>,
+        from: Option<NodeIx>,
+        to: Option<NodeIx>,
+    ) -> Option<RowContent> {
+        // Show the change once: on the new owner, or on the old one if the slots become unassigned.
+        let owner = to.or(from)?;
+        if self.view.node(node).name() != Some(owner) {
+            return None;
+        }
+
+        Some(RowContent::Moves {
+            from: from.and_then(|id| self.story.node(id)),
+            to: to.and_then(|id| self.story.node(id)),
+            slots,
+        })
+    }
+
+    /// Returns the row for the start or the failure of an atomic slot migration.
+    fn slot_migration(
+        &mut self,
+        from: NodeIx,
+        to: NodeIx,
+        slots: u16,
+        begins: bool,
+    ) -> Option<RowContent> {
+        if begins {
+            self.failed_migrations.remove(&(from, to));
+        } else {
+            // Both sides report a failure.
+            let is_first_report = self.failed_migrations.insert((from, to));
+            if !is_first_report {
+                return None;
+            }
+        }
+
+        let from = self.story.node(from)?;
+        let to = self.story.node(to)?;
+        Some(RowContent::MovesAtOnce { from, to, slots, begins })
+    }
+
     /// Returns true if a node is about to report that it has become a replica. That notice is
     /// delayed until nodes.conf is saved.
-    fn becomes_replica(&self, at: usize, node: NodeNo) -> bool {
-        let until = self.story.turns[at].at + MAX_SAVE_DELAY;
-        let mut rest = self.story.turns[at..].iter().take_while(|event| event.at <= until);
-        rest.any(|event| match event.act {
+    fn becomes_replica(&self, index: usize, node: NodeNo) -> bool {
+        let until = self.story.turns[index].at + MAX_SAVE_DELAY;
+        let mut upcoming = self.story.turns[index..].iter().take_while(|event| event.at <= until);
+        upcoming.any(|event| match event.act {
             Act::Notice(observer, Notice::Role { of, role: NodeRole::Replica(_) }) => {
                 observer == node && self.story.node(of) == Some(node)
             }

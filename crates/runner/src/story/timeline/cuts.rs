@@ -18,20 +18,27 @@ impl Cuts {
     ) -> bool {
         let was_cut = !self.0.is_empty();
         match fault {
-            Fault::Partition(groups) => {
-                let side = |node| groups.iter().position(|group| group.contains(&node));
-                let nodes: Vec<_> = nodes.map(|node| (node, side(node))).collect();
-                for &(from, here) in &nodes {
-                    let others = nodes.iter().filter(|(_, other_group)| *other_group != here);
-                    self.0.extend(others.map(|&(to, _)| (Site::Node(from), Site::Node(to))));
-                }
-            }
-            Fault::Cut(ways) => self.0.extend(ways),
-            Fault::Mend(ways) => self.0.retain(|path| !ways.contains(path)),
+            Fault::Partition(groups) => self.partition(groups, nodes),
+            Fault::Cut(paths) => self.0.extend(paths),
+            Fault::Mend(paths) => self.0.retain(|path| !paths.contains(path)),
             Fault::Heal => self.0.clear(),
             _ => return false,
         }
         was_cut && self.0.is_empty()
+    }
+
+    /// Cuts all paths between the groups. Unlisted nodes form one more group.
+    fn partition(&mut self, groups: &[Vec<NodeNo>], nodes: impl Iterator<Item = NodeNo>) {
+        let sides: Vec<_> = nodes
+            .map(|node| (node, groups.iter().position(|group| group.contains(&node))))
+            .collect();
+        for &(from, from_side) in &sides {
+            for &(to, to_side) in &sides {
+                if from_side != to_side {
+                    self.0.insert((Site::Node(from), Site::Node(to)));
+                }
+            }
+        }
     }
 
     pub(super) fn paths(&self) -> &BTreeSet<(Site, Site)> {

@@ -1,24 +1,32 @@
 //! Builds the timeline rows for failure detection.
 
-use crate::story::timeline::builder::{Draft, MESSAGE_WINDOW, TimelineBuilder};
+use crate::story::timeline::builder::{MESSAGE_WINDOW, TimelineBuilder};
 use crate::story::timeline::row::{MasterCount, RowContent};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, Suspicion};
 use sim_store::id::NodeIx;
+use sim_store::rules::majority;
 use sim_store::time::Time;
 
 impl TimelineBuilder<'_> {
-    /// Returns true if the message that triggered event `at` also makes the node mark the peer as
-    /// FAIL.
-    pub(super) fn decides(&self, at: usize, node: NodeNo, peer: NodeIx) -> bool {
-        let event = self.story.turns[at].event;
-        let mut rest =
-            self.story.turns[at..].iter().take_while(|story_event| story_event.event == event);
-        rest.any(|story_event| match story_event.act {
-            Act::Notice(observer, Notice::Fail { about, .. }) => (observer, about) == (node, peer),
+    /// Returns true if the message that triggered event `index` also makes the node mark the peer
+    /// as FAIL.
+    fn completes_quorum(&self, index: usize, node: NodeNo, peer: NodeIx) -> bool {
+        let event_id = self.story.turns[index].event;
+        let mut effects =
+            self.story.turns[index..].iter().take_while(|later| later.event == event_id);
+        effects.any(|effect| match effect.act {
+            Act::Notice(observer, Notice::Fail { about, .. }) => observer == node && about == peer,
             _ => false,
+        })
+    }
+
+    /// Returns true if a responsive node flags the peer as PFAIL or FAIL.
+    fn is_flagged_anywhere(&self, peer: NodeIx) -> bool {
+        self.view.nodes().any(|(_, view)| {
+            view.is_responsive() && (view.suspects(peer) || view.marks_failed(peer))
         })
     }
 
@@ -36,77 +44,146 @@ impl TimelineBuilder<'_> {
         about: NodeIx,
         why: Suspicion,
     ) -> Option<RowContent> {
-        if self.only.is_none() && self.view.node(node).role_of(about) != NodeRole::Master {
+        let is_full_timeline = self.only.is_none();
+        if is_full_timeline && self.view.node(node).role_of(about) != NodeRole::Master {
             return None;
         }
         let peer = self.story.node(about)?;
-        let mut others = self.view.nodes().filter(|(_, node_view)| node_view.is_responsive());
-        let is_down = !self.view.node(peer).is_responsive();
-        let is_first = match is_down {
-            _ if self.only.is_some() => true,
-            true => !others
-                .any(|(_, node_view)| node_view.suspects(about) || node_view.marks_failed(about)),
-            false => !others.any(|(_, node_view)| {
-                self.failures
-                    .iter()
-                    .any(|&other| node_view.suspects(other) || node_view.marks_failed(other))
-            }),
-        };
-        self.failures.insert(about);
+
+        let shows_timeout = !is_full_timeline || self.is_first_detection(peer, about);
         let allowed = match why {
-            Suspicion::Silent { allowed, .. } if is_first => Some(allowed),
+            Suspicion::Silent { allowed, .. } if shows_timeout => Some(allowed),
             Suspicion::Silent { .. } | Suspicion::Inherited => None,
         };
+
+        self.failures.insert(about);
         Some(RowContent::Suspects { pairs: vec![(node, peer)], allowed })
     }
 
-    pub(super) fn fails(
-        &mut self,
-        at: usize,
-        event: &StoryEvent,
+    /// Returns true if no node has detected this failure yet. Suspecting a responsive peer counts
+    /// as part of any failure that is still flagged.
+    fn is_first_detection(&self, peer: NodeNo, peer_id: NodeIx) -> bool {
+        if self.view.node(peer).is_responsive() {
+            !self.failures.iter().any(|&failed| self.is_flagged_anywhere(failed))
+        } else {
+            !self.is_flagged_anywhere(peer_id)
+        }
+    }
+
+    pub(super) fn pfail_cleared(&self, node: NodeNo, about: NodeIx) -> Option<RowContent> {
+        if !self.failures.contains(&about) || self.is_marked_failed_anywhere(about) {
+            return None;
+        }
+        Some(RowContent::Relieved { pairs: vec![(node, self.story.node(about)?)] })
+    }
+
+    /// Returns the row for a failure report that `node` receives. The full timeline shows only the
+    /// reports that counted towards the first FAIL.
+    pub(super) fn failure_report(
+        &self,
+        index: usize,
         node: NodeNo,
         about: NodeIx,
-        by: FailEvidence,
+        reporter: NodeIx,
+    ) -> Option<RowContent> {
+        // The FAIL row describes the last report.
+        if self.completes_quorum(index, node, about) {
+            return None;
+        }
+
+        let node_view = self.view.node(node);
+        let needed = match self.hindsight.counted.get(&index) {
+            Some(&quorum) => quorum,
+            None if self.only.is_some() => majority(node_view.voters().len() as u32),
+            None => return None,
+        };
+
+        // The view does not include this report yet.
+        let reports = node_view.reporters(about).count() as u32 + 1;
+        let with_itself = node_view.role() == NodeRole::Master && node_view.suspects(about);
+        Some(RowContent::Tells {
+            to: node,
+            by: vec![self.story.node(reporter)?],
+            about: vec![self.story.node(about)?],
+            tally: MasterCount { count: reports + u32::from(with_itself), needed, with_itself },
+        })
+    }
+
+    /// Returns the row for a FAIL event: `Decides` for the node that reaches the quorum first, and
+    /// `Hears` for those that follow.
+    pub(super) fn fails(
+        &mut self,
+        index: usize,
+        event: &StoryEvent,
+        node: NodeNo,
+        peer: NodeIx,
+        evidence: FailEvidence,
     ) -> Option<RowContent> {
         let node_view = self.view.node(node);
-        let is_shown = self.only.is_some()
-            || node_view.role_of(about) == NodeRole::Master
-            || self.failures.contains(&about);
-        let peer = self.story.node(about).filter(|_| is_shown)?;
-        self.failures.insert(about);
-        // A real server need not log why it set the flag. The first node must not "also" mark it.
-        if self.story.is_real() && !self.is_marked_failed_anywhere(about) {
-            let tally = MasterCount { count: 0, needed: 0, with_itself: false };
-            let (about, again, refuses) = (vec![peer], false, false);
-            return Some(RowContent::Decides { node, by: None, about, tally, again, refuses });
+        let is_full_timeline = self.only.is_none();
+        let is_relevant =
+            node_view.role_of(peer) == NodeRole::Master || self.failures.contains(&peer);
+        if is_full_timeline && !is_relevant {
+            return None;
         }
-        let about = vec![peer];
-        let FailEvidence::Majority { reporters, needed } = by else {
-            return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });
+        let about = vec![self.story.node(peer)?];
+        self.failures.insert(peer);
+
+        // A real server need not log why it set the flag. The first node must not "also" mark it.
+        if self.story.is_real() && !self.is_marked_failed_anywhere(peer) {
+            let tally = MasterCount { count: 0, needed: 0, with_itself: false };
+            return Some(RowContent::Decides {
+                node,
+                by: None,
+                about,
+                tally,
+                again: false,
+                refuses: false,
+            });
+        }
+
+        let shows_quorum = !is_full_timeline || self.hindsight.deciding.contains_key(&index);
+        let (reporters, needed) = match evidence {
+            FailEvidence::Majority { reporters, needed } if shows_quorum => {
+                (self.story.named(reporters), needed)
+            }
+            _ => return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() }),
         };
-        let others = self.only.map(|_| false);
-        let Some(again) = self.hindsight.deciding.get(&at).copied().or(others) else {
-            return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });
+        let tally = MasterCount {
+            count: reporters.len() as u32,
+            needed,
+            with_itself: node_view.name().is_some_and(|id| reporters.contains(&id)),
         };
-        let count = self.story.named(reporters).len() as u32;
-        let with_itself =
-            node_view.name().is_some_and(|id| self.story.named(reporters).contains(&id));
-        let tally = MasterCount { count, needed, with_itself };
+
         // Valkey needs no failure reports if a different node answers at the address
         // (`other-id-means-fail`).
-        let has_reported = |sender| {
-            self.story.named(reporters).iter().any(|&it| self.story.node(it) == Some(sender))
-        };
-        let by = event.heard_from.filter(|&it| count >= needed && it != node && has_reported(it));
-        Some(RowContent::Decides { node, by, about, tally, again, refuses: false })
+        let last_reporter = event.heard_from.filter(|&sender| {
+            let has_reported = reporters.iter().any(|&id| self.story.node(id) == Some(sender));
+            tally.count >= needed && sender != node && has_reported
+        });
+        let is_repeated_report = self.hindsight.deciding.get(&index) == Some(&true);
+        Some(RowContent::Decides {
+            node,
+            by: last_reporter,
+            about,
+            tally,
+            again: is_repeated_report,
+            refuses: false,
+        })
     }
 
     /// Returns the row for a node entering `cluster_state:fail`, or `None` if the change was merged
     /// into the preceding FAIL row.
     pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<RowContent> {
-        let recent =
-            |draft: &&mut Draft| now.since(draft.until) <= MESSAGE_WINDOW && self.only.is_none();
-        for draft in self.drafts.iter_mut().rev().take_while(recent) {
+        // An explicitly selected event keeps its own row.
+        if self.only.is_some() {
+            return Some(RowContent::Refuses(vec![node], why));
+        }
+
+        for draft in self.drafts.iter_mut().rev() {
+            if now.since(draft.until) > MESSAGE_WINDOW {
+                break;
+            }
             match &mut draft.content {
                 RowContent::Decides { node: decider, refuses, .. } if *decider == node => {
                     let node_view = self.view.node(node);

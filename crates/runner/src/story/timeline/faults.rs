@@ -12,37 +12,42 @@ use sim_scenario::step::Step;
 use sim_store::slot::SlotSet;
 use sim_store::time::Span;
 
+fn stop_verb(cause: StopCause, nodes: usize) -> &'static str {
+    match cause {
+        StopCause::Killed => verb(nodes, "is killed", "are killed"),
+        StopCause::Crashed => verb(nodes, "crashes with SIGSEGV", "crash with SIGSEGV"),
+        StopCause::Aborted => verb(nodes, "crashes", "crash"),
+        StopCause::PowerLost => verb(nodes, "loses power", "lose power"),
+        StopCause::ShutDown => verb(nodes, "shuts down", "shut down"),
+        StopCause::Failed => verb(nodes, "exits with an error", "exit with an error"),
+        StopCause::Paused => verb(nodes, "is paused by SIGSTOP", "are paused by SIGSTOP"),
+    }
+}
+
 impl RowFormatter<'_> {
-    pub(super) fn stopped(&self, how: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
+    pub(super) fn stopped(&self, cause: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
         // List masters first, so that the slot ranges are attributed to the right nodes.
         let (masters, others): (Vec<_>, Vec<_>) =
             stopped.iter().partition(|(_, slots)| !slots.is_empty());
         let nodes: Vec<NodeNo> = masters.iter().chain(&others).map(|(node, _)| *node).collect();
-        let one = nodes.len();
-        let what = match how {
-            StopCause::Killed => verb(one, "is killed", "are killed"),
-            StopCause::Crashed => verb(one, "crashes with SIGSEGV", "crash with SIGSEGV"),
-            StopCause::Aborted => verb(one, "crashes", "crash"),
-            StopCause::PowerLost => verb(one, "loses power", "lose power"),
-            StopCause::ShutDown => verb(one, "shuts down", "shut down"),
-            StopCause::Failed => verb(one, "exits with an error", "exit with an error"),
-            StopCause::Paused => verb(one, "is paused by SIGSTOP", "are paused by SIGSTOP"),
-        };
-        let mut all = SlotSet::default();
-        stopped.iter().for_each(|(_, slots)| all.union_with(slots));
-        let master = match stopped.iter().filter(|(_, slots)| !slots.is_empty()).count() {
-            0 => String::new(),
-            1 => format!(" (master of {})", slots(&all)),
-            _ => format!(" (masters of {})", slots(&all)),
-        };
-        let with_slots =
-            |(node, slots): &&(NodeNo, SlotSet)| !slots.is_empty() && *node != nodes[0];
-        match stopped.iter().find(with_slots) {
-            None if one > 1 && !master.is_empty() => {
-                let others = self.names.list(&nodes[1..]);
-                format!("{}{master} and {others} {what}", self.name(nodes[0]))
-            }
-            _ => format!("{} {what}{master}", self.names.list(&nodes)),
+        let stop = stop_verb(cause, nodes.len());
+        if masters.is_empty() {
+            return format!("{} {stop}", self.names.list(&nodes));
+        }
+
+        let mut owned = SlotSet::default();
+        for (_, slots) in &masters {
+            owned.union_with(slots);
+        }
+        let noun = verb(masters.len(), "master", "masters");
+        let ownership = format!("({noun} of {})", slots(&owned));
+
+        let has_one_master = masters.iter().all(|(node, _)| *node == nodes[0]);
+        if has_one_master && nodes.len() > 1 {
+            let others = self.names.list(&nodes[1..]);
+            format!("{} {ownership} and {others} {stop}", self.name(nodes[0]))
+        } else {
+            format!("{} {stop} {ownership}", self.names.list(&nodes))
         }
     }
 
@@ -63,7 +68,9 @@ impl RowFormatter<'_> {
 
     fn other_faults(&self, faults: &[Fault]) -> String {
         match faults {
-            [Fault::Move(..), ..] if faults.iter().all(|it| matches!(it, Fault::Move(..))) => {
+            [Fault::Move(..), ..]
+                if faults.iter().all(|fault| matches!(fault, Fault::Move(..))) =>
+            {
                 self.moved(faults)
             }
             [Fault::LoseConfig(node)] => format!("{} loses its nodes.conf", self.name(*node)),
@@ -99,50 +106,56 @@ impl RowFormatter<'_> {
 
     /// Describes nodes that try to reach peers at stale addresses.
     pub(super) fn stale_addresses(&self, pairs: &[(NodeNo, NodeNo)], finds: Occupant) -> String {
-        let (nodes, about) = ends(pairs);
-        let (list, one) = (self.names.list(&nodes), nodes.len());
-        let is_mutual = one > 1 && about.iter().all(|node| nodes.contains(node));
-        let look = verb(one, "tries", "try");
-        let peer = match is_mutual {
-            true => "each other".to_owned(),
-            false => self.names.list(&about),
-        };
-        let old = if about.len() == 1 { "its old address" } else { "their old addresses" };
+        let (nodes, peers) = ends(pairs);
+        let is_mutual = nodes.len() > 1 && peers.iter().all(|peer| nodes.contains(peer));
+
+        let subject = self.names.list(&nodes);
+        let tries = verb(nodes.len(), "tries", "try");
+        let target = if is_mutual { "each other".to_owned() } else { self.names.list(&peers) };
+        let address = verb(peers.len(), "its old address", "their old addresses");
+
         match finds {
             Occupant::Itself if is_mutual => {
-                format!("{list} have swapped addresses, and each connects to itself")
+                format!("{subject} have swapped addresses, and each connects to itself")
             }
             Occupant::Itself => {
-                let has = verb(one, "has", "have");
-                let dials = verb(one, "connects to itself", "each connects to itself");
-                format!("{list} {has} the old address of {peer}, and {dials}")
+                let has = verb(nodes.len(), "has", "have");
+                let connects = verb(nodes.len(), "connects to itself", "each connects to itself");
+                format!("{subject} {has} the old address of {target}, and {connects}")
             }
-            Occupant::Other(other) => {
-                format!("{list} {look} to reach {peer} at {old}, now used by {}", self.name(other))
+            Occupant::Other(occupant) => {
+                let occupant = self.name(occupant);
+                format!("{subject} {tries} to reach {target} at {address}, now used by {occupant}")
             }
-            Occupant::Nothing => format!("{list} {look} to reach {peer} at {old}"),
+            Occupant::Nothing => format!("{subject} {tries} to reach {target} at {address}"),
         }
     }
 
     /// Describes faults in scenario syntax where possible.
     fn steps(&self, faults: &[Fault]) -> String {
-        let step = |faults: &[Fault]| Step::Disturb(faults.to_vec()).lines(self.roster).ok();
-        if let Some(lines) = step(faults) {
-            return lines.join("; ");
+        if let Some(text) = self.scenario_syntax(faults) {
+            return text;
         }
-        let one = |fault: &Fault| match fault {
-            Fault::Clock(node, 0) => format!("the clock of {} is correct again", self.name(*node)),
-            Fault::Clock(node, ahead) => {
-                let by = duration(Span(ahead.unsigned_abs()));
-                let direction = if *ahead < 0 { "behind" } else { "ahead" };
-                format!("the clock of {} is {by} {direction}", self.name(*node))
-            }
-            fault => match step(std::slice::from_ref(fault)) {
-                Some(lines) => lines.join("; "),
-                None => "a fault is injected".to_owned(),
-            },
-        };
-        let texts: Vec<String> = faults.iter().map(one).collect();
+        let texts: Vec<String> = faults.iter().map(|fault| self.single_fault(fault)).collect();
         texts.join("; ")
+    }
+
+    fn scenario_syntax(&self, faults: &[Fault]) -> Option<String> {
+        let lines = Step::Disturb(faults.to_vec()).lines(self.roster).ok()?;
+        Some(lines.join("; "))
+    }
+
+    fn single_fault(&self, fault: &Fault) -> String {
+        match fault {
+            Fault::Clock(node, 0) => format!("the clock of {} is correct again", self.name(*node)),
+            Fault::Clock(node, offset) => {
+                let skew = duration(Span(offset.unsigned_abs()));
+                let direction = if *offset < 0 { "behind" } else { "ahead" };
+                format!("the clock of {} is {skew} {direction}", self.name(*node))
+            }
+            _ => self
+                .scenario_syntax(std::slice::from_ref(fault))
+                .unwrap_or_else(|| "a fault is injected".to_owned()),
+        }
     }
 }

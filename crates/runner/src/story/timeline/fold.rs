@@ -9,98 +9,118 @@ impl RowContent {
     /// Merges `new` into this row. If the two cannot be merged, `new` is returned as the error.
     pub(super) fn join(&mut self, new: RowContent) -> Result<(), RowContent> {
         match (self, new) {
-            (RowContent::Told(nodes, order), RowContent::Told(more, same)) if *order == same => {
-                unite(nodes, more);
+            (RowContent::Told(nodes, order), RowContent::Told(more, new_order))
+                if *order == new_order =>
+            {
+                extend_unique(nodes, more);
             }
             (RowContent::Disturbed(faults), RowContent::Disturbed(more)) => faults.extend(more),
-            (RowContent::Gone(how, nodes), RowContent::Gone(same, more)) if *how == same => {
+            (RowContent::Gone(cause, nodes), RowContent::Gone(new_cause, more))
+                if *cause == new_cause =>
+            {
                 nodes.extend(more)
             }
-            (RowContent::Back(how, nodes), RowContent::Back(same, more)) if *how == same => {
-                unite(nodes, more)
+            (RowContent::Back(kind, nodes), RowContent::Back(new_kind, more))
+                if *kind == new_kind =>
+            {
+                extend_unique(nodes, more)
             }
             (
                 RowContent::Suspects { pairs, allowed },
-                RowContent::Suspects { pairs: more, allowed: same },
-            ) if *allowed == same || same.is_none() && starts_alike(pairs, &more) => {
-                unite(pairs, more);
+                RowContent::Suspects { pairs: more, allowed: new_allowed },
+            ) if *allowed == new_allowed
+                || new_allowed.is_none() && have_same_observer(pairs, &more) =>
+            {
+                extend_unique(pairs, more);
             }
             (RowContent::Forgets(pairs), RowContent::Forgets(more))
             | (RowContent::NewId(pairs), RowContent::NewId(more))
-                if starts_alike(pairs, &more) || ends_alike(pairs, &more) =>
+                if have_same_observer(pairs, &more) || have_same_peer(pairs, &more) =>
             {
-                unite(pairs, more);
+                extend_unique(pairs, more);
             }
             (RowContent::Relieved { pairs }, RowContent::Relieved { pairs: more })
-            | (RowContent::Meets(pairs), RowContent::Meets(more)) => unite(pairs, more),
+            | (RowContent::Meets(pairs), RowContent::Meets(more)) => extend_unique(pairs, more),
             (
                 RowContent::Tells { to, by, about, tally },
-                RowContent::Tells { to: same, by: more, about: whom, tally: later },
-            ) if *to == same && (*about == whom || *by == more) => {
-                unite(by, more);
-                unite(about, whom);
-                *tally = later;
+                RowContent::Tells { to: new_to, by: new_by, about: new_about, tally: new_tally },
+            ) if *to == new_to && (*about == new_about || *by == new_by) => {
+                extend_unique(by, new_by);
+                extend_unique(about, new_about);
+                *tally = new_tally;
             }
             (
                 RowContent::Decides { node, by, about, refuses, .. },
-                RowContent::Decides { node: same, by: from, about: more, refuses: too, .. },
-            ) if *node == same && *by == from => {
-                unite(about, more);
-                *refuses |= too;
+                RowContent::Decides {
+                    node: new_node,
+                    by: new_by,
+                    about: new_about,
+                    refuses: new_refuses,
+                    ..
+                },
+            ) if *node == new_node && *by == new_by => {
+                extend_unique(about, new_about);
+                *refuses |= new_refuses;
             }
             (
                 RowContent::Hears { nodes, about, refusing },
-                RowContent::Hears { nodes: more, about: whom, refusing: too },
+                RowContent::Hears { nodes: new_nodes, about: new_about, refusing: new_refusing },
             ) => {
-                unite(nodes, more);
-                unite(about, whom);
-                unite(refusing, too);
+                extend_unique(nodes, new_nodes);
+                extend_unique(about, new_about);
+                extend_unique(refusing, new_refusing);
             }
-            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, same))
-                if alike(*why, same) =>
+            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, new_why))
+                if is_same_kind(*why, new_why) =>
             {
-                unite(nodes, more);
+                extend_unique(nodes, more);
             }
             (RowContent::Serves(nodes), RowContent::Serves(more))
             | (RowContent::Begins(nodes), RowContent::Begins(more))
             | (RowContent::Flushes(nodes), RowContent::Flushes(more))
             | (RowContent::GivesUp { nodes, .. }, RowContent::GivesUp { nodes: more, .. }) => {
-                unite(nodes, more);
+                extend_unique(nodes, more);
             }
             (
                 RowContent::Votes { to, epoch, from, .. },
-                RowContent::Votes { to: same, epoch: too, from: more, .. },
-            ) if (*to, *epoch) == (same, too) => unite(from, more),
+                RowContent::Votes { to: new_to, epoch: new_epoch, from: more, .. },
+            ) if (*to, *epoch) == (new_to, new_epoch) => extend_unique(from, more),
             (
                 RowContent::Denies { to, epoch, from, why, rival },
-                RowContent::Denies { to: same, epoch: too, from: more, why: because, rival: other },
-            ) if (*to, *epoch, *rival) == (same, too, other)
-                && std::mem::discriminant(why) == std::mem::discriminant(&because) =>
+                RowContent::Denies {
+                    to: new_to,
+                    epoch: new_epoch,
+                    from: more,
+                    why: new_why,
+                    rival: new_rival,
+                },
+            ) if (*to, *epoch, *rival) == (new_to, new_epoch, new_rival)
+                && std::mem::discriminant(why) == std::mem::discriminant(&new_why) =>
             {
-                unite(from, more);
+                extend_unique(from, more);
             }
             (
                 RowContent::Astray { pairs, finds },
-                RowContent::Astray { pairs: more, finds: same },
-            ) if *finds == same => {
-                unite(pairs, more);
+                RowContent::Astray { pairs: more, finds: new_finds },
+            ) if *finds == new_finds => {
+                extend_unique(pairs, more);
             }
-            (RowContent::Follows(nodes, master), RowContent::Follows(more, same))
-                if *master == same =>
+            (RowContent::Follows(nodes, master), RowContent::Follows(more, new_master))
+                if *master == new_master =>
             {
-                unite(nodes, more);
+                extend_unique(nodes, more);
             }
             (
                 RowContent::Clears { nodes, about },
-                RowContent::Clears { nodes: more, about: whom },
+                RowContent::Clears { nodes: new_nodes, about: new_about },
             ) => {
-                unite(nodes, more);
-                unite(about, whom);
+                extend_unique(nodes, new_nodes);
+                extend_unique(about, new_about);
             }
             (
                 RowContent::Moves { from, to, slots },
-                RowContent::Moves { from: same, to: too, slots: more },
-            ) if (*from, *to) == (same, too) => slots.union_with(&more),
+                RowContent::Moves { from: new_from, to: new_to, slots: more },
+            ) if (*from, *to) == (new_from, new_to) => slots.union_with(&more),
             (_, new) => return Err(new),
         }
         Ok(())
@@ -159,7 +179,7 @@ impl RowContent {
 }
 
 /// Appends the items that are not already present.
-fn unite<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
+fn extend_unique<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
     for one in more {
         if !all.contains(&one) {
             all.push(one);
@@ -168,16 +188,16 @@ fn unite<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
 }
 
 /// Returns true if all pairs have the same first node.
-fn starts_alike(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
+fn have_same_observer(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
     pairs.iter().chain(more).all(|pair| pair.0 == pairs[0].0)
 }
 
 /// Returns true if all pairs have the same second node.
-fn ends_alike(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
+fn have_same_peer(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
     pairs.iter().chain(more).all(|pair| pair.1 == pairs[0].1)
 }
 
 /// Returns true if two reasons are of the same kind, ignoring their details.
-fn alike(one: Coverage, other: Coverage) -> bool {
+fn is_same_kind(one: Coverage, other: Coverage) -> bool {
     std::mem::discriminant(&one) == std::mem::discriminant(&other)
 }

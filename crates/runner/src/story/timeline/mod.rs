@@ -90,35 +90,41 @@ impl Line {
 impl Timeline {
     #[must_use]
     pub fn of(story: &Story<'_>) -> Timeline {
+        // Group the events into rows, and keep the view from just before the first fault.
         let hindsight = Hindsight::of(story);
         let mut builder = TimelineBuilder::new(story, &hindsight, None);
-        let mut opening = None;
-        for (at, event) in story.turns.iter().enumerate() {
-            if at == hindsight.first {
-                opening = Some(builder.view.clone());
+        let mut opening_view = None;
+        for (index, event) in story.turns.iter().enumerate() {
+            if index == hindsight.first {
+                opening_view = Some(builder.view.clone());
             }
-            builder.push(at, event);
+            builder.push(index, event);
         }
-        let opening = opening.unwrap_or_else(|| builder.view.clone());
+        let opening_view = opening_view.unwrap_or_else(|| builder.view.clone());
+        let shards = shards(story, &opening_view);
+
         let names = Names::of(&story.plan.roster);
-        let mut client_rows = outages::rows(story, &names);
-        client_rows.extend(data_loss::rows(&story.data, &names));
-        client_rows.extend(story.clients.iter().flat_map(|clients| clients.rows.iter().cloned()));
-        client_rows.sort_by_key(|row| row.at);
-
-        // Without a fault, times count from the first row about clients.
-        let first_row = client_rows.first().filter(|_| hindsight.first >= story.turns.len());
-        let zero = hindsight.zero(story);
-        let zero = first_row.map_or(zero, |row| row.at.min(zero));
-
-        let downtime = story.service.clients.downtime();
-        let outages = downtime.by_slots();
-        let only_held = is_only_held(&downtime);
-        let shards = shards(story, &opening);
-        let mut lines = lines(story, &names, opening, &builder);
+        let client_rows = client_rows(story, &names);
+        let mut lines = lines(story, &names, opening_view, &builder);
         insert_client_lines(story, &builder, &client_rows, &mut lines);
         count_served_slots(story, &mut lines);
-        Timeline { names, zero, shards, lines, outages, only_held }
+
+        // Without a fault, times count from the first row about clients.
+        let mut zero = hindsight.zero(story);
+        let has_fault = hindsight.first < story.turns.len();
+        if !has_fault && let Some(row) = client_rows.first() {
+            zero = zero.min(row.at);
+        }
+
+        let downtime = story.service.clients.downtime();
+        Timeline {
+            names,
+            zero,
+            shards,
+            lines,
+            outages: downtime.by_slots(),
+            only_held: is_only_held(&downtime),
+        }
     }
 }
 
@@ -149,16 +155,21 @@ fn lines(
     builder: &TimelineBuilder<'_>,
 ) -> Vec<Line> {
     let formatter = RowFormatter::new(names, story);
-    let line = |draft: &builder::Draft| {
-        draft.events.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
-        let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
-        let mut cells: Vec<Cell> = story.plan.roster.all().map(sign).collect();
+    let mut lines = Vec::with_capacity(builder.drafts.len());
+    for draft in &builder.drafts {
+        for &index in &draft.events {
+            story.turns[index].act.apply_to(&mut view);
+        }
+
+        // A node that acts in this row shows its action instead of its status.
+        let mut cells = status_cells(builder, &view);
         for (node, word) in cells::words(&draft.content) {
             if let Some(cell) = cells.get_mut(node.index()) {
                 *cell = Cell::Word(word);
             }
         }
-        Line {
+
+        lines.push(Line {
             at: draft.at,
             until: draft.until,
             text: formatter.sentence(draft),
@@ -167,9 +178,25 @@ fn lines(
             served: 0,
             told: draft.described.clone(),
             turns: draft.events.clone(),
-        }
-    };
-    builder.drafts.iter().map(line).collect()
+        });
+    }
+    lines
+}
+
+fn status_cells(builder: &TimelineBuilder<'_>, view: &View) -> Vec<Cell> {
+    let nodes = builder.story.plan.roster.all();
+    nodes.map(|node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures))).collect()
+}
+
+/// Returns the rows about outages, lost data and real clients, in chronological order.
+fn client_rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
+    let mut rows = outages::rows(story, names);
+    rows.extend(data_loss::rows(&story.data, names));
+    if let Some(clients) = &story.clients {
+        rows.extend_from_slice(&clients.rows);
+    }
+    rows.sort_by_key(|row| row.at);
+    rows
 }
 
 /// Inserts the rows about clients, each with the cluster's state at its start.
@@ -179,40 +206,45 @@ fn insert_client_lines(
     rows: &[ClientRow],
     lines: &mut Vec<Line>,
 ) {
-    let mut others = std::mem::take(lines).into_iter().peekable();
-    let (mut view, mut events) = (story.initial_view().clone(), story.turns.iter().peekable());
+    let mut node_lines = std::mem::take(lines).into_iter().peekable();
+    let mut events = story.turns.iter().peekable();
+    let mut view = story.initial_view().clone();
+
     for row in rows {
+        // Advance both the view and the output to the time of this row.
         while let Some(event) = events.next_if(|event| event.at <= row.at) {
             event.act.apply_to(&mut view);
         }
-        let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
-        let line = Line {
+        while let Some(line) = node_lines.next_if(|line| line.at <= row.at) {
+            lines.push(line);
+        }
+
+        lines.push(Line {
             at: row.at,
             until: row.until,
             plot: RowContent::Clients(row.kind, row.text.clone()),
             text: row.text.clone(),
-            cells: story.plan.roster.all().map(sign).collect(),
+            cells: status_cells(builder, &view),
             served: 0,
             told: Vec::new(),
             turns: Vec::new(),
-        };
-        lines.extend(std::iter::from_fn(|| others.next_if(|other| other.at <= row.at)));
-        lines.push(line);
+        });
     }
-    lines.extend(others);
+    lines.extend(node_lines);
 }
 
 /// Groups nodes into shards. A node without a known master forms its own shard.
 fn shards(story: &Story<'_>, view: &View) -> Vec<Shard> {
-    let master = |node: NodeNo| match view.node(node).role() {
+    let roster = &story.plan.roster;
+    let master_of = |node: NodeNo| match view.node(node).role() {
         NodeRole::Replica(Some(master)) => story.node(master),
         _ => None,
     };
-    let members: Vec<NodeNo> = story.plan.roster.members().collect();
-    let masters = members.iter().copied().filter(|&node| master(node).is_none());
-    let shard = |it: NodeNo| {
-        let replicas = members.iter().copied().filter(|&node| master(node) == Some(it));
-        Shard { master: it, replicas: replicas.collect() }
-    };
-    masters.map(shard).collect()
+
+    let mut shards = Vec::new();
+    for master in roster.members().filter(|&node| master_of(node).is_none()) {
+        let replicas = roster.members().filter(|&node| master_of(node) == Some(master));
+        shards.push(Shard { master, replicas: replicas.collect() });
+    }
+    shards
 }

@@ -8,9 +8,11 @@ use crate::story::narration::{Names, the_slots};
 use crate::story::service_text;
 use sim_engine::service::{Access, Downtime, Obstacle, OutagePeriod, PauseReason, SlotService};
 use sim_engine::world::observe::LONG_STALL;
+use sim_store::time::Time;
 
 /// Returns a row for the start of each such outage, and one for its end if service resumes then.
 pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
+    // Group the periods by their cause.
     let mut groups: BTreeMap<SlotService, Vec<OutagePeriod>> = BTreeMap::new();
     for period in story.service.clients.outages() {
         if !has_own_rows(&period.service) {
@@ -25,8 +27,8 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
     for (service, periods) in groups {
         let mut remaining = periods.as_slice();
         for (from, to) in Downtime::from_iter(periods.iter().copied()).intervals() {
-            let (current, later) =
-                remaining.split_at(remaining.partition_point(|it| it.from <= to));
+            let in_interval = remaining.partition_point(|period| period.from <= to);
+            let (current, later) = remaining.split_at(in_interval);
             remaining = later;
             let outage = Downtime::from_iter(current.iter().copied());
             if to.since(from) < LONG_STALL && !outage.lasts() {
@@ -44,7 +46,15 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
         }
     }
 
+    rows.extend(recovery_rows(story, ends));
+    rows
+}
+
+/// Returns a row for each end of an outage at which some of its slots are served again.
+fn recovery_rows(story: &Story<'_>, mut ends: Vec<(Time, Downtime)>) -> Vec<ClientRow> {
     ends.sort_by_key(|(at, _)| *at);
+
+    let mut rows = Vec::new();
     let mut cursor = story.service.clients.cursor();
     for (at, outage) in ends {
         let slots =

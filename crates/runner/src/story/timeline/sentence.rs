@@ -41,45 +41,30 @@ impl RowFormatter<'_> {
             }
             RowContent::Disturbed(faults) => self.disturbed(faults, row.sides.as_ref()),
             RowContent::Gone(how, nodes) => self.stopped(*how, nodes),
-            RowContent::Back(how, nodes) => {
-                let one = nodes.len();
-                let what = match how {
-                    StartKind::Started => verb(one, "starts", "start"),
-                    StartKind::Restarted => verb(one, "restarts", "restart"),
-                    StartKind::Resumed => verb(one, "resumes (SIGCONT)", "resume (SIGCONT)"),
-                };
-                format!("{} {what}", list(nodes))
-            }
+            RowContent::Back(kind, nodes) => self.started(*kind, nodes),
+
             RowContent::Suspects { pairs, allowed } => self.suspects(pairs, *allowed),
-            RowContent::Relieved { pairs } => {
-                let (nodes, about) = ends(pairs);
-                let reach = verb(nodes.len(), "reaches", "reach");
-                if nodes.len() > 1 && about.iter().all(|node| nodes.contains(node)) {
-                    return format!("{} reach each other again", list(&nodes));
-                }
-                format!("{} {reach} {} again", list(&nodes), self.names.all(&about, "or"))
-            }
+            RowContent::Relieved { pairs } => self.pfail_cleared(pairs),
             RowContent::Tells { to, by, about, tally } => {
                 let reports = verb(by.len() * about.len(), "a failure report", "failure reports");
-                let (to, tally) = (self.name(*to), tally_text(*tally, " needed"));
+                let to = self.name(*to);
+                let tally = tally_text(*tally, " needed");
                 format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
             }
             RowContent::Decides { node, by, about, tally, again, refuses } => {
-                let then = match refuses {
-                    true => format!("; {} refuses clients", self.name(*node)),
-                    false => String::new(),
-                };
-                let Some(by) = by else {
-                    return format!("{} marks {} as FAIL{then}", self.name(*node), list(about));
-                };
-                let (node, about, by) = (self.name(*node), list(about), self.name(*by));
-                let report = if *again { "repeated report" } else { "report" };
-                let tally = tally_text(*tally, "");
-                format!(
-                    "{node} marks {about} as FAIL: a {report} from {by} completes the quorum ({tally}){then}"
-                )
+                let node = self.name(*node);
+                let mut text = format!("{node} marks {} as FAIL", list(about));
+                if let Some(reporter) = by {
+                    text += &self.deciding_report(*reporter, *tally, *again);
+                }
+                if *refuses {
+                    text += &format!("; {node} refuses clients");
+                }
+                text
             }
-            RowContent::Hears { nodes, about, refusing } => self.recovered(nodes, about, refusing),
+            RowContent::Hears { nodes, about, refusing } => {
+                self.also_marked_failed(nodes, about, refusing)
+            }
             RowContent::Refuses(nodes, why) => {
                 let refuse = verb(nodes.len(), "refuses", "refuse");
                 if self.is_real && matches!(why, Coverage::Served { .. }) {
@@ -93,27 +78,11 @@ impl RowFormatter<'_> {
             RowContent::Serves(nodes) => {
                 format!("{} {} clients again", list(nodes), verb(nodes.len(), "serves", "serve"))
             }
+
             RowContent::Waits { node, delay, rank } => {
-                let why = match rank {
-                    0 => String::new(),
-                    1 => " (1 replica goes first)".to_owned(),
-                    _ => format!(" ({rank} replicas go first)"),
-                };
-                let delay = millis(*delay);
-                format!("{} schedules an election in {delay}, rank {rank}{why}", self.name(*node))
+                self.election_scheduled(*node, *delay, *rank)
             }
-            RowContent::TooOld { node, age, .. } if was_never_linked(*age) => {
-                format!(
-                    "{} cannot fail over: it has not synced since it started or got this master",
-                    self.name(*node)
-                )
-            }
-            RowContent::TooOld { node, age, allowed } => format!(
-                "{} cannot fail over: its data is {} old, and the limit is {}",
-                self.name(*node),
-                millis(*age),
-                millis(*allowed)
-            ),
+            RowContent::TooOld { node, age, allowed } => self.data_too_old(*node, *age, *allowed),
             RowContent::Asks(node, epoch) => {
                 format!("{} requests votes in epoch {epoch}", self.name(*node))
             }
@@ -124,24 +93,21 @@ impl RowFormatter<'_> {
                 format!("{} {votes} for {}: {tally}", list(from), self.name(*to))
             }
             RowContent::Denies { to, from, why, rival, .. } => {
-                let (to, why) = (self.name(*to), self.denial(*why, *rival, from.len()));
+                let to = self.name(*to);
+                let why = self.denial(*why, *rival, from.len());
                 let vote = verb(from.len(), "refuses to vote", "refuse to vote");
                 format!("{} {vote} for {to}: {why}", list(from))
             }
-            RowContent::GivesUp { nodes, votes, needed } => match nodes.as_slice() {
-                [one] => {
-                    let votes = format!("{votes} of the {needed} votes needed");
-                    format!("{} loses the election: timed out with {votes}", self.name(*one))
-                }
-                _ => format!("{} lose the election: timed out without a majority", list(nodes)),
-            },
+            RowContent::GivesUp { nodes, votes, needed } => {
+                self.election_lost(nodes, *votes, *needed)
+            }
             RowContent::Wins { node, slots: taken, epoch, elected } => {
-                let (node, slots) = (self.name(*node), slots(taken));
-                match elected {
-                    true => format!("{node} is promoted to master of {slots} in epoch {epoch}"),
-                    false => {
-                        format!("{node} takes over {slots} without an election, in epoch {epoch}")
-                    }
+                let node = self.name(*node);
+                let slots = slots(taken);
+                if *elected {
+                    format!("{node} is promoted to master of {slots} in epoch {epoch}")
+                } else {
+                    format!("{node} takes over {slots} without an election, in epoch {epoch}")
                 }
             }
             RowContent::Follows(nodes, master) => match nodes.len() {
@@ -159,17 +125,13 @@ impl RowFormatter<'_> {
                 format!("{} {clear} FAIL for {}", list(nodes), list(about))
             }
             RowContent::Yields(node, to) => {
-                let (node, to) = (self.name(*node), self.name(*to));
+                let node = self.name(*node);
+                let to = self.name(*to);
                 format!("{node} pauses writes until {to} has caught up")
             }
             RowContent::Moves { from, to, slots } => self.moves(*from, *to, slots),
             RowContent::MovesAtOnce { from, to, slots, begins } => {
-                let (from, to) = (self.name(*from), self.name(*to));
-                let what = format!("{} {}", count(slots), verb((*slots).into(), "slot", "slots"));
-                match begins {
-                    true => format!("{to} starts importing {what} from {from} atomically"),
-                    false => format!("{to} fails to import {what} from {from}"),
-                }
+                self.atomic_migration(*from, *to, *slots, *begins)
             }
             RowContent::Epoch(node, epoch) => {
                 format!("{} gets config epoch {epoch}", self.name(*node))
@@ -180,15 +142,8 @@ impl RowFormatter<'_> {
                 let forget = verb(nodes.len(), "forgets", "forget");
                 format!("{} {forget} {}", list(&nodes), list(&about))
             }
-            RowContent::NewId(pairs) => {
-                let (nodes, about) = ends(pairs);
-                let (find, flag) =
-                    (verb(nodes.len(), "finds", "find"), verb(nodes.len(), "flags", "flag"));
-                let (nodes, about) = (list(&nodes), list(&about));
-                format!(
-                    "{nodes} {find} a new ID at the address of {about}, and {flag} the old ID `noaddr`"
-                )
-            }
+            RowContent::NewId(pairs) => self.new_id(pairs),
+
             RowContent::Rejects(node, command, error) => {
                 format!("{} rejects {}: {error}", self.name(*node), shortened(command))
             }
@@ -216,7 +171,12 @@ impl RowFormatter<'_> {
         format!("{} {flag} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
     }
 
-    fn recovered(&self, nodes: &[NodeNo], about: &[NodeNo], refusing: &[NodeNo]) -> String {
+    fn also_marked_failed(
+        &self,
+        nodes: &[NodeNo],
+        about: &[NodeNo],
+        refusing: &[NodeNo],
+    ) -> String {
         let subject = match nodes.len() {
             1 => format!("{} also marks", self.names.list(nodes)),
             2 => format!("{} also mark", self.names.list(nodes)),
@@ -274,36 +234,115 @@ impl RowFormatter<'_> {
     }
 
     fn moves(&self, from: Option<NodeNo>, to: Option<NodeNo>, slots: &SlotSet) -> String {
-        let (what, one) = (the_slots(slots), usize::from(slots.len()));
+        let slot_count = usize::from(slots.len());
+        let slots = the_slots(slots);
         match (from, to) {
             (Some(from), Some(to)) => {
-                let moves = verb(one, "moves", "move");
-                format!("{what} {moves} from {} to {}", self.name(from), self.name(to))
+                let moves = verb(slot_count, "moves", "move");
+                format!("{slots} {moves} from {} to {}", self.name(from), self.name(to))
             }
-            (None, Some(to)) => format!("{} gets {what}", self.name(to)),
-            (Some(from), None) => format!("{} gives up {what}", self.name(from)),
-            (None, None) => format!("{what} {} no owner", verb(one, "has", "have")),
+            (None, Some(to)) => format!("{} gets {slots}", self.name(to)),
+            (Some(from), None) => format!("{} gives up {slots}", self.name(from)),
+            (None, None) => format!("{slots} {} no owner", verb(slot_count, "has", "have")),
         }
     }
 
     fn meets(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
-        let (nodes, about) = ends(pairs);
-        let is_new = |node: &&NodeNo| pairs.iter().all(|pair| pair.0 == **node || pair.1 == **node);
-        if let Some(newcomer) = about.iter().find(is_new) {
-            let other =
-                |&(one, other): &(NodeNo, NodeNo)| if one == *newcomer { other } else { one };
-            let mut others: Vec<NodeNo> = pairs.iter().map(other).collect();
+        let (nodes, peers) = ends(pairs);
+
+        // A node that takes part in every handshake is described as the newcomer.
+        let newcomer = peers.iter().copied().find(|&candidate| {
+            pairs.iter().all(|&(node, peer)| node == candidate || peer == candidate)
+        });
+        if let Some(newcomer) = newcomer {
+            let mut others: Vec<NodeNo> = pairs
+                .iter()
+                .map(|&(node, peer)| if node == newcomer { peer } else { node })
+                .collect();
             others.sort_unstable();
             others.dedup();
-            let know = verb(others.len(), "discovers", "discover");
-            return format!("{} {know} {}", self.names.list(&others), self.name(*newcomer));
+            let discover = verb(others.len(), "discovers", "discover");
+            return format!("{} {discover} {}", self.names.list(&others), self.name(newcomer));
         }
-        match about.iter().all(|node| nodes.contains(node)) {
-            true => format!("{} discover each other", self.names.list(&nodes)),
-            false => {
-                let know = verb(nodes.len(), "discovers", "discover");
-                format!("{} {know} {}", self.names.list(&nodes), self.names.list(&about))
-            }
+
+        if peers.iter().all(|peer| nodes.contains(peer)) {
+            return format!("{} discover each other", self.names.list(&nodes));
+        }
+        let discover = verb(nodes.len(), "discovers", "discover");
+        format!("{} {discover} {}", self.names.list(&nodes), self.names.list(&peers))
+    }
+
+    fn new_id(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
+        let (nodes, peers) = ends(pairs);
+        let find = verb(nodes.len(), "finds", "find");
+        let flag = verb(nodes.len(), "flags", "flag");
+        format!(
+            "{} {find} a new ID at the address of {}, and {flag} the old ID `noaddr`",
+            self.names.list(&nodes),
+            self.names.list(&peers)
+        )
+    }
+
+    fn started(&self, kind: StartKind, nodes: &[NodeNo]) -> String {
+        let start = match kind {
+            StartKind::Started => verb(nodes.len(), "starts", "start"),
+            StartKind::Restarted => verb(nodes.len(), "restarts", "restart"),
+            StartKind::Resumed => verb(nodes.len(), "resumes (SIGCONT)", "resume (SIGCONT)"),
+        };
+        format!("{} {start}", self.names.list(nodes))
+    }
+
+    fn pfail_cleared(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
+        let (nodes, peers) = ends(pairs);
+        let subject = self.names.list(&nodes);
+        if nodes.len() > 1 && peers.iter().all(|peer| nodes.contains(peer)) {
+            return format!("{subject} reach each other again");
+        }
+        let reach = verb(nodes.len(), "reaches", "reach");
+        format!("{subject} {reach} {} again", self.names.all(&peers, "or"))
+    }
+
+    fn deciding_report(&self, reporter: NodeNo, tally: MasterCount, is_repeated: bool) -> String {
+        let report = if is_repeated { "repeated report" } else { "report" };
+        let tally = tally_text(tally, "");
+        format!(": a {report} from {} completes the quorum ({tally})", self.name(reporter))
+    }
+
+    fn election_scheduled(&self, node: NodeNo, delay: Millis, rank: u32) -> String {
+        let ahead = match rank {
+            0 => String::new(),
+            1 => " (1 replica goes first)".to_owned(),
+            _ => format!(" ({rank} replicas go first)"),
+        };
+        let delay = millis(delay);
+        format!("{} schedules an election in {delay}, rank {rank}{ahead}", self.name(node))
+    }
+
+    fn data_too_old(&self, node: NodeNo, age: Millis, limit: Millis) -> String {
+        let reason = if was_never_linked(age) {
+            "it has not synced since it started or got this master".to_owned()
+        } else {
+            format!("its data is {} old, and the limit is {}", millis(age), millis(limit))
+        };
+        format!("{} cannot fail over: {reason}", self.name(node))
+    }
+
+    fn election_lost(&self, nodes: &[NodeNo], votes: u32, needed: u32) -> String {
+        if let [node] = nodes {
+            let votes = format!("{votes} of the {needed} votes needed");
+            return format!("{} loses the election: timed out with {votes}", self.name(*node));
+        }
+        format!("{} lose the election: timed out without a majority", self.names.list(nodes))
+    }
+
+    fn atomic_migration(&self, from: NodeNo, to: NodeNo, slots: u16, begins: bool) -> String {
+        let from = self.name(from);
+        let to = self.name(to);
+        let slots = format!("{} {}", count(slots), verb(slots.into(), "slot", "slots"));
+        if begins {
+            format!("{to} starts importing {slots} from {from} atomically")
+        } else {
+            format!("{to} fails to import {slots} from {from}")
         }
     }
 }
@@ -323,18 +362,19 @@ pub fn was_never_linked(age: Millis) -> bool {
 
 /// Truncates a long command at a word boundary.
 fn shortened(command: &str) -> String {
-    const MOST: usize = 60;
-    if command.chars().count() <= MOST {
+    const MAX_CHARS: usize = 60;
+    if command.chars().count() <= MAX_CHARS {
         return command.to_owned();
     }
-    let begin: String = command.chars().take(MOST).collect();
+    let begin: String = command.chars().take(MAX_CHARS).collect();
     let end = begin.rfind(' ').unwrap_or(begin.len());
     format!("{} ...", &begin[..end])
 }
 
 /// Unzips the pairs into two lists and removes duplicates from each.
 pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
-    let (mut firsts, mut seconds) = (Vec::new(), Vec::new());
+    let mut firsts = Vec::new();
+    let mut seconds = Vec::new();
     for &(first, second) in pairs {
         if !firsts.contains(&first) {
             firsts.push(first);
