@@ -55,7 +55,10 @@ impl KeyWatch {
     /// Adds the words of a command as candidate keys. Earlier candidates get one more sample, since
     /// their command may have run after the last one.
     pub(super) fn watch(&mut self, command: &str) {
-        self.words.iter_mut().for_each(|word| word.is_current = false);
+        for word in &mut self.words {
+            word.is_current = false;
+        }
+
         let words = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', ';']));
         for text in words.filter(|word| !word.is_empty() && !word.starts_with('-')) {
             if let Some(word) = self.words.iter_mut().find(|word| word.text == text) {
@@ -86,6 +89,7 @@ impl KeyWatch {
             return;
         }
         self.last_sample = Some(now);
+
         for node in (0..world.node_count() as u32).map(NodeNo) {
             let Some(server) = world.node(node) else { continue };
             for word in &mut self.words {
@@ -97,10 +101,16 @@ impl KeyWatch {
                 }
                 *last = value.map(text);
                 word.is_key = true;
-                let (key, value) = (word.text.clone(), last.clone());
-                self.contents.push(KeySample { at: now, node, key, value });
+                self.contents.push(KeySample {
+                    at: now,
+                    node,
+                    key: word.text.clone(),
+                    value: last.clone(),
+                });
             }
         }
+
+        // Drop the arguments of earlier commands that never named a key.
         self.words.retain(|word| word.is_key || word.is_current);
     }
 }

@@ -120,10 +120,17 @@ impl Deliveries {
     /// still have been in flight when the run ended.
     #[must_use]
     pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
-        let is_now = |sent: Time| sent <= at + MAX_SAVE_DELAY && at <= sent + MAX_SAVE_DELAY;
-        let all = self.on_time.get(&(from, kind)).into_iter().flatten();
-        let reached = all.filter(|&&(sent, _)| is_now(sent)).map(|&(_, to)| to);
-        (at + self.late_threshold < self.ended).then(|| reached.collect())
+        if at + self.late_threshold >= self.ended {
+            return None;
+        }
+
+        let mut receivers = BTreeSet::new();
+        for &(sent, receiver) in self.on_time.get(&(from, kind)).into_iter().flatten() {
+            if sent <= at + MAX_SAVE_DELAY && at <= sent + MAX_SAVE_DELAY {
+                receivers.insert(receiver);
+            }
+        }
+        Some(receivers)
     }
 
     /// Returns whether a lost ping or a lost pong caused `node` to flag `about` as PFAIL during
@@ -171,36 +178,39 @@ impl Deliveries {
         event: Option<EventId>,
         kind: MessageType,
     ) -> Option<SentMessage> {
-        let (first, last) = event.map_or((EventId(0), EventId(u64::MAX)), |event| (event, event));
-        let mut all = self.in_flight.range((link, first)..=(link, last));
-        let (key, at) = all.find_map(|(&key, messages)| {
-            Some((key, messages.iter().position(|message| message.kind == kind)?))
-        })?;
-        let messages = self.in_flight.get_mut(&key)?;
-        let message = messages.remove(at);
-        if messages.is_empty() {
-            self.in_flight.remove(&key);
+        let first = event.unwrap_or(EventId(0));
+        let last = event.unwrap_or(EventId(u64::MAX));
+
+        for (&key, messages) in self.in_flight.range_mut((link, first)..=(link, last)) {
+            if let Some(index) = messages.iter().position(|message| message.kind == kind) {
+                let message = messages.remove(index);
+                if messages.is_empty() {
+                    self.in_flight.remove(&key);
+                }
+                return Some(message);
+            }
         }
-        Some(message)
+        None
     }
 
-    fn read(&mut self, by: NodeNo, now: Time, event: EventId, message: SentMessage) {
-        let SentMessage { kind, sent, from, .. } = message;
+    /// Records that `receiver` has read a message, and whether it was late.
+    fn read(&mut self, receiver: NodeNo, now: Time, event: EventId, message: SentMessage) {
+        let SentMessage { kind, sent, from: sender, .. } = message;
         match kind {
             MessageType::Ping | MessageType::Meet => {
-                self.pings.entry((from, by)).and_modify(|pending| pending.is_read = true);
+                if let Some(pending) = self.pings.get_mut(&(sender, receiver)) {
+                    pending.is_read = true;
+                }
             }
-            MessageType::Pong => {
-                self.answered((by, from), Some(now), now);
-            }
+            MessageType::Pong => self.answered((receiver, sender), Some(now), now),
             _ => {}
         }
+
         if now.elapsed_since(sent) > self.late_threshold {
             self.late.insert(event, sent);
-            return self.miss(message);
-        }
-        if let MessageType::Fail | MessageType::AuthRequest | MessageType::AuthAck = kind {
-            self.on_time.entry((from, kind)).or_default().push((sent, by));
+            self.miss(message);
+        } else if let MessageType::Fail | MessageType::AuthRequest | MessageType::AuthAck = kind {
+            self.on_time.entry((sender, kind)).or_default().push((sent, receiver));
         }
     }
 
@@ -220,12 +230,18 @@ impl Deliveries {
     /// Finishes recording at the end of the run. Overdue messages are counted as lost.
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
-        let rest = std::mem::take(&mut self.in_flight).into_values().flatten();
-        let overdue = rest.filter(|message| now.elapsed_since(message.sent) > self.late_threshold);
-        overdue.collect::<Vec<_>>().into_iter().for_each(|message| self.miss(message));
+
+        for message in std::mem::take(&mut self.in_flight).into_values().flatten() {
+            if now.elapsed_since(message.sent) > self.late_threshold {
+                self.miss(message);
+            }
+        }
         self.missed.sort_by_key(|report| report.sent);
+
         let waiting: Vec<_> = self.pings.keys().copied().collect();
-        waiting.into_iter().for_each(|pair| self.answered(pair, None, now));
+        for pair in waiting {
+            self.answered(pair, None, now);
+        }
     }
 }
 
@@ -241,11 +257,16 @@ impl Observer for Deliveries {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let (at, event) = (record.at, record.event);
+        let Record { at, event, .. } = *record;
         match record.what {
             RecordPayload::Sent { link, from, to, packet } => {
-                let (kind, to) = (packet.kind, to.and_then(Site::node));
-                let message = SentMessage { kind, sent: at, from, to, failing: failing(packet) };
+                let message = SentMessage {
+                    kind: packet.kind,
+                    sent: at,
+                    from,
+                    to: to.and_then(Site::node),
+                    failing: failing(packet),
+                };
                 self.sent(link, event, message);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {

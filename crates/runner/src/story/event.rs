@@ -126,7 +126,8 @@ impl Act {
     /// as zero.
     #[must_use]
     pub fn payload(&self) -> Option<RecordPayload<'_>> {
-        let (pid, incarnation) = (0, 0);
+        let pid = 0;
+        let incarnation = 0;
         Some(match *self {
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {
                 return None;

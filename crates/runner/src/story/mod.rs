@@ -198,16 +198,18 @@ impl<'a> Story<'a> {
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeyWatch::default),
         };
-        let notes = Rc::clone(&recorder);
-        let observer: Box<dyn Observer> = match deliveries {
-            Some(deliveries) => Box::new(WithDeliveries(notes, deliveries)),
-            None => Box::new(notes),
+
+        // A run accepts only one observer, so combine them.
+        let mut observer: Box<dyn Observer> = match deliveries {
+            Some(deliveries) => Box::new(WithDeliveries(Rc::clone(&recorder), deliveries)),
+            None => Box::new(Rc::clone(&recorder)),
         };
-        let observer = match extra {
-            Some(extra) => Box::new(ObserverPair([observer, extra].map(|it| (it.wants(), it)))),
-            None => observer,
-        };
+        if let Some(extra) = extra {
+            let pair = [(observer.wants(), observer), (extra.wants(), extra)];
+            observer = Box::new(ObserverPair(pair));
+        }
         let finished = runner::run_watched(plan, options, &mut script, Some(observer));
+
         let changes = script.changes;
         let contents = script.keys.map_or_else(Vec::new, |keys| keys.contents);
         let report = finished.report.unwrap_or_default();

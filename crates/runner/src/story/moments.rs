@@ -56,67 +56,90 @@ struct OpenMoment {
     described: Vec<usize>,
 }
 
+impl OpenMoment {
+    fn add_event(&mut self, index: usize, at: Time, text: String) {
+        let previous_text = std::mem::replace(&mut self.moment.text, text);
+        self.moment.before.push((self.moment.at, previous_text));
+        self.moment.at = at;
+        self.described.push(index);
+    }
+}
+
 /// Splits a run into `Moment`s, starting at the first fault or command.
 #[must_use]
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let hindsight = Hindsight::of(story);
     let names = Names::of(&story.plan.roster);
-    let formatter = RowFormatter::new(&names, story);
-    let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
-    let together = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
-    let mut builder = TimelineBuilder::new(story, &hindsight, None);
-    let mut found: Vec<OpenMoment> = Vec::new();
-    for (number, event) in story.turns.iter().enumerate() {
-        builder.push(number, event);
-        // Events without a description are attached to the last row as background events.
-        let is_background = builder.drafts.last().is_none_or(|last| {
-            last.events.last() == Some(&number) && last.described.last() != Some(&number)
-        });
-        if is_background {
-            continue;
-        }
-        let is_match = |draft: &Draft| draft.described.ends_with(&[number]);
-        let Some(line) = builder.drafts.iter().rposition(is_match) else { continue };
-        let content = &builder.drafts[line].content;
-        let text = formatter.sentence(&builder.drafts[line]);
-        match found.last_mut() {
-            Some(last) if last.line == line && event.at.since(last.moment.at) <= together => {
-                let moment = &mut last.moment;
-                let before = std::mem::replace(&mut moment.text, text);
-                moment.before.push((moment.at, before));
-                moment.at = event.at;
-                last.described.push(number);
-            }
-            _ => {
-                let is_new = builder.drafts[line].described.len() == 1;
-                let name = name(content).filter(|_| is_new);
-                let moment = Moment { at: event.at, text, because: None, name, before: Vec::new() };
-                found.push(OpenMoment { moment, line, described: vec![number] });
-            }
-        }
-    }
-    link(story, &mut found);
-    let mut moments: Vec<Moment> = found.into_iter().map(|open| open.moment).collect();
-    only_first_suspicions(&mut moments);
+
+    let mut groups = group_events(story, &hindsight, &names);
+    link_causes(story, &mut groups);
+    let mut moments: Vec<Moment> = groups.into_iter().map(|open| open.moment).collect();
+    remove_repeated_labels(&mut moments);
+
     moments.extend(losses(story, &names, hindsight.zero(story)));
     moments.extend(data_loss::moments(&story.data, &names));
     if story.is_real() {
         // The causes were inferred from incomplete evidence.
-        moments.iter_mut().for_each(|moment| moment.because = None);
+        for moment in &mut moments {
+            moment.because = None;
+        }
     }
+
     moments.sort_by_key(|moment| moment.at);
     moments
 }
 
+/// Builds the timeline event by event, and captures the wording of each row as it grows.
+fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<OpenMoment> {
+    let formatter = RowFormatter::new(names, story);
+    let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
+    let window = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
+
+    let mut builder = TimelineBuilder::new(story, hindsight, None);
+    let mut groups: Vec<OpenMoment> = Vec::new();
+    for (index, event) in story.turns.iter().enumerate() {
+        builder.push(index, event);
+        let Some(line) = row_describing(&builder.drafts, index) else { continue };
+        let row = &builder.drafts[line];
+        let text = formatter.sentence(row);
+
+        if let Some(last) = groups.last_mut()
+            && last.line == line
+            && event.at.since(last.moment.at) <= window
+        {
+            last.add_event(index, event.at, text);
+            continue;
+        }
+
+        let starts_row = row.described.len() == 1;
+        let name = if starts_row { name(&row.content) } else { None };
+        let moment = Moment { at: event.at, text, because: None, name, before: Vec::new() };
+        groups.push(OpenMoment { moment, line, described: vec![index] });
+    }
+    groups
+}
+
+/// Returns the index of the row that describes the latest event.
+fn row_describing(rows: &[Draft], event: usize) -> Option<usize> {
+    // Events without a description are attached to the last row as background events.
+    let last = rows.last()?;
+    if last.events.last() == Some(&event) && last.described.last() != Some(&event) {
+        return None;
+    }
+    rows.iter().rposition(|row| row.described.last() == Some(&event))
+}
+
 /// Fills in the direct cause of each `Moment`.
-fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
-    let described: Vec<&[usize]> = found.iter().map(|open| open.described.as_slice()).collect();
+fn link_causes(story: &Story<'_>, groups: &mut [OpenMoment]) {
+    let described: Vec<&[usize]> = groups.iter().map(|open| open.described.as_slice()).collect();
     let links = Causes::of(story).links(&described);
-    for (at, causes) in links.iter().enumerate() {
-        let line = found[at].line;
-        let other = causes.iter().rev().map(|&cause| &found[cause]).find(|it| it.line != line);
-        let because = other.map(|cause| (cause.moment.at, cause.moment.text.clone()));
-        found[at].moment.because = because;
+
+    for (index, causes) in links.iter().enumerate() {
+        // Use the last cause from a different row.
+        let line = groups[index].line;
+        let cause = causes.iter().map(|&cause| &groups[cause]).rfind(|cause| cause.line != line);
+        groups[index].moment.because =
+            cause.map(|cause| (cause.moment.at, cause.moment.text.clone()));
     }
 }
 
@@ -155,7 +178,7 @@ const SLOTS_MOVE: &str = "slots move";
 
 /// Removes repeated PFAIL and slot migration labels, which are common in long runs. After each
 /// external action, only the first label of each kind is kept.
-fn only_first_suspicions(moments: &mut [Moment]) {
+fn remove_repeated_labels(moments: &mut [Moment]) {
     let mut seen: Vec<&str> = Vec::new();
     for moment in moments {
         match moment.name {
@@ -174,15 +197,22 @@ fn only_first_suspicions(moments: &mut [Moment]) {
 
 /// Returns a `Moment` for each event that caused acknowledged writes to be lost.
 fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
-    let events = story.workloads.iter().flat_map(|summary| &summary.events);
-    let lost = events.filter(|event| event.lost > 0 && event.at >= zero);
-    let moment = |event: &sim_engine::workload::Event| {
-        let number = usize::try_from(event.lost).unwrap_or(usize::MAX);
-        let what = verb(number, "write", "writes");
-        let (are, it) = (verb(number, "is", "are"), verb(number, "it", "them"));
-        let text = format!("{} acknowledged {what} {are} lost", count(event.lost));
-        let because = Some((event.at, describe_loss(names, event.cause, it)));
-        Moment { at: event.at, text, because, name: Some("writes lost"), before: Vec::new() }
-    };
-    lost.map(moment).collect()
+    let mut moments = Vec::new();
+    for event in story.workloads.iter().flat_map(|summary| &summary.events) {
+        if event.lost == 0 || event.at < zero {
+            continue;
+        }
+
+        let lost = usize::try_from(event.lost).unwrap_or(usize::MAX);
+        let writes_are = verb(lost, "write is", "writes are");
+        let pronoun = verb(lost, "it", "them");
+        moments.push(Moment {
+            at: event.at,
+            text: format!("{} acknowledged {writes_are} lost", count(event.lost)),
+            because: Some((event.at, describe_loss(names, event.cause, pronoun))),
+            name: Some("writes lost"),
+            before: Vec::new(),
+        });
+    }
+    moments
 }

@@ -24,11 +24,7 @@ impl Names {
     #[must_use]
     pub fn of(roster: &Roster) -> Names {
         let names = roster.names();
-        let first = names.first().map_or("", String::as_str);
-        let is_shared = |end: &usize| names.iter().all(|name| name.starts_with(&first[..*end]));
-        let ends = first.match_indices(['.', ':']).map(|(at, _)| at + 1);
-        let shared = ends.take_while(is_shared).last().filter(|_| names.len() > 1).unwrap_or(0);
-        let shared = first[..shared].to_owned();
+        let shared = common_prefix(&names).to_owned();
         let names = names.iter().map(|name| name[shared.len()..].to_owned()).collect();
         Names { names, shared }
     }
@@ -59,6 +55,20 @@ impl Names {
     pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
         join(nodes.iter().map(|&node| self.of_node(node).to_owned()).collect(), word)
     }
+}
+
+/// Returns the longest prefix of all names that ends in `.` or `:`. A single name has none.
+fn common_prefix(names: &[String]) -> &str {
+    if names.len() < 2 {
+        return "";
+    }
+
+    let first = &names[0];
+    first
+        .rmatch_indices(['.', ':'])
+        .map(|(index, _)| &first[..=index])
+        .find(|prefix| names.iter().all(|name| name.starts_with(prefix)))
+        .unwrap_or("")
 }
 
 /// Joins names with commas, and the last two with `word`.
@@ -92,10 +102,11 @@ pub(super) fn millis(millis: Millis) -> String {
 pub fn slots(slots: &SlotSet) -> String {
     let runs: Vec<String> = slots
         .runs()
-        .map(|(first, last)| match first == last {
-            true => first.to_string(),
-            false => format!("{first}-{last}"),
-        })
+        .map(
+            |(first, last)| {
+                if first == last { first.to_string() } else { format!("{first}-{last}") }
+            },
+        )
         .collect();
     match runs.as_slice() {
         [] => "no slots".to_owned(),
@@ -146,12 +157,21 @@ mod tests {
     fn scattered_slots_are_counted() {
         let set = |numbers: &[u16]| {
             let mut set = SlotSet::default();
-            numbers.iter().for_each(|&number| set.insert(Slot::new(number).unwrap()));
+            for &number in numbers {
+                set.insert(Slot::new(number).unwrap());
+            }
             set
         };
         assert_eq!(the_slots(&set(&[5])), "slot 5");
         assert_eq!(the_slots(&set(&[5, 7, 8])), "slots 5 and 7-8");
         assert_eq!(the_slots(&set(&[5, 7, 9, 11])), "4 slots");
+    }
+
+    #[test]
+    fn common_prefix_ends_at_a_separator() {
+        let names = ["10.0.11.1:6379", "10.0.12.1:6379"].map(String::from);
+        assert_eq!(common_prefix(&names), "10.0.");
+        assert_eq!(common_prefix(&names[..1]), "");
     }
 
     #[test]

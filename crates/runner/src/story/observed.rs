@@ -76,11 +76,17 @@ impl<'a> ObservedStory<'a> {
     /// records of that instant come first. Otherwise they come last, because a command that follows
     /// a fault is entered at the time of the fault.
     pub fn begin_event(&mut self, at: Time, is_command: bool) {
-        let is_due = |record: &Record| record.at < at || is_command && record.at == at;
-        while self.script.front().is_some_and(is_due) {
-            self.script.pop_front().iter().for_each(|record| self.recorder.script(record));
+        while let Some(record) = self.script.front() {
+            let is_due = record.at < at || (is_command && record.at == at);
+            if !is_due {
+                break;
+            }
+            self.recorder.script(record);
+            self.script.pop_front();
         }
-        (self.at, self.event) = (at, EventId(self.event.0 + 1));
+
+        self.at = at;
+        self.event = EventId(self.event.0 + 1);
     }
 
     /// Adds an act to the current event. `is_found` marks state that a node had when it started.
@@ -102,7 +108,9 @@ impl<'a> ObservedStory<'a> {
         began: Time,
         ended: Time,
     ) -> Story<'a> {
-        self.script.iter().for_each(|record| self.recorder.script(record));
+        for record in &self.script {
+            self.recorder.script(record);
+        }
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
         Story { real_servers: Some(servers), data: self.data, ..story }
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::story::deliveries::Unanswered;
 use crate::story::quorum::Quorum;
 use crate::story::service_moment::{ServiceMoment, ShardState};
 use crate::story::timeline::Shard;
@@ -197,8 +198,14 @@ impl<'s> Playback<'s> {
     /// Returns the reason why a node is not responding, or `None` if the node is responsive.
     #[must_use]
     pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
-        let otherwise = if self.node(node).is_responsive() { "blocked" } else { "not started" };
-        (!self.is_responsive(node)).then(|| self.down.get(&node).copied().unwrap_or(otherwise))
+        if self.is_responsive(node) {
+            return None;
+        }
+        match self.down.get(&node) {
+            Some(&reason) => Some(reason),
+            None if self.node(node).is_responsive() => Some("blocked"),
+            None => Some("not started"),
+        }
     }
 
     /// Returns the progress of a node's election, if one is under way.
@@ -216,31 +223,37 @@ impl<'s> Playback<'s> {
     /// Returns the peers that a node considers unhealthy.
     #[must_use]
     pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
-        let node_view = self.node(node);
         if !self.is_responsive(node) {
             return BTreeMap::new();
         }
-        let silences = self.story.deliveries.silences().iter();
-        let silent = silences.filter(|silence| {
-            silence.node == node
-                && silence.from <= self.now
-                && silence.to.is_none_or(|to| to > self.now)
-        });
-        let mut failure_flags: BTreeMap<NodeNo, PeerHealth> = silent
-            .map(|silence| (silence.about, PeerHealth::Silent))
-            .filter(|(about, _)| self.node(*about).name().is_some_and(|name| node_view.knows(name)))
-            .collect();
-        for about in node_view.known() {
-            let failure_flag = match () {
-                () if node_view.marks_failed(about) => PeerHealth::Failed,
-                () if node_view.suspects(about) => PeerHealth::Suspected,
-                () => continue,
-            };
-            if let Some(other) = self.story.node(about) {
-                failure_flags.insert(other, failure_flag);
+        let node_view = self.node(node);
+
+        let mut peers = BTreeMap::new();
+        for ping in self.unanswered_pings().filter(|ping| ping.node == node) {
+            if self.node(ping.about).name().is_some_and(|id| node_view.knows(id)) {
+                peers.insert(ping.about, PeerHealth::Silent);
             }
         }
-        failure_flags
+
+        // A failure flag takes precedence over an unanswered ping.
+        for id in node_view.known() {
+            let health = if node_view.marks_failed(id) {
+                PeerHealth::Failed
+            } else if node_view.suspects(id) {
+                PeerHealth::Suspected
+            } else {
+                continue;
+            };
+            if let Some(peer) = self.story.node(id) {
+                peers.insert(peer, health);
+            }
+        }
+        peers
+    }
+
+    fn unanswered_pings(&self) -> impl Iterator<Item = &Unanswered> {
+        let pings = self.story.deliveries.silences().iter();
+        pings.filter(|ping| ping.from <= self.now && ping.to.is_none_or(|to| to > self.now))
     }
 
     /// Returns `(count, quorum)`, where `count` is the number of masters that `node` knows to have
@@ -260,20 +273,20 @@ impl<'s> Playback<'s> {
     /// already flagged as PFAIL are skipped.
     #[must_use]
     pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
-        let silences = self.story.deliveries.silences().iter();
-        let lasting = silences.filter(|silence| {
-            silence.from <= self.now
-                && silence.to.is_none_or(|to| to > self.now)
-                && self.is_responsive(silence.node)
-                && self.node(silence.about).name().is_some_and(|name| {
-                    let node_view = self.node(silence.node);
-                    node_view.knows(name)
-                        && !node_view.suspects(name)
-                        && !node_view.marks_failed(name)
-                })
-        });
-        let first = lasting.min_by_key(|silence| silence.from)?;
-        Some((first.node, first.about, first.from))
+        let oldest = self
+            .unanswered_pings()
+            .filter(|ping| {
+                self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.about)
+            })
+            .min_by_key(|ping| ping.from)?;
+        Some((oldest.node, oldest.about, oldest.from))
+    }
+
+    /// Returns true if `node` knows `peer`, and flags it as neither PFAIL nor FAIL.
+    fn is_unflagged(&self, node: NodeNo, peer: NodeNo) -> bool {
+        let Some(id) = self.node(peer).name() else { return false };
+        let node_view = self.node(node);
+        node_view.knows(id) && !node_view.suspects(id) && !node_view.marks_failed(id)
     }
 
     /// Returns the slots that a node owns in its own view. The set is empty unless the node is a
@@ -281,8 +294,10 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn own_slots(&self, node: NodeNo) -> SlotSet {
         let node_view = self.node(node);
-        let name = node_view.name().filter(|_| node_view.role() == NodeRole::Master);
-        name.map(|name| slots_of(node_view, name)).unwrap_or_default()
+        match node_view.name() {
+            Some(id) if node_view.role() == NodeRole::Master => slots_of(node_view, id),
+            _ => SlotSet::default(),
+        }
     }
 
     /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
@@ -294,13 +309,19 @@ impl<'s> Playback<'s> {
             .map(|node| (node, self.own_slots(node)))
             .filter(|(_, slots)| !slots.is_empty())
             .collect();
-        let epoch = |node: NodeNo| self.node(node).config_epoch();
-        let kept = |(node, slots): &(NodeNo, SlotSet)| {
-            let newer = claims.iter().filter(|(other, _)| epoch(*other) > epoch(*node));
-            newer.fold(slots.clone(), |kept, (_, claimed)| kept.without(claimed)).len()
-        };
-        let most = claims.iter().max_by_key(|claim| (kept(claim), epoch(claim.0)))?;
-        Some(most.0)
+
+        // Choose the node that keeps the most slots once newer claims are subtracted.
+        let (holder, _) = claims.iter().max_by_key(|(node, slots)| {
+            let epoch = self.node(*node).config_epoch();
+            let mut kept = slots.clone();
+            for (rival, rival_slots) in &claims {
+                if self.node(*rival).config_epoch() > epoch {
+                    kept = kept.without(rival_slots);
+                }
+            }
+            (kept.len(), epoch)
+        })?;
+        Some(*holder)
     }
 
     /// Returns the state of every slot at the current time.
@@ -329,7 +350,9 @@ impl<'s> Playback<'s> {
         let mut twice = self.service.served_twice();
 
         // A split brain needs no partition: the old master may just not know of its successor.
-        for period in self.service.doomed().iter().filter(|it| self.is_responsive(it.successor)) {
+        for period in
+            self.service.doomed().iter().filter(|period| self.is_responsive(period.successor))
+        {
             twice.union_with(&period.slots.intersection(&self.own_slots(period.successor)));
         }
         twice.intersection(slots)

@@ -40,7 +40,7 @@ pub(super) struct Recorder {
     /// The event ID and sender of the last bus message that was read.
     message: Option<(EventId, NodeNo)>,
     /// Nodes that have just started and are still reporting the state that they loaded from disk.
-    fresh: BTreeSet<NodeNo>,
+    loading: BTreeSet<NodeNo>,
     /// Whether to record rejected commands. This requires keeping each client's last command.
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
@@ -63,25 +63,21 @@ impl Recorder {
         Recorder { awaited, refusals, ports, watch, ..Recorder::default() }
     }
 
-    /// Returns true if recording has started. Recording starts when the pre-formed cluster becomes
-    /// healthy, or at the first fault or command.
-    fn has_begun(&mut self, act: &Act) -> bool {
-        if self.awaited > 0 && matches!(act, Act::Fault(_) | Act::Typed(_)) {
+    /// Stores an event, or applies it to the initial view if recording has not started. Recording
+    /// starts when the pre-formed cluster becomes healthy, or at the first fault or command.
+    fn keep(&mut self, event: StoryEvent) {
+        if matches!(event.act, Act::Fault(_) | Act::Typed(_)) {
             self.awaited = 0;
         }
-        self.awaited == 0
-    }
-
-    fn keep(&mut self, event: StoryEvent) {
-        if self.has_begun(&event.act) {
-            return self.events.push(event);
+        if self.awaited == 0 {
+            self.events.push(event);
+            return;
         }
+
         event.act.apply_to(&mut self.initial_view);
         if let Act::Notice(_, Notice::State { ok: true, .. }) = event.act {
-            let healthy = self
-                .initial_view
-                .nodes()
-                .filter(|(_, node_view)| node_view.is_responsive() && node_view.state_ok());
+            let nodes = self.initial_view.nodes();
+            let healthy = nodes.filter(|(_, view)| view.is_responsive() && view.state_ok());
             if healthy.count() >= self.awaited {
                 self.awaited = 0;
             }
@@ -113,12 +109,13 @@ impl Recorder {
         if let Act::Notice(node, notice) = act {
             self.learn(node, notice, ids);
         }
-        if let Some(what) = act.payload() {
-            self.service.absorb(at, &what);
+        if let Some(payload) = act.payload() {
+            self.service.absorb(at, &payload);
         }
+
         // A real server can crash on any command, so show the one that was running.
         let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
-        let typed = self.command_behind(&act).filter(|_| is_crash || act.may_be_ordered());
+        let typed = if is_crash || act.may_be_ordered() { self.command_behind(&act) } else { None };
         let cause = EventId::OUTSIDE;
         self.keep(StoryEvent { at, event, cause, heard_from: None, is_found, typed, act });
     }
@@ -149,12 +146,18 @@ impl Recorder {
     /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
     /// treated as the cause of later events.
     fn typed(&mut self, at: Time, text: &str) {
+        let index = self.events.len();
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
-        let last = self.events.len().checked_sub(1);
-        self.typed = last.filter(|_| text.starts_with("redis-cli"));
+        if !text.starts_with("redis-cli") {
+            self.typed = None;
+            return;
+        }
 
-        let port = text.strip_prefix("redis-cli -p ").and_then(|rest| rest.split(' ').next());
-        if let (Some(index), Some(Ok(port))) = (self.typed, port.map(str::parse)) {
+        self.typed = Some(index);
+        if let Some(arguments) = text.strip_prefix("redis-cli -p ")
+            && let Some(port) = arguments.split(' ').next()
+            && let Ok(port) = port.parse()
+        {
             self.typed_by_port.insert(port, index);
         }
     }
@@ -192,8 +195,10 @@ impl Recorder {
             }
             RecordPayload::Reply { node, client, reply } => {
                 let error = reply.error()?;
-                let is_redirected = ["MOVED ", "ASK "].iter().any(|word| error.starts_with(word));
-                let command = self.commands.get(&client).filter(|_| !is_redirected)?;
+                if error.starts_with("MOVED ") || error.starts_with("ASK ") {
+                    return None;
+                }
+                let command = self.commands.get(&client)?;
                 Some(Act::Refused(node, command.clone(), error.to_owned()))
             }
             _ => None,
@@ -208,7 +213,7 @@ impl Recorder {
                 self.ids.insert(node, ids.id(name));
             }
             Notice::AllTold => {
-                self.fresh.remove(&node);
+                self.loading.remove(&node);
             }
             Notice::Fail { by: FailEvidence::Majority { reporters: group, .. }, .. }
             | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } => {
@@ -230,30 +235,42 @@ impl Observer for Recorder {
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         self.service.absorb(record.at, &record.what);
-        if let RecordPayload::Delivered { from: Some(Site::Node(from)), .. } = record.what {
-            self.message = Some((record.event, from));
-        }
-        let is_found =
-            matches!(record.what, RecordPayload::Notice { node, .. } if self.fresh.contains(&node));
+
+        // Keep the context that this event and later ones are annotated with.
+        let mut is_loaded_state = false;
         match record.what {
-            RecordPayload::Started { node, .. } => {
-                self.fresh.insert(node);
+            RecordPayload::Delivered { from: Some(Site::Node(sender)), .. } => {
+                self.message = Some((record.event, sender));
             }
-            RecordPayload::Notice { node, notice } => self.learn(node, notice, ids),
+            RecordPayload::Started { node, .. } => {
+                self.loading.insert(node);
+            }
+            RecordPayload::Notice { node, notice } => {
+                is_loaded_state = self.loading.contains(&node);
+                self.learn(node, notice, ids);
+            }
             _ => {}
         }
-        let Some(act) = Act::of(&record.what).or_else(|| self.refusal(&record.what)) else {
-            return;
+
+        let act = match Act::of(&record.what) {
+            None => self.refusal(&record.what),
+            act => act,
         };
+        let Some(act) = act else { return };
         self.watch.note(&act);
-        let received = self.message.filter(|&(event, _)| event == record.event);
+
+        let heard_from = match self.message {
+            Some((event, sender)) if event == record.event => Some(sender),
+            _ => None,
+        };
+        let typed = if act.may_be_ordered() { self.command_behind(&act) } else { None };
         self.keep(StoryEvent {
             at: record.at,
             event: record.event,
             cause: record.cause,
-            heard_from: received.map(|(_, from)| from),
-            is_found,
-            typed: self.command_behind(&act).filter(|_| act.may_be_ordered()),
+            heard_from,
+            is_found: is_loaded_state,
+            typed,
             act,
         });
     }
@@ -294,7 +311,9 @@ impl Sink for ScriptRecorder<'_> {
         let recorded = &mut self.recorder.borrow_mut().workloads;
         if workload.is_running() {
             recorded.push(summary);
-        } else if let Some(at_stop) = recorded.iter_mut().rfind(|it| it.name == summary.name) {
+        } else if let Some(at_stop) =
+            recorded.iter_mut().rfind(|earlier| earlier.name == summary.name)
+        {
             // Writes can still be lost after their clients have stopped.
             let outages = std::mem::take(&mut at_stop.outages);
             *at_stop = workload::Summary { outages, ..summary };
@@ -313,19 +332,27 @@ impl Sink for ScriptRecorder<'_> {
 
     fn look(&mut self, world: &World, output: &str) {
         let now = world.now();
-        self.keys.iter_mut().for_each(|keys| keys.sample(world));
-        let astray = self.recorder.borrow_mut().watch.scan(world);
-        for act in astray {
+        if let Some(keys) = &mut self.keys {
+            keys.sample(world);
+        }
+
+        let stale_addresses = self.recorder.borrow_mut().watch.scan(world);
+        for act in stale_addresses {
             self.recorder.borrow_mut().keep_from_outside(now, act);
         }
-        let holds = match (&self.recording.condition, &self.recording.reply) {
-            (Some(condition), _) => runner::holds(self.plan, condition, output, world),
-            (None, Some(inquiry)) if self.last_queried.is_none_or(|last| now >= last + PERIOD) => {
-                self.last_queried = Some(now);
-                runner::would_answer(self.plan, inquiry, world)
-            }
-            _ => return,
+
+        // A condition is evaluated every time, but a query only once per period.
+        let holds = if let Some(condition) = &self.recording.condition {
+            runner::holds(self.plan, condition, output, world)
+        } else if let Some(query) = &self.recording.reply
+            && self.last_queried.is_none_or(|last| now >= last + PERIOD)
+        {
+            self.last_queried = Some(now);
+            runner::would_answer(self.plan, query, world)
+        } else {
+            return;
         };
+
         if self.changes.last().is_none_or(|last| last.holds != holds) {
             let events = self.recorder.borrow().events.len();
             self.changes.push(Change { at: now, turns: events, holds });

@@ -59,10 +59,11 @@ impl<'a> ServiceMoment<'a> {
     /// Returns the times at which anything in the record changes, in no particular order.
     #[must_use]
     pub fn change_times(&self) -> Vec<Time> {
-        let mut times: Vec<Time> = self.record.clients.changes().iter().map(|it| it.0).collect();
+        let mut times: Vec<Time> =
+            self.record.clients.changes().iter().map(|(at, _)| *at).collect();
         for SideService { history, .. } in &self.record.sides {
             times.extend([history.start(), history.end()]);
-            times.extend(history.changes().iter().map(|it| it.0));
+            times.extend(history.changes().iter().map(|(at, _)| *at));
         }
         times.extend(self.record.doomed.iter().flat_map(|period| [period.from, period.to]));
         times
@@ -75,7 +76,8 @@ impl<'a> ServiceMoment<'a> {
         let applies = |from: Time, to: Time| from <= at && (at < to || to == record.clients.end());
 
         self.clients.seek(at);
-        self.doomed = record.doomed.iter().filter(|it| applies(it.from, it.to)).collect();
+        self.doomed =
+            record.doomed.iter().filter(|period| applies(period.from, period.to)).collect();
         for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
             if applies(history.start(), history.end()) {
                 self.sides.entry(index).or_insert_with(|| history.cursor()).seek(at);
@@ -119,13 +121,17 @@ impl<'a> ServiceMoment<'a> {
             let Some(owner) = service.asked_by.or(service.node) else { continue };
             let Some(key) = shard_of(owner) else { continue };
             let is_doomed = service.is_served()
-                && self.doomed.iter().any(|it| it.node == owner && it.slots.touches(first, last));
+                && self
+                    .doomed
+                    .iter()
+                    .any(|period| period.node == owner && period.slots.touches(first, last));
 
-            let new = || ShardState { service, is_doomed, slots: SlotSet::default() };
-            let shard = shards.entry(key).or_insert_with(new);
+            // Keep only the worst state of each shard, with the slots that are in it.
+            let empty_state = || ShardState { service, is_doomed, slots: SlotSet::default() };
+            let shard = shards.entry(key).or_insert_with(empty_state);
             let severity = (service.access, is_doomed);
             if severity > (shard.service.access, shard.is_doomed) {
-                *shard = new();
+                *shard = empty_state();
             }
             if severity == (shard.service.access, shard.is_doomed) {
                 shard.slots.insert_run(first, last);

@@ -25,7 +25,10 @@ pub fn summary(clients: &ServiceHistory) -> String {
     }
     let downtime = clients.downtime();
     let groups = downtime.by_slots();
-    if clients.is_partial() && !downtime.lasts() && groups.iter().all(|it| it.time < LONG_STALL) {
+    if clients.is_partial()
+        && !downtime.lasts()
+        && groups.iter().all(|group| group.time < LONG_STALL)
+    {
         return "The downtime is not known.".to_owned();
     }
     let Some(longest) = groups.first() else {
@@ -68,7 +71,7 @@ pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
 pub(super) fn causes(downtime: &Downtime, names: &Names) -> Vec<String> {
     let mut causes = downtime.by_cause();
     causes.retain(|cause| cause.downtime.lasts() || cause.downtime.total() >= LONG_STALL);
-    let causes = causes.iter().map(|it| cause(it, names)).collect();
+    let causes = causes.iter().map(|outage| cause(outage, names)).collect();
     shortened(causes, "causes")
 }
 
@@ -82,12 +85,13 @@ pub fn is_only_held(downtime: &Downtime) -> bool {
 #[must_use]
 pub fn cause(cause: &OutageCause, names: &Names) -> String {
     let OutageCause { service, nodes, downtime, .. } = cause;
-    let state = state_name(service.access);
     let groups = downtime.by_slots();
-    let up_to = if groups.len() > 1 { "up to " } else { "" };
     let longest = groups.first().map_or(Span::ZERO, |group| group.time);
+
+    let up_to = if groups.len() > 1 { "up to " } else { "" };
     let mut time = duration(longest);
-    if downtime.total() > longest + longest.half() {
+    let groups_failed_separately = downtime.total() > longest + longest.half();
+    if groups_failed_separately {
         time += " each";
     } else if downtime.intervals().len() > 1 {
         time += " in total";
@@ -97,22 +101,38 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
         lasting if lasting == groups.len() => ", ongoing",
         _ => ", partly ongoing",
     };
-    let slots = the_slots(&downtime.slots());
-    let mut text =
-        format!("{state} for {up_to}{time}{ongoing} ({slots}): {}.", reason(service, nodes, names));
 
-    let others: BTreeSet<NodeNo> =
-        downtime.periods().iter().filter_map(|it| it.service.served_by).collect();
-    let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
-    if !others.is_empty() && unavoidable.first().is_none_or(|it| it.time + LONG_STALL <= longest) {
-        let wait = match unavoidable.first() {
-            Some(longest) => format!("affected for {up_to}{}", duration(longest.time)),
-            None => "not affected".to_owned(),
-        };
-        let others = names.list(&Vec::from_iter(others));
-        text += &format!(" A client that switched to {others} at once was {wait}.");
+    let state = state_name(service.access);
+    let slots = the_slots(&downtime.slots());
+    let reason = reason(service, nodes, names);
+    let text = format!("{state} for {up_to}{time}{ongoing} ({slots}): {reason}.");
+    match effect_of_switching(downtime, longest, up_to, names) {
+        Some(effect) => format!("{text} {effect}"),
+        None => text,
     }
-    text
+}
+
+/// Describes the outage for a client that switched masters, if it was clearly below `longest`.
+fn effect_of_switching(
+    downtime: &Downtime,
+    longest: Span,
+    up_to: &str,
+    names: &Names,
+) -> Option<String> {
+    let masters: BTreeSet<NodeNo> =
+        downtime.periods().iter().filter_map(|period| period.service.served_by).collect();
+    if masters.is_empty() {
+        return None;
+    }
+
+    let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
+    let effect = match unavoidable.first() {
+        Some(group) if group.time + LONG_STALL > longest => return None,
+        Some(group) => format!("affected for {up_to}{}", duration(group.time)),
+        None => "not affected".to_owned(),
+    };
+    let masters = names.list(&Vec::from_iter(masters));
+    Some(format!("A client that switched to {masters} at once was {effect}."))
 }
 
 /// Returns the reason for a slot's state as a clause in the past tense, with `nodes` as its subject.
@@ -227,8 +247,9 @@ fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
 
     let mut sentences = Vec::new();
     for (nodes, histories) in histories {
-        let length = Span(histories.iter().map(|it| it.end().since(it.start()).0).sum());
-        let downtime: Downtime = histories.iter().flat_map(|it| it.outages()).collect();
+        let length =
+            Span(histories.iter().map(|history| history.end().since(history.start()).0).sum());
+        let downtime: Downtime = histories.iter().flat_map(|history| history.outages()).collect();
         let outcome = if downtime.periods().is_empty() {
             "all slots were served".to_owned()
         } else {

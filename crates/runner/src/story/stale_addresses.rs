@@ -27,10 +27,16 @@ pub(super) struct AddressWatch {
     first: Vec<SocketAddr>,
     /// The address history of each node that has moved.
     former: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
-    /// The stale addresses, keyed by `(node, peer)`. The value is when the address became stale,
-    /// which node is there now, and whether it has been reported.
-    stale: BTreeMap<(NodeNo, NodeNo), (Time, AtOldAddress, bool)>,
+    /// The stale addresses, keyed by `(node, peer)`.
+    stale: BTreeMap<(NodeNo, NodeNo), StaleAddress>,
     last_scan: Time,
+}
+
+#[derive(Debug)]
+struct StaleAddress {
+    since: Time,
+    occupant: AtOldAddress,
+    is_reported: bool,
 }
 
 impl AddressWatch {
@@ -58,29 +64,41 @@ impl AddressWatch {
             return Vec::new();
         }
         self.last_scan = now;
+
         let nodes = (0..world.node_count() as u32).map(NodeNo);
         let running: Vec<NodeNo> = nodes.filter(|&node| world.node(node).is_some()).collect();
-        let mut found: BTreeMap<(NodeNo, AtOldAddress), Vec<NodeNo>> = BTreeMap::new();
+        let mut confirmed: BTreeMap<(NodeNo, AtOldAddress), Vec<NodeNo>> = BTreeMap::new();
         for &node in &running {
-            for (&about, former) in self.former.iter().filter(|(about, _)| **about != node) {
-                let pair = (node, about);
-                if !has_stale_address(world, pair, former) {
-                    self.stale.remove(&pair);
+            for (&peer, old_addresses) in &self.former {
+                if peer == node {
                     continue;
                 }
-                let is_occupant =
-                    |it: &NodeNo| *it != about && former.contains(&world.address(*it));
-                let occupant = [node].into_iter().chain(running.iter().copied()).find(is_occupant);
-                let (since, there, is_reported) =
-                    self.stale.entry(pair).or_insert((now, occupant, false));
-                if !*is_reported && now >= *since + GRACE_PERIOD {
-                    *is_reported = true;
-                    found.entry((node, *there)).or_default().push(about);
+                if !has_stale_address(world, node, peer, old_addresses) {
+                    self.stale.remove(&(node, peer));
+                    continue;
+                }
+
+                // The node itself takes precedence as the occupant of an old address.
+                let mut candidates = [node].into_iter().chain(running.iter().copied());
+                let occupant = candidates
+                    .find(|&other| other != peer && old_addresses.contains(&world.address(other)));
+
+                let stale = self.stale.entry((node, peer)).or_insert(StaleAddress {
+                    since: now,
+                    occupant,
+                    is_reported: false,
+                });
+                if !stale.is_reported && now >= stale.since + GRACE_PERIOD {
+                    stale.is_reported = true;
+                    confirmed.entry((node, stale.occupant)).or_default().push(peer);
                 }
             }
         }
-        let act = |((node, there), about)| Act::Astray { node, about, there };
-        found.into_iter().map(act).collect()
+
+        confirmed
+            .into_iter()
+            .map(|((node, occupant), peers)| Act::Astray { node, about: peers, there: occupant })
+            .collect()
     }
 }
 
@@ -88,16 +106,19 @@ impl AddressWatch {
 /// a peer's address when it finds a different node there.
 fn has_stale_address(
     world: &World,
-    (node, about): (NodeNo, NodeNo),
-    former: &BTreeSet<SocketAddr>,
+    node: NodeNo,
+    peer: NodeNo,
+    old_addresses: &BTreeSet<SocketAddr>,
 ) -> bool {
-    let bus = |node| world.node(node)?.cluster().filter(|bus| !bus.table.is_empty());
-    let (Some(bus), Some(other)) = (bus(node), bus(about)) else { return false };
-    let id = other.id_of(world.ids(), other.myself);
-    let Some(peer) = bus.table.find_id(world.ids(), id) else { return false };
-    let endpoint = world.ids().endpoint(bus.table.endpoint(peer));
-    endpoint.ip.is_none_or(|ip| {
-        let address = SocketAddr::new(ip, endpoint.port);
-        address != world.address(about) && former.contains(&address)
-    })
+    let bus_of = |node| world.node(node)?.cluster().filter(|bus| !bus.table.is_empty());
+    let Some(bus) = bus_of(node) else { return false };
+    let Some(peer_bus) = bus_of(peer) else { return false };
+
+    let peer_id = peer_bus.id_of(world.ids(), peer_bus.myself);
+    let Some(entry) = bus.table.find_id(world.ids(), peer_id) else { return false };
+    let endpoint = world.ids().endpoint(bus.table.endpoint(entry));
+    let Some(ip) = endpoint.ip else { return true };
+
+    let address = SocketAddr::new(ip, endpoint.port);
+    address != world.address(peer) && old_addresses.contains(&address)
 }
