@@ -11,9 +11,15 @@ use sim_store::rng::Seed;
 #[must_use]
 pub fn finding_id(seed: Seed, signature: &Signature) -> String {
     // FNV-1a, because the hashers of the standard library may change between releases.
-    let mix = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    const FNV_OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const FNV_PRIME: u32 = 0x0100_0193;
+
     let text = format!("{}: {}", signature.invariant.name(), signature.id());
-    format!("{}-{:04x}", seed.0, text.bytes().fold(0x811c_9dc5, mix) >> 16)
+    let mut hash = FNV_OFFSET_BASIS;
+    for byte in text.bytes() {
+        hash = (hash ^ u32::from(byte)).wrapping_mul(FNV_PRIME);
+    }
+    format!("{}-{:04x}", seed.0, hash >> 16)
 }
 
 /// The arguments that are common to all replay commands of a campaign.
@@ -29,38 +35,52 @@ impl ReplayCommand {
     /// Returns the command that replays a seed or a finding ID, in POSIX shell syntax. Lines that
     /// would be wider than `width` are continued with a backslash.
     pub(super) fn lines(&self, id: &str, width: usize) -> Vec<String> {
-        let plain = |text: &str| vec![text.to_owned()];
-        let mut words = vec![plain("  sim fuzz")];
+        let mut words = vec![vec!["  sim fuzz".to_owned()]];
         words.extend(self.fuzz_args.iter().map(|arg| escaped(arg)));
-        words.extend([plain(&format!("--show {id}")), plain("| sim run -")]);
+        words.push(vec![format!("--show {id}")]);
+        words.push(vec!["| sim run -".to_owned()]);
         words.extend(self.run_args.iter().map(|arg| escaped(arg)));
-        let whole = words.iter().map(|word| word.concat()).collect::<Vec<_>>().join(" ");
-        if display_width(&whole) <= width {
-            return vec![whole];
+
+        let single_line = words.iter().map(|word| word.concat()).collect::<Vec<_>>().join(" ");
+        if display_width(&single_line) <= width {
+            return vec![single_line];
         }
-        let (mut lines, mut line) = (Vec::new(), String::new());
-        let fits = |line: &str, more: &str| display_width(line) + display_width(more) + 2 <= width;
-        for word in &words {
-            let text = word.concat();
-            if !fits(&line, &text) && fits(INDENT, &text) {
-                lines.push(std::mem::replace(&mut line, INDENT.to_owned()) + "\\");
-            }
-            for unit in word {
-                // An indent would split the word in two.
-                if !fits(&line, unit) {
-                    lines.push(std::mem::take(&mut line) + "\\");
-                }
-                line.push_str(unit);
-            }
-            line.push(' ');
-        }
-        line.pop();
-        lines.push(line);
-        lines
+        continued_lines(&words, width)
     }
 }
 
 const INDENT: &str = "    ";
+
+/// Wraps a command with backslashes. Each word is a list of parts that must not be split.
+fn continued_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
+    // Leave room for a space and a backslash.
+    let fits = |line: &str, more: &str| display_width(line) + display_width(more) + 2 <= width;
+
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    for word in words {
+        // Break before the word if that keeps it in one piece.
+        let text = word.concat();
+        if !fits(&line, &text) && fits(INDENT, &text) {
+            lines.push(line + "\\");
+            line = INDENT.to_owned();
+        }
+
+        for part in word {
+            if !fits(&line, part) {
+                lines.push(line + "\\");
+                // An indent would split the word in two.
+                line = String::new();
+            }
+            line.push_str(part);
+        }
+        line.push(' ');
+    }
+
+    line.pop(); // The trailing space.
+    lines.push(line);
+    lines
+}
 
 /// Escapes an argument for the shell. A line may be continued between any two of the parts.
 fn escaped(arg: &str) -> Vec<String> {

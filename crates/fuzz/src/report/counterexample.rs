@@ -12,13 +12,12 @@ use crate::trial;
 #[must_use]
 pub fn text(finding: &Finding, replay: &ReplayCommand, replays: &ReplayCache) -> String {
     let signature = &finding.signature;
-    let indented = |line: &str| format!("  {}", printable(line));
     let promise = signature.promise().map_or_else(|| signature.to_string(), str::to_owned);
     let mut lines = wrapped(&format!("FAILED: {promise}"));
 
     lines.push("Steps:".to_owned());
-    lines.extend(steps(finding).iter().map(|step| indented(step)));
-    lines.extend(harm_sentences(finding, replays).iter().flat_map(|it| wrapped(it)));
+    lines.extend(steps(finding).iter().map(|step| format!("  {}", printable(step))));
+    lines.extend(harm_sentences(finding, replays).iter().flat_map(|sentence| wrapped(sentence)));
 
     let explanation = ViolationExplanation::of_shrunk(&finding.shrunk, signature);
     lines.extend(explanation.why.lines().map(printable));
@@ -26,6 +25,7 @@ pub fn text(finding: &Finding, replay: &ReplayCommand, replays: &ReplayCache) ->
     if explanation.why.is_empty() || finding.shrunk.on_server.is_some() {
         lines.extend(explanation.timeline.lines().map(printable));
     }
+
     for weakness in finding.cause.weaknesses() {
         lines.extend(wrapped(&format!("Known cause: {} ({})", weakness.name, weakness.link)));
     }

@@ -22,6 +22,7 @@ pub(super) fn write(
 ) -> io::Result<()> {
     let mut lines = vec![summary(report)];
     lines.extend_from_slice(&report.context.notes);
+
     let results = ranked(report);
     for (index, result) in results.iter().enumerate() {
         if let Some(heading) = heading(&results, index) {
@@ -29,12 +30,21 @@ pub(super) fn write(
         }
         lines.extend([String::new(), title(report, result)]);
         lines.extend(facts(report, result).iter().map(|line| format!("  {line}")));
-        lines.extend(command.iter().flat_map(|command| command.lines(&result.id(), usize::MAX)));
-        lines.extend(result.finding.iter().flat_map(|finding| scenario(report, finding, folder)));
+        if let Some(command) = command {
+            lines.extend(command.lines(&result.id(), usize::MAX));
+        }
+        if let Some(finding) = result.finding {
+            lines.extend(scenario(report, finding, folder));
+        }
     }
+
     lines.push(String::new());
     lines.extend(totals(report));
-    lines.iter().try_for_each(|line| writeln!(out, "{}", Visible(line.trim_end())))
+
+    for line in lines {
+        writeln!(out, "{}", Visible(line.trim_end()))?;
+    }
+    Ok(())
 }
 
 /// Describes the harm and the violation.
@@ -45,22 +55,25 @@ pub(super) fn title(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> S
 
 /// Describes the cause of a result and the test cases that led to it.
 pub(super) fn facts(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Vec<String> {
-    let mut lines = match result.finding {
-        Some(finding) => {
-            let faults = format!("faults: {} (shrunk from seed {})", finding.kinds, result.seed);
-            [origin(finding, report.replays), vec![faults]].concat()
-        }
-        None => vec![format!("not shrunk, so the cause is unknown (seed {})", result.seed)],
-    };
-    if let Some(hits) = report.tally.broken.get(result.signature) {
-        let worst = hits.worst.filter(|_| result.finding.is_some());
-        let worst = worst.map(|it| {
-            let harm = describe_harm(it.harm, || report.aftermath_of_seed(it.seed));
-            format!("; the worst, with all its faults: {harm} (seed {})", it.seed)
-        });
-        let cases = plural(hits.count as usize, "test case");
-        lines.push(format!("this violation occurred in {cases}{}", worst.unwrap_or_default()));
+    let mut lines = Vec::new();
+    if let Some(finding) = result.finding {
+        lines.extend(origin(finding, report.replays));
+        lines.push(format!("faults: {} (shrunk from seed {})", finding.kinds, result.seed));
+    } else {
+        lines.push(format!("not shrunk, so the cause is unknown (seed {})", result.seed));
     }
+
+    let Some(hits) = report.tally.broken.get(result.signature) else { return lines };
+    let cases = plural(hits.count as usize, "test case");
+    let mut frequency = format!("this violation occurred in {cases}");
+    // A result that was not shrunk is the worst test case itself.
+    if result.finding.is_some()
+        && let Some(worst) = hits.worst
+    {
+        let harm = describe_harm(worst.harm, || report.aftermath_of_seed(worst.seed));
+        frequency += &format!("; the worst, with all its faults: {harm} (seed {})", worst.seed);
+    }
+    lines.push(frequency);
     lines
 }
 
@@ -78,6 +91,7 @@ fn scenario(report: &CampaignReport<'_>, finding: &Finding, folder: Option<&Path
 pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
     let tally = report.tally;
     let mut lines = Vec::new();
+
     let writes = &tally.writes;
     if writes.acknowledged > 0 {
         let lost: u64 = writes.lost.values().sum();
@@ -87,11 +101,14 @@ pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
         lines.push(format!("{} acknowledged writes, {lost} lost{causes}", writes.acknowledged));
     }
     lines.extend(figures::harm(report));
+
     lines.push(figures::properties(tally));
     for (exemption, cases) in figures::exemptions(tally) {
-        let (name, cases) = (exemption.name(), plural(cases as usize, "test case"));
+        let name = exemption.name();
+        let cases = plural(cases as usize, "test case");
         lines.push(format!("exemption `{name}` in {cases}: {}", exemption.description()));
     }
+
     let CoverageGaps { invariants, faults, paths } = CoverageGaps::of(tally);
     if !faults.is_empty() {
         lines.push(format!("faults never injected: {}", faults.join(", ")));

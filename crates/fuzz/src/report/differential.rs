@@ -38,8 +38,9 @@ impl DifferentialReport<'_> {
 
     /// Returns the number of runs on the server and on the model.
     fn runs(&self) -> (usize, usize) {
-        let runs = || self.results.iter().map(|result| result.runs);
-        (runs().map(|runs| runs.reference).sum(), runs().map(|runs| runs.model).sum())
+        let server_runs = self.results.iter().map(|result| result.runs.reference).sum();
+        let model_runs = self.results.iter().map(|result| result.runs.model).sum();
+        (server_runs, model_runs)
     }
 
     /// Writes the report as one JSON object.
@@ -67,29 +68,85 @@ impl DifferentialReport<'_> {
     }
 
     fn finding_json(&self, result: &CaseResult, reproducer: &Reproducer) -> Value {
-        let tally = |tally: &Tally| -> Vec<Value> {
-            tally.0.iter().map(|(value, runs)| json!({ "value": value, "runs": runs })).collect()
-        };
-        let difference = |difference: &Difference| {
-            json!({
-                "kind": difference.aspect.fact.kind(),
-                "subject": reproducer.subject(difference),
-                "server": tally(&difference.reference),
-                "model": tally(&difference.model),
-                "p_value": difference.p_value,
-            })
-        };
-        let differences = reproducer.verdict.differences().iter().map(difference);
+        let differences: Vec<Value> = reproducer
+            .verdict
+            .differences()
+            .iter()
+            .map(|difference| difference_json(difference, reproducer))
+            .collect();
+        let path = self.directory.map(|directory| file_path(directory, result));
         json!({
             "seed": result.seed.0,
             "verdict": result.verdict.word(),
             "message": problem(&reproducer.verdict),
-            "differences": differences.collect::<Vec<_>>(),
-            "file": self.directory.map(|it| file_path(it, result).display().to_string()),
+            "differences": differences,
+            "file": path.map(|path| path.display().to_string()),
             "has_expectation": reproducer.has_expectation,
             "scenario": reproducer.text,
         })
     }
+
+    fn write_finding(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        result: &CaseResult,
+        reproducer: &Reproducer,
+    ) -> fmt::Result {
+        write!(f, "scenario {}: {}", result.seed.0, result.verdict.word())?;
+        if let Some(directory) = self.directory {
+            write!(f, " ({})", file_path(directory, result).display())?;
+        }
+        writeln!(f)?;
+
+        if let Some(message) = problem(&reproducer.verdict) {
+            for line in message.lines() {
+                writeln!(f, "  {line}")?;
+            }
+        }
+
+        if let [first, others @ ..] = reproducer.verdict.differences() {
+            write!(f, "  {}", reproducer.subject(first))?;
+            if !others.is_empty() {
+                write!(f, ", and {}", plural(others.len(), "other difference"))?;
+            }
+            writeln!(f, "\n    server: {}\n    model:  {}", first.reference, first.model)?;
+        }
+        writeln!(f)
+    }
+
+    fn write_totals(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let total = self.results.len();
+        let scenarios = plural(total, "scenario");
+        let agree = self.count("agrees");
+        let disagree = self.count("disagrees");
+        let percent = 100.0 * disagree as f64 / total.max(1) as f64;
+        write!(f, "{scenarios}: {agree} agree, {disagree} disagree ({percent:.1}%)")?;
+
+        let others = [("undecided", "undecided"), ("crash", "crashed"), ("error", "failed to run")];
+        for (verdict, label) in others {
+            let count = self.count(verdict);
+            if count > 0 {
+                write!(f, ", {count} {label}")?;
+            }
+        }
+
+        let (server_runs, model_runs) = self.runs();
+        writeln!(f, "\n{} on the server, {model_runs} on the model", plural(server_runs, "run"))
+    }
+}
+
+fn difference_json(difference: &Difference, reproducer: &Reproducer) -> Value {
+    json!({
+        "kind": difference.aspect.fact.kind(),
+        "subject": reproducer.subject(difference),
+        "server": tally_json(&difference.reference),
+        "model": tally_json(&difference.model),
+        "p_value": difference.p_value,
+    })
+}
+
+fn tally_json(tally: &Tally) -> Vec<Value> {
+    tally.0.iter().map(|(value, runs)| json!({ "value": value, "runs": runs })).collect()
 }
 
 fn problem(verdict: &Verdict) -> Option<&str> {
@@ -103,32 +160,8 @@ impl fmt::Display for DifferentialReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{} against the model of {}\n", self.server, self.model)?;
         for (result, reproducer) in self.findings() {
-            write!(f, "scenario {}: {}", result.seed.0, result.verdict.word())?;
-            match self.directory {
-                Some(directory) => writeln!(f, " ({})", file_path(directory, result).display())?,
-                None => writeln!(f)?,
-            }
-            for line in problem(&reproducer.verdict).into_iter().flat_map(str::lines) {
-                writeln!(f, "  {line}")?;
-            }
-            if let [first, others @ ..] = reproducer.verdict.differences() {
-                write!(f, "  {}", reproducer.subject(first))?;
-                if !others.is_empty() {
-                    write!(f, ", and {}", plural(others.len(), "other difference"))?;
-                }
-                writeln!(f, "\n    server: {}\n    model:  {}", first.reference, first.model)?;
-            }
-            writeln!(f)?;
+            self.write_finding(f, result, reproducer)?;
         }
-        let (total, disagree) = (self.results.len(), self.count("disagrees"));
-        let percent = 100.0 * disagree as f64 / total.max(1) as f64;
-        let (scenarios, agree) = (plural(total, "scenario"), self.count("agrees"));
-        write!(f, "{scenarios}: {agree} agree, {disagree} disagree ({percent:.1}%)")?;
-        let others = [("undecided", "undecided"), ("crash", "crashed"), ("error", "failed to run")];
-        for (word, label) in others.into_iter().filter(|(word, _)| self.count(word) > 0) {
-            write!(f, ", {} {label}", self.count(word))?;
-        }
-        let (server_runs, model_runs) = self.runs();
-        writeln!(f, "\n{} on the server, {model_runs} on the model", plural(server_runs, "run"))
+        self.write_totals(f)
     }
 }

@@ -11,27 +11,21 @@ use sim_scenario::units::plural;
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
-    let RuleEffects { plans, breaches, effects } = effects;
-    let plans = plural(*plans as usize, "test case");
-    writeln!(
-        out,
-        "{plans}, {} (each kind counted once per test case)",
-        violation_count(*breaches)
-    )?;
-    let mut rows =
-        vec![["rule change", "fixed", "new", "versions with this change"].map(String::from)];
-    let matters = |effect: &&RuleEffect| effect.ended + effect.begun > 0;
-    for RuleEffect { change, ended, begun } in effects.iter().filter(matters) {
-        let versions = match change.versions()[..] {
-            [] => "none".to_owned(),
-            ref versions => versions.join(", "),
-        };
+    let cases = plural(effects.plans as usize, "test case");
+    let violations = plural(effects.breaches as usize, "violation");
+    writeln!(out, "{cases}, {violations} (each kind counted once per test case)")?;
+
+    let header = ["rule change", "fixed", "new", "versions with this change"];
+    let mut rows = vec![header.map(String::from)];
+    for RuleEffect { change, ended, begun } in &effects.effects {
+        if ended + begun == 0 {
+            continue;
+        }
+        let versions = change.versions();
+        let versions = if versions.is_empty() { "none".to_owned() } else { versions.join(", ") };
         rows.push([change.display_name(), ended.to_string(), begun.to_string(), versions]);
     }
+
     let columns = [Column::left(33), Column::right(5), Column::right(5), Column::left(0)];
     write!(out, "\n{}", table(&columns, &rows))
-}
-
-fn violation_count(count: u64) -> String {
-    plural(count as usize, "violation")
 }

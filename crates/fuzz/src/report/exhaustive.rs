@@ -11,6 +11,7 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
         format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
     let has_broken_promise = tally.broken.keys().any(|signature| space.base().promises(signature));
     let completed = tally.plans - tally.incomplete.len() as u64;
+
     let headline = if completed != space.cases() {
         format!(
             "Incomplete search: {} of {} test cases within these bounds:",
@@ -24,12 +25,18 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     } else {
         format!("Searched {all}")
     };
-    std::iter::once(headline).chain(bounds(space).iter().map(|line| format!("  {line}"))).collect()
+
+    let mut lines = vec![headline];
+    lines.extend(bounds(space).iter().map(|line| format!("  {line}")));
+    lines
 }
 
 pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
     let bounds = space.bounds();
-    let (mut lines, mut longest) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+
+    // There is a grid for each schedule length. Consecutive lengths with equal grids share a line.
+    let mut longest = 0;
     for grids in bounds.grids.chunk_by(|one, other| one == other) {
         let shortest = longest + 1;
         longest += grids.len();
@@ -45,6 +52,7 @@ pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
             plural(grids[0].runs as usize, "seed")
         ));
     }
+
     lines.push(format!(
         "{}, between {} {}; T = {}",
         alternatives(&bounds.shapes),
@@ -71,7 +79,7 @@ fn assumption(equivalence: Equivalence) -> Option<String> {
 
 /// Formats a list as `a, b or c`.
 fn alternatives(all: impl IntoIterator<Item = impl ToString>) -> String {
-    let mut all: Vec<String> = all.into_iter().map(|it| it.to_string()).collect();
+    let mut all: Vec<String> = all.into_iter().map(|item| item.to_string()).collect();
     let last = all.pop().unwrap_or_default();
     if all.is_empty() { last } else { format!("{} or {last}", all.join(", ")) }
 }

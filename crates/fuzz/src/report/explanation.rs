@@ -34,20 +34,22 @@ pub(super) struct ViolationExplanation {
 
 impl ViolationExplanation {
     pub(super) fn of_shrunk(shrunk: &Shrunk, broken: &Signature) -> ViolationExplanation {
-        match shrunk.on_server.clone() {
-            Some(it) => ViolationExplanation {
-                why: it.failure,
-                timeline: it.timeline,
-                reported_instead: None,
-            },
-            None => ViolationExplanation::of(&shrunk.file, broken),
+        let Some(evidence) = &shrunk.on_server else {
+            return ViolationExplanation::of(&shrunk.file, broken);
+        };
+        ViolationExplanation {
+            why: evidence.failure.clone(),
+            timeline: evidence.timeline.clone(),
+            reported_instead: None,
         }
     }
 
+    /// Replays a test case, and explains the violation or failed promise that `broken` identifies.
     pub(super) fn of(file: &ScenarioFile, broken: &Signature) -> ViolationExplanation {
         let Ok(plan) = &trial::load(file) else { return ViolationExplanation::default() };
         let promise = plan.steps.iter().rfind(|step| Some(&*step.text) == broken.promise());
         let question = promise.and_then(|planned| question_for(&planned.step));
+
         let recording = question.as_ref().map(Question::recording_options).unwrap_or_default();
         let options = Options { judged: true, without_logs: true, ..Options::default() };
         let mut story = Story::with_options(plan, &options, &recording, &mut Silence);
@@ -57,30 +59,38 @@ impl ViolationExplanation {
             story.workloads.sort_by_key(|workload| workload.name != *name);
         }
 
+        let mut explanation = ViolationExplanation::default();
         let violation = story.breaches.iter().find(|violation| Signature::of(violation) == *broken);
-        let answer = match violation {
-            Some(violation) => Some((why::of_violation(&story, violation), violation.at)),
-            None => question.and_then(|question| {
-                let is_about_the_end = matches!(question, Question::WhyNot(_));
-                let answer =
-                    why::answer(&story, &question, is_about_the_end.then_some(story.ended));
-                Some((answer.ok()?, story.ended))
-            }),
-        };
-        let why = answer.map(|(mut answer, until)| {
-            add_steps(&mut answer.reasons, &story, timeline, until);
-            let question = &format!("broken {}", broken.invariant);
-            plain(|out| WhyReport { question, answer: &answer }.text(out))
-        });
-        let report = TimelineReport { story: &story, timeline, from: None, to: None };
-        ViolationExplanation {
-            why: why.unwrap_or_default(),
-            timeline: plain(|out| report.text(out)),
-            reported_instead: violation
-                .and_then(|_| reported_violation(plan, &story))
-                .filter(|reported| reported != broken),
+        if let Some(violation) = violation {
+            let answer = why::of_violation(&story, violation);
+            explanation.why = answer_text(answer, broken, &story, timeline, violation.at);
+            explanation.reported_instead =
+                reported_violation(plan, &story).filter(|reported| reported != broken);
+        } else if let Some(question) = question {
+            // A condition that did not hold is examined at the end of the run.
+            let at = matches!(question, Question::WhyNot(_)).then_some(story.ended);
+            if let Ok(answer) = why::answer(&story, &question, at) {
+                explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
+            }
         }
+
+        let report = TimelineReport { story: &story, timeline, from: None, to: None };
+        explanation.timeline = plain(|out| report.text(out));
+        explanation
     }
+}
+
+/// Formats an answer together with the test case's steps up to `until`.
+fn answer_text(
+    mut answer: why::Answer,
+    broken: &Signature,
+    story: &Story<'_>,
+    timeline: &Timeline,
+    until: Time,
+) -> String {
+    add_steps(&mut answer.reasons, story, timeline, until);
+    let question = &format!("broken {}", broken.invariant);
+    plain(|out| WhyReport { question, answer: &answer }.text(out))
 }
 
 /// Returns the violation that the last `expect invariant` step prints.
@@ -122,34 +132,65 @@ fn question_for(promise: &Step) -> Option<Question> {
 /// The chain only follows direct causes, and is limited in length. It misses a step that merely
 /// prepares the violation, but every step that survived shrinking is needed.
 fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, until: Time) {
+    let mut steps = command_steps(story);
+    steps.extend(timeline_steps(timeline, reasons));
+    steps.retain(|step| (story.began..=until).contains(&step.at) && !mentions(reasons, step));
+    steps.dedup_by(|next, previous| next.text == previous.text);
+
+    // The sort is stable, so a step comes before its immediate effects.
+    reasons.splice(..0, steps);
+    reasons.sort_by_key(|reason| reason.at);
+}
+
+/// Returns all commands. The timeline leaves out those that have no immediate effect.
+fn command_steps(story: &Story<'_>) -> Vec<Reason> {
+    let mut steps = Vec::new();
+    for event in &story.turns {
+        if let Act::Typed(text) = &event.act {
+            steps.push(Reason {
+                at: event.at,
+                until: event.at,
+                text: text.clone(),
+                after: Vec::new(),
+            });
+        }
+    }
+    steps
+}
+
+/// Returns the timeline's faults and migrations, and the promotions that `reasons` lacks.
+fn timeline_steps(timeline: &Timeline, reasons: &[Reason]) -> Vec<Reason> {
     use RowContent::{Back, Disturbed, Gone, Migrates, Moves, MovesAtOnce, Told, Wins};
 
     // A reshard can have several rows for each slot, and its command stands for them.
-    let is_detail = |plot: &RowContent| matches!(plot, Told(..) | Moves { .. });
-    let shows_details =
-        timeline.lines.iter().filter(|it| is_detail(&it.plot)).count() <= DETAILS_MAX;
-    let rows = timeline.lines.iter().filter(|line| match &line.plot {
-        Disturbed(_) | Gone(..) | Back(..) | MovesAtOnce { .. } | Migrates { .. } => true,
-        Wins { .. } => !reasons.iter().any(|it| it.at == line.at),
-        plot => shows_details && is_detail(plot),
-    });
-    // The timeline leaves out commands that have no immediate effect.
-    let commands = story.turns.iter().filter_map(|event| match &event.act {
-        Act::Typed(text) => Some((event.at, event.at, text)),
-        _ => None,
-    });
-    let steps = commands.chain(rows.map(|line| (line.at, line.until, &line.text)));
+    let details = timeline.lines.iter().filter(|line| matches!(line.plot, Told(..) | Moves { .. }));
+    let shows_details = details.count() <= DETAILS_MAX;
+
+    let mut steps = Vec::new();
+    for line in &timeline.lines {
+        let is_step = match line.plot {
+            Disturbed(_) | Gone(..) | Back(..) | MovesAtOnce { .. } | Migrates { .. } => true,
+            Wins { .. } => !reasons.iter().any(|reason| reason.at == line.at),
+            Told(..) | Moves { .. } => shows_details,
+            _ => false,
+        };
+        if is_step {
+            steps.push(Reason {
+                at: line.at,
+                until: line.until,
+                text: line.text.clone(),
+                after: Vec::new(),
+            });
+        }
+    }
+    steps
+}
+
+fn mentions(reasons: &[Reason], step: &Reason) -> bool {
     // The chain abbreviates long commands.
-    let is_same = |reason: &str, step: &str| step.starts_with(reason.trim_end_matches("..."));
-    let mut missing: Vec<Reason> = steps
-        .filter(|&(at, ..)| (story.began..=until).contains(&at))
-        .filter(|&(at, _, text)| !reasons.iter().any(|it| it.at == at && is_same(&it.text, text)))
-        .map(|(at, until, text)| Reason { at, until, text: text.clone(), after: Vec::new() })
-        .collect();
-    missing.dedup_by(|next, previous| next.text == previous.text);
-    // The sort is stable, so a step comes before its immediate effects.
-    reasons.splice(..0, missing);
-    reasons.sort_by_key(|reason| reason.at);
+    reasons.iter().any(|reason| {
+        reason.at == step.at && step.text.starts_with(reason.text.trim_end_matches("..."))
+    })
 }
 
 /// Captures the output of `print` with ANSI colours stripped.

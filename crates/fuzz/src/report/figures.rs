@@ -15,32 +15,36 @@ use sim_store::time::Span;
 /// Returns a line for each kind of harm that occurred, with the seed of its worst test case.
 pub(super) fn harm(report: &CampaignReport<'_>) -> Vec<String> {
     let tally = report.tally;
-    let line = |(kind, &HarmCount { cases, max, seed }): (&HarmKind, &HarmCount)| {
-        let (what, worst) = match kind {
-            HarmKind::AllowedLoss => {
-                ("write loss that Redis allows", plural(max as usize, "write"))
-            }
-            HarmKind::LostKeys => ("keys lost their last copy", plural(max as usize, "key")),
-            HarmKind::StrandedKeys => ("keys stranded at the end", plural(max as usize, "key")),
-            HarmKind::TwoMasters => ("two masters served a slot", rounded(Span(max))),
-            HarmKind::EndedDown => ("still down at the end", rounded(Span(max))),
-        };
-        let mut example = format!("--show {seed}");
-        if *kind == HarmKind::EndedDown
-            && let Some(faults) = lasting_faults(&report.aftermath_of_seed(seed))
-        {
-            example += &format!(", where {faults}");
-        }
-        format!("{what}: {}, up to {worst} ({example})", plural(cases as usize, "case"))
-    };
-    let mut lines: Vec<String> = tally.harm.iter().map(line).collect();
-    let twice = tally.served_twice;
+    let mut lines: Vec<String> =
+        tally.harm.iter().map(|(&kind, count)| harm_line(report, kind, count)).collect();
+
     // Older campaigns have the count, but no seed.
-    if twice.plans > 0 && !tally.harm.contains_key(&HarmKind::TwoMasters) {
-        let (cases, longest) = (plural(twice.plans as usize, "case"), Span(twice.longest_us));
-        lines.push(format!("two masters served a slot: {cases}, up to {}", rounded(longest)));
+    let served_twice = tally.served_twice;
+    if served_twice.plans > 0 && !tally.harm.contains_key(&HarmKind::TwoMasters) {
+        let cases = plural(served_twice.plans as usize, "case");
+        let longest = rounded(Span(served_twice.longest_us));
+        lines.push(format!("two masters served a slot: {cases}, up to {longest}"));
     }
     lines
+}
+
+fn harm_line(report: &CampaignReport<'_>, kind: HarmKind, count: &HarmCount) -> String {
+    let HarmCount { cases, max, seed } = *count;
+    let (label, worst) = match kind {
+        HarmKind::AllowedLoss => ("write loss that Redis allows", plural(max as usize, "write")),
+        HarmKind::LostKeys => ("keys lost their last copy", plural(max as usize, "key")),
+        HarmKind::StrandedKeys => ("keys stranded at the end", plural(max as usize, "key")),
+        HarmKind::TwoMasters => ("two masters served a slot", rounded(Span(max))),
+        HarmKind::EndedDown => ("still down at the end", rounded(Span(max))),
+    };
+
+    let mut example = format!("--show {seed}");
+    if kind == HarmKind::EndedDown
+        && let Some(faults) = lasting_faults(&report.aftermath_of_seed(seed))
+    {
+        example += &format!(", where {faults}");
+    }
+    format!("{label}: {}, up to {worst} ({example})", plural(cases as usize, "case"))
 }
 
 /// States how many test cases exercised each of the four properties.
@@ -86,7 +90,8 @@ impl CoverageGaps {
 
 /// Returns the exemptions that applied and their numbers of test cases, most frequent first.
 pub(super) fn exemptions(tally: &Tally) -> Vec<(Exemption, u64)> {
-    let mut all: Vec<_> = tally.exemptions.iter().map(|(&it, &cases)| (it, cases)).collect();
+    let mut all: Vec<_> =
+        tally.exemptions.iter().map(|(&exemption, &cases)| (exemption, cases)).collect();
     all.sort_by_key(|&(_, cases)| Reverse(cases));
     all
 }

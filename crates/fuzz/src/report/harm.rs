@@ -56,25 +56,25 @@ pub(super) fn lasting_faults(aftermath: &Aftermath) -> Option<String> {
 /// States the harm of a violation and, if it is greater, that of the whole replay.
 pub(super) fn harm_sentences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let aftermath = replays.aftermath(finding);
-    let own = finding.shrunk.harm;
-    let own_text = describe_harm(own, || aftermath.clone());
+    let attributed = finding.shrunk.harm;
+    let attributed_text = describe_harm(attributed, || aftermath.clone());
 
     let mut sentences = Vec::new();
     if finding.harms_clients() {
-        sentences.push(format!("Harm: {own_text}."));
-    } else if own == Harm::default() {
+        sentences.push(format!("Harm: {attributed_text}."));
+    } else if attributed == Harm::default() {
         sentences.push("Protocol anomaly: no harm to clients is attributed to it.".to_owned());
     } else {
         sentences.push("Protocol anomaly: whether it causes the harm below is unknown.".to_owned());
-        sentences.push(format!("At the same time: {own_text}."));
+        sentences.push(format!("At the same time: {attributed_text}."));
     }
 
     let whole = aftermath.harm;
     let whole_text = describe_harm(whole, || aftermath);
-    let costs_more = whole.lost_keys > own.lost_keys
-        || whole.downtime > own.downtime
-        || whole.served_twice > own.served_twice;
-    if costs_more && whole_text != own_text {
+    let costs_more = whole.lost_keys > attributed.lost_keys
+        || whole.downtime > attributed.downtime
+        || whole.served_twice > attributed.served_twice;
+    if costs_more && whole_text != attributed_text {
         sentences.push(format!("In the whole replay: {whole_text}."));
     }
     sentences

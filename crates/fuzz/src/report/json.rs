@@ -77,11 +77,13 @@ pub fn remedy(report: &RemedyReport) -> Value {
 #[must_use]
 pub fn results(report: &CampaignReport<'_>, is_complete: bool) -> Vec<Value> {
     let CampaignReport { tally, context, .. } = report;
-    let mut records: Vec<Value> = ranked(report).iter().map(|it| result(report, it)).collect();
+    let mut records: Vec<Value> =
+        ranked(report).iter().map(|entry| result(report, entry)).collect();
 
     let CoverageGaps { invariants, faults, paths } = CoverageGaps::of(tally);
     let paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
-    let outcomes: BTreeMap<_, _> = tally.harm.iter().map(|(kind, it)| (kind, it.cases)).collect();
+    let outcomes: BTreeMap<_, _> =
+        tally.harm.iter().map(|(kind, count)| (kind, count.cases)).collect();
     records.push(json!({
         "v": VERSION,
         "type": "summary",

@@ -134,33 +134,42 @@ impl CampaignReport<'_> {
         screen::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
     }
 
+    fn has_finding_for(&self, signature: &Signature) -> bool {
+        self.findings.iter().any(|finding| finding.covers(signature))
+    }
+
     fn aftermath_of_seed(&self, seed: u64) -> Aftermath {
-        self.campaign.map(|it| self.replays.aftermath_of_seed(it, Seed(seed))).unwrap_or_default()
+        self.campaign
+            .map(|campaign| self.replays.aftermath_of_seed(campaign, Seed(seed)))
+            .unwrap_or_default()
     }
 }
 
 /// Returns the summary line with the counts of test cases and findings.
 fn summary(report: &CampaignReport<'_>) -> String {
     let CampaignReport { tally, findings, context, .. } = report;
-    let plans = plural(tally.plans as usize, "test case");
-    let all = plural(findings.len(), "finding");
+    let cases = plural(tally.plans as usize, "test case");
+    let total = plural(findings.len(), "finding");
     let new = findings.iter().filter(|finding| is_new(finding)).count();
     let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
-    let side_effects = match findings.len() - new - known {
-        0 => String::new(),
-        others => format!(", {others} caused by fixes"),
-    };
-    let promises = match &context.failed_promises[..] {
-        [] => "",
-        failed if failed.iter().all(Signature::is_crash) => "; the server CRASHED",
-        _ => "; an expectation FAILED",
-    };
-    let is_open = |signature: &&Signature| !findings.iter().any(|it| it.covers(signature));
-    let open = match tally.broken.keys().filter(is_open).count() {
-        0 => String::new(),
-        count => format!("; {} not shrunk", plural(count, "violation")),
-    };
-    format!("{plans}, {all}: {new} new, {known} known{side_effects}{promises}{open}")
+    let mut line = format!("{cases}, {total}: {new} new, {known} known");
+
+    let side_effects = findings.len() - new - known;
+    if side_effects > 0 {
+        line += &format!(", {side_effects} caused by fixes");
+    }
+
+    if !context.failed_promises.is_empty() {
+        let only_crashes = context.failed_promises.iter().all(Signature::is_crash);
+        line += if only_crashes { "; the server CRASHED" } else { "; an expectation FAILED" };
+    }
+
+    let not_shrunk =
+        tally.broken.keys().filter(|signature| !report.has_finding_for(signature)).count();
+    if not_shrunk > 0 {
+        line += &format!("; {} not shrunk", plural(not_shrunk, "violation"));
+    }
+    line
 }
 
 /// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.

@@ -13,7 +13,9 @@ pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     if !related.is_empty() {
         lines.push("it may be a variant or a combination of these known weaknesses; their triggers occur, \
              but none is confirmed as the cause".to_owned());
-        lines.extend(related.iter().map(|it| format!("  {}: {}", it.cause().id, it.name)));
+        lines.extend(
+            related.iter().map(|weakness| format!("  {}: {}", weakness.cause().id, weakness.name)),
+        );
     }
     if let Some((changes, effect)) = replays.known_fix(finding) {
         let place = if shrunk.on_server.is_some() { "in the model, " } else { "" };
@@ -44,7 +46,9 @@ fn cause(finding: &Finding) -> Vec<String> {
             let known =
                 "known: it takes the fixes for all of these weaknesses to end the violation"
                     .to_owned();
-            let each = weaknesses.iter().map(|it| format!("  {} ({})", it.name, it.link));
+            let each = weaknesses
+                .iter()
+                .map(|weakness| format!("  {} ({})", weakness.name, weakness.link));
             return std::iter::once(known).chain(each).collect();
         }
         ViolationCause::Rule(change) => {

@@ -52,6 +52,7 @@ pub fn render(report: &CampaignReport<'_>, answer: &str) -> String {
     if !answer.is_empty() {
         let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(answer.trim_end()));
     }
+
     let results = ranked(report);
     for (index, result) in results.iter().enumerate() {
         if let Some(heading) = heading(&results, index) {
@@ -59,6 +60,7 @@ pub fn render(report: &CampaignReport<'_>, answer: &str) -> String {
         }
         entry(&mut out, report, result);
     }
+
     out.push_str("<h2>All test cases</h2>\n<ul>\n");
     for line in details::totals(report) {
         let _ = writeln!(out, "<li>{}</li>", Escaped(&line));
@@ -76,6 +78,7 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
         let _ = writeln!(out, "<p>{heading}</p>");
         return;
     };
+
     let hits = report.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
     let Replay { scenario, timeline } =
         replay::explained_with(finding, (hits, report.tally.plans), report.replays);
@@ -90,17 +93,29 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
 
 /// Plots the cumulative number of distinct signatures by seed.
 fn growth(tally: &Tally) -> String {
-    const SIZE: (f64, f64) = (800.0, 160.0);
-    let mut first: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
-    first.sort_unstable();
-    let (Some(&start), Some(&end)) = (first.first(), first.last()) else { return String::new() };
-    let x = |seed: u64| (seed - start) as f64 / (end - start).max(1) as f64 * SIZE.0;
-    let y = |count: usize| SIZE.1 - count as f64 / first.len() as f64 * SIZE.1;
-    let steps = first.iter().enumerate().map(|(count, &seed)| {
-        format!("{:.1},{:.1} {:.1},{:.1}", x(seed), y(count), x(seed), y(count + 1))
-    });
-    let points: Vec<String> = steps.collect();
-    let kinds = plural(first.len(), "distinct violation");
+    const WIDTH: f64 = 800.0;
+    const HEIGHT: f64 = 160.0;
+
+    let mut first_seeds: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
+    if first_seeds.is_empty() {
+        return String::new();
+    }
+    first_seeds.sort_unstable();
+    let total = first_seeds.len();
+    let start = first_seeds[0];
+    let end = first_seeds[total - 1];
+
+    // Each signature adds a vertical step. The y axis of SVG points down.
+    let mut points = Vec::new();
+    for (index, seed) in first_seeds.iter().enumerate() {
+        let x = (seed - start) as f64 / (end - start).max(1) as f64 * WIDTH;
+        for count in [index, index + 1] {
+            let y = HEIGHT - count as f64 / total as f64 * HEIGHT;
+            points.push(format!("{x:.1},{y:.1}"));
+        }
+    }
+
+    let kinds = plural(total, "distinct violation");
     format!(
         "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Distinct violations by seed\">\
          <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds}</text></svg>\

@@ -45,22 +45,21 @@ pub(super) struct RankedResult<'a> {
 
 /// Returns the results by section. Broken promises come first, and then the most harmful.
 pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
-    let CampaignReport { tally, findings, context, .. } = *report;
-    let is_open = |(signature, _): &(&Signature, &Hits)| {
-        !findings.iter().any(|finding| finding.covers(signature))
-    };
-    let open = tally.broken.iter().filter(is_open).filter_map(RankedResult::not_shrunk);
-    let mut all: Vec<RankedResult<'_>> =
-        findings.iter().map(RankedResult::of).chain(open).collect();
-    for result in &mut all {
-        let covers =
-            |promise| result.finding.map_or(result.signature == promise, |it| it.covers(promise));
-        if context.failed_promises.iter().any(covers) {
+    let mut results: Vec<_> = report.findings.iter().map(RankedResult::of).collect();
+    for (signature, hits) in &report.tally.broken {
+        if !report.has_finding_for(signature) {
+            results.extend(RankedResult::not_shrunk(signature, hits));
+        }
+    }
+
+    for result in &mut results {
+        if report.context.failed_promises.iter().any(|promise| result.covers(promise)) {
             result.class = ResultClass::FailedPromise;
         }
     }
-    all.sort_by_key(RankedResult::rank);
-    all
+
+    results.sort_by_key(RankedResult::rank);
+    results
 }
 
 /// Returns the heading of the section that starts at `index`, if one does.
@@ -83,19 +82,35 @@ impl<'a> RankedResult<'a> {
             None if is_new(finding) => ResultClass::New,
             None => ResultClass::SideEffect,
         };
-        let (signature, harm) = (&finding.signature, Some(finding.shrunk.harm));
+        let signature = &finding.signature;
+        let harm = Some(finding.shrunk.harm);
         RankedResult { signature, finding: Some(finding), class, seed: finding.seed.0, harm }
     }
 
-    fn not_shrunk((signature, hits): (&'a Signature, &Hits)) -> Option<RankedResult<'a>> {
-        let seed = hits.worst.map(|it| it.seed).or(hits.simplest.values().copied().min())?;
-        let (class, harm) = (ResultClass::NotShrunk, hits.worst.map(|it| it.harm));
-        Some(RankedResult { signature, finding: None, class, seed, harm })
+    fn not_shrunk(signature: &'a Signature, hits: &Hits) -> Option<RankedResult<'a>> {
+        let seed = match hits.worst {
+            Some(worst) => worst.seed,
+            None => *hits.simplest.values().min()?,
+        };
+        let harm = hits.worst.map(|worst| worst.harm);
+        Some(RankedResult { signature, finding: None, class: ResultClass::NotShrunk, seed, harm })
+    }
+
+    fn covers(&self, signature: &Signature) -> bool {
+        match self.finding {
+            Some(finding) => finding.covers(signature),
+            None => self.signature == signature,
+        }
+    }
+
+    fn resembles_known_weakness(&self, report: &CampaignReport<'_>) -> bool {
+        self.finding.is_some_and(|finding| !report.replays.related(finding).is_empty())
     }
 
     /// Returns the argument of `--show`.
     pub(super) fn id(&self) -> String {
-        self.finding.map_or(self.seed.to_string(), |it| finding_id(it.seed, &it.signature))
+        self.finding
+            .map_or(self.seed.to_string(), |finding| finding_id(finding.seed, &finding.signature))
     }
 
     pub(super) fn section(&self) -> ReportSection {
@@ -112,11 +127,13 @@ impl<'a> RankedResult<'a> {
     }
 
     pub(super) fn is_counterexample(&self, report: &CampaignReport<'_>) -> bool {
-        self.finding.zip(report.counterexample).is_some_and(|(own, first)| own.hit() == first.hit())
+        self.finding
+            .zip(report.counterexample)
+            .is_some_and(|(finding, first)| finding.hit() == first.hit())
     }
 
     pub(super) fn rank(&self) -> impl Ord + use<> {
-        let harm = self.harm.filter(|_| !self.is_anomaly());
+        let harm = if self.is_anomaly() { None } else { self.harm };
         (self.section(), self.class != ResultClass::FailedPromise, Reverse(harm), self.class)
     }
 
@@ -125,8 +142,9 @@ impl<'a> RankedResult<'a> {
         let signature = self.signature;
         let promise = signature.promise().map_or_else(|| signature.to_string(), str::to_owned);
         let weaknesses = self.finding.iter().flat_map(|finding| finding.cause.weaknesses());
-        let known = weaknesses.map(|it| &*it.name).collect::<Vec<_>>().join("; or: ");
-        let what = match self.class {
+        let known = weaknesses.map(|weakness| &*weakness.name).collect::<Vec<_>>().join("; or: ");
+
+        let description = match self.class {
             ResultClass::FailedPromise if self.is_counterexample(report) => {
                 format!("FAILED: {promise} (see above)")
             }
@@ -137,28 +155,28 @@ impl<'a> RankedResult<'a> {
             ResultClass::FailedPromise => format!("FAILED: {promise}. Known cause: {known}"),
             ResultClass::Known => format!("Known: {known}"),
             ResultClass::SideEffect => format!("Caused by a fix: {signature}"),
-            ResultClass::New
-                if self.finding.is_some_and(|it| !report.replays.related(it).is_empty()) =>
-            {
+            ResultClass::New if self.resembles_known_weakness(report) => {
                 format!("NEW: {signature} (may be a variant of a known weakness)")
             }
             ResultClass::New => format!("NEW: {signature}"),
             ResultClass::NotShrunk => format!("Not shrunk: {signature}"),
         };
-        self.with_harm(what, report)
+        self.with_harm(description, report)
     }
 
     /// Adds the harm to a description of the result.
-    pub(super) fn with_harm(&self, what: String, report: &CampaignReport<'_>) -> String {
-        let Some(harm) = self.harm.filter(|harm| *harm != Harm::default()) else { return what };
+    pub(super) fn with_harm(&self, description: String, report: &CampaignReport<'_>) -> String {
+        let Some(harm) = self.harm.filter(|harm| *harm != Harm::default()) else {
+            return description;
+        };
         let harm = describe_harm(harm, || match self.finding {
             Some(finding) => report.replays.aftermath(finding),
             None => report.aftermath_of_seed(self.seed),
         });
         if self.finding.is_some_and(|finding| !finding.harms_clients()) {
-            format!("{what}. At the same time: {harm}")
+            format!("{description}. At the same time: {harm}")
         } else {
-            format!("{}. {what}", capitalize(&harm))
+            format!("{}. {description}", capitalize(&harm))
         }
     }
 }

@@ -15,7 +15,8 @@ const CONVINCING_FAILURES: u64 = 3;
 /// Returns the verdict and its evidence, followed by a blank line.
 #[must_use]
 pub fn text(report: &RemedyReport) -> String {
-    let lines: Vec<String> = paragraphs(report).iter().flat_map(|it| wrapped(it)).collect();
+    let lines: Vec<String> =
+        paragraphs(report).iter().flat_map(|paragraph| wrapped(paragraph)).collect();
     lines.join("\n") + "\n\n"
 }
 
@@ -41,7 +42,7 @@ pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
         }
     }];
 
-    if let Some(evidence) = evidence(report).filter(|it| it.passed > 0) {
+    if let Some(evidence) = evidence(report).filter(|evidence| evidence.passed > 0) {
         paragraphs.push(new_search(evidence));
         paragraphs.extend(cost(evidence));
     }
@@ -51,7 +52,9 @@ pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
 
 pub(super) fn evidence(report: &RemedyReport) -> Option<&RemedyEvidence> {
     match &report.verdict {
-        RemedyVerdict::Survives(it) | RemedyVerdict::CutShort(Some(it)) => Some(it),
+        RemedyVerdict::Survives(evidence) | RemedyVerdict::CutShort(Some(evidence)) => {
+            Some(evidence)
+        }
         _ => None,
     }
 }

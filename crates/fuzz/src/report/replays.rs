@@ -47,7 +47,8 @@ impl ReplayCache {
 
     /// Returns the catalogue's rule changes for a known finding, and their effect on it.
     pub(super) fn known_fix(&self, finding: &Finding) -> Option<(Vec<RuleChange>, FixEffect)> {
-        let changes: Vec<_> = finding.cause.weaknesses().iter().filter_map(|it| it.ends).collect();
+        let changes: Vec<_> =
+            finding.cause.weaknesses().iter().filter_map(|weakness| weakness.ends).collect();
         if changes.is_empty() {
             return None;
         }

@@ -16,40 +16,74 @@ const COMMAND_LINES: usize = 2;
 
 /// Returns the lines of the report. A result is shown whole or not at all.
 pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
-    let context = report.context;
     let results = by_urgency(ranked(report));
     let mut totals = figures::harm(report);
     totals.extend(figures::untested_properties(report.tally));
-    let totals: Vec<String> = totals.iter().flat_map(|line| fitted(line)).collect();
+    let totals = totals.iter().flat_map(|line| fitted(line)).collect();
+    let body = Body { report, results, totals };
 
-    let render = |count: usize, command_lines: usize| {
-        let mut lines = entries(report, &results[..count], command_lines);
-        if let Some(worst) = report.tally.harm.values().next().filter(|_| results.is_empty()) {
-            lines.push("Replay a test case from below:".to_owned());
-            lines.extend(command(&context.replay, &worst.seed.to_string(), command_lines));
-        }
-        if !lines.is_empty() {
-            lines.push(String::new());
-        }
-        [vec![String::new()], lines, totals.clone(), footer(&results[count..], context)].concat()
-    };
+    // The head must leave room for the most urgent result with a one-line command.
+    let min_results = body.results.len().min(1);
+    let min_height = body.render(min_results, 1).len();
+    let mut lines = head(report, LINES.saturating_sub(min_height).max(HEAD_LINES));
 
+    // Spare lines go to the first replay command, and then to further results.
+    let available = LINES.saturating_sub(lines.len());
+    let command_lines = available.saturating_sub(min_height) + 1;
+    let mut longest_fit = body.render(min_results, command_lines);
+    for count in min_results + 1..=body.results.len() {
+        let candidate = body.render(count, command_lines);
+        if candidate.len() > available {
+            break;
+        }
+        longest_fit = candidate;
+    }
+
+    lines.extend(longest_fit);
+    lines
+}
+
+/// Returns the summary and the notes, truncated to `limit` lines.
+fn head(report: &CampaignReport<'_>, limit: usize) -> Vec<String> {
     let mut lines = fitted(&summary(report));
-    lines.extend(context.notes.iter().flat_map(|note| fitted(note)));
-    let least = results.len().min(1);
-    let shortest = render(least, 1).len();
-    let limit = LINES.saturating_sub(shortest).max(HEAD_LINES);
+    lines.extend(report.context.notes.iter().flat_map(|note| fitted(note)));
     if lines.len() > limit {
         lines.truncate(limit - 1);
         lines.push("  (continued in the full report)".to_owned());
     }
-
-    let room = LINES.saturating_sub(lines.len());
-    let command_lines = room.saturating_sub(shortest) + 1;
-    let longer = (least + 1..=results.len()).map(|count| render(count, command_lines));
-    let longest = longer.take_while(|body| body.len() <= room).last();
-    lines.extend(longest.unwrap_or_else(|| render(least, command_lines)));
     lines
+}
+
+/// The part of the report below the summary and the notes.
+struct Body<'a> {
+    report: &'a CampaignReport<'a>,
+    results: Vec<RankedResult<'a>>,
+    totals: Vec<String>,
+}
+
+impl Body<'_> {
+    /// Lists the first `count` results. The first command may take `command_lines` lines.
+    fn render(&self, count: usize, command_lines: usize) -> Vec<String> {
+        let context = self.report.context;
+        let (shown, hidden) = self.results.split_at(count);
+
+        let mut listing = entries(self.report, shown, command_lines);
+        if self.results.is_empty()
+            && let Some(worst) = self.report.tally.harm.values().next()
+        {
+            listing.push("Replay a test case from below:".to_owned());
+            listing.extend(command(&context.replay, &worst.seed.to_string(), command_lines));
+        }
+
+        let mut lines = vec![String::new()];
+        if !listing.is_empty() {
+            lines.extend(listing);
+            lines.push(String::new());
+        }
+        lines.extend_from_slice(&self.totals);
+        lines.extend(footer(hidden, context));
+        lines
+    }
 }
 
 /// Sorts the results in the order in which they get a place on the screen.
@@ -101,15 +135,17 @@ fn footer(hidden: &[RankedResult<'_>], context: &ReportContext) -> Vec<String> {
         (ResultClass::SideEffect, "caused by fixes"),
         (ResultClass::NotShrunk, "not shrunk"),
     ] {
-        let count = hidden.iter().filter(|it| it.class == class && !it.is_anomaly()).count();
+        let count =
+            hidden.iter().filter(|result| result.class == class && !result.is_anomaly()).count();
         if count > 0 {
             counts.push(format!("{count} {name}"));
         }
     }
-    let anomalies: Vec<_> = hidden.iter().filter(|it| it.is_anomaly()).collect();
+
+    let anomalies: Vec<_> = hidden.iter().filter(|result| result.is_anomaly()).collect();
     if !anomalies.is_empty() {
         let noun = if anomalies.len() == 1 { "anomaly" } else { "anomalies" };
-        let new = anomalies.iter().filter(|it| it.class == ResultClass::New).count();
+        let new = anomalies.iter().filter(|result| result.class == ResultClass::New).count();
         let new = if new > 0 { format!(" ({new} NEW)") } else { String::new() };
         counts.push(format!("{} protocol {noun}{new}", anomalies.len()));
     }
@@ -118,7 +154,8 @@ fn footer(hidden: &[RankedResult<'_>], context: &ReportContext) -> Vec<String> {
     if !counts.is_empty() {
         lines = fitted(&format!("not shown: {}", counts.join(", ")));
     }
-    let saved = context.details.as_ref().map(|it| printable(&format!("details: {}", it.display())));
+    let saved =
+        context.details.as_ref().map(|path| printable(&format!("details: {}", path.display())));
     lines.push(match saved {
         Some(line) if display_width(&line) <= COLUMNS => line,
         Some(_) => "details: report.txt in --out".to_owned(),
