@@ -87,8 +87,11 @@ pub struct Tally(pub Vec<(Option<String>, usize)>);
 impl Tally {
     fn of(aspect: &Aspect, outcomes: &[Outcome]) -> Tally {
         let mut counts: BTreeMap<Option<&String>, usize> = BTreeMap::new();
-        outcomes.iter().for_each(|outcome| *counts.entry(outcome.get(aspect)).or_default() += 1);
-        let mut counts: Vec<_> = counts.into_iter().map(|(it, runs)| (it.cloned(), runs)).collect();
+        for outcome in outcomes {
+            *counts.entry(outcome.get(aspect)).or_default() += 1;
+        }
+        let mut counts: Vec<_> =
+            counts.into_iter().map(|(value, runs)| (value.cloned(), runs)).collect();
         counts.sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
         Tally(counts)
     }
@@ -130,13 +133,21 @@ pub struct Difference {
 
 impl Difference {
     fn of(aspect: &Aspect, reference: &[Outcome], model: &[Outcome]) -> Difference {
-        let (reference, model) = (Tally::of(aspect, reference), Tally::of(aspect, model));
-        let p_value = reference.0.iter().chain(&model.0).map(|(value, _)| {
-            let sample = |tally: &Tally| (tally.count(value.as_ref()), tally.runs());
-            fisher(sample(&reference), sample(&model))
-        });
-        let p_value = p_value.fold(1.0, f64::min);
+        let reference = Tally::of(aspect, reference);
+        let model = Tally::of(aspect, model);
+
+        let mut p_value: f64 = 1.0;
+        for (value, _) in reference.0.iter().chain(&model.0) {
+            let reference_sample = (reference.count(value.as_ref()), reference.runs());
+            let model_sample = (model.count(value.as_ref()), model.runs());
+            p_value = p_value.min(fisher(reference_sample, model_sample));
+        }
         Difference { aspect: aspect.clone(), reference, model, p_value }
+    }
+
+    /// Returns true if the difference is worth more runs.
+    fn is_suspicious(&self) -> bool {
+        self.p_value < SUSPICIOUS || self.has_unmatched_value()
     }
 
     fn has_unmatched_value(&self) -> bool {
@@ -159,42 +170,74 @@ pub(super) fn compare(
     test: &SequentialTest,
     is_relevant: &dyn Fn(&Fact) -> bool,
 ) -> (Verdict, RunCounts) {
-    let (mut reference, mut model) = (Vec::new(), Vec::new());
-    let next_seed = |outcomes: &[Outcome]| Seed(outcomes.len() as u64 + 1);
+    let mut samples = OutcomeSamples::default();
     let mut suspects = Vec::new();
-    let verdict = 'test: {
-        for &(reference_runs, model_runs) in test.stages {
-            while reference.len() < reference_runs {
-                let seed = next_seed(&reference);
-                match sides.reference_outcome(seed) {
-                    Ok(outcome) => reference.push(outcome),
-                    Err(Abort::Crash(crash)) => break 'test Verdict::Crash(seed, crash),
-                    Err(Abort::Error(error)) => {
-                        break 'test Verdict::Error(seed, error.to_string());
-                    }
-                }
-            }
-            while model.len() < model_runs {
-                model.push(sides.model_outcome(next_seed(&model)));
-            }
-            let aspects: BTreeSet<&Aspect> =
-                reference.iter().chain(&model).flat_map(Outcome::keys).collect();
-            suspects = (aspects.into_iter().filter(|aspect| is_relevant(&aspect.fact)))
-                .map(|aspect| Difference::of(aspect, &reference, &model))
-                .filter(|it| it.p_value < SUSPICIOUS || it.has_unmatched_value())
-                .collect();
-            if suspects.iter().any(|it| it.p_value < test.alpha) {
-                suspects.retain(|it| it.p_value < test.alpha);
-                break 'test Verdict::Disagrees(suspects);
-            }
-            if suspects.is_empty() {
-                break;
+    for &(reference_runs, model_runs) in test.stages {
+        if let Err(verdict) = samples.grow_to(sides, reference_runs, model_runs) {
+            return (verdict, samples.counts());
+        }
+
+        suspects = samples.suspicious_differences(is_relevant);
+        if suspects.is_empty() {
+            break;
+        }
+        if suspects.iter().any(|suspect| suspect.p_value < test.alpha) {
+            suspects.retain(|suspect| suspect.p_value < test.alpha);
+            return (Verdict::Disagrees(suspects), samples.counts());
+        }
+    }
+
+    // No difference is significant, but a value that the model never produced leaves doubt.
+    suspects.retain(Difference::has_unmatched_value);
+    let verdict = if suspects.is_empty() { Verdict::Agrees } else { Verdict::Undecided(suspects) };
+    (verdict, samples.counts())
+}
+
+/// The outcomes of the runs so far, in the order of their seeds.
+#[derive(Default)]
+struct OutcomeSamples {
+    reference: Vec<Outcome>,
+    model: Vec<Outcome>,
+}
+
+impl OutcomeSamples {
+    /// Runs further seeds on each side. Fails with the verdict if a run of the reference aborts.
+    fn grow_to(
+        &mut self,
+        sides: &Sides<'_>,
+        reference_runs: usize,
+        model_runs: usize,
+    ) -> Result<(), Verdict> {
+        while self.reference.len() < reference_runs {
+            let seed = Seed(self.reference.len() as u64 + 1);
+            match sides.reference_outcome(seed) {
+                Ok(outcome) => self.reference.push(outcome),
+                Err(Abort::Crash(crash)) => return Err(Verdict::Crash(seed, crash)),
+                Err(Abort::Error(error)) => return Err(Verdict::Error(seed, error.to_string())),
             }
         }
-        suspects.retain(Difference::has_unmatched_value);
-        if suspects.is_empty() { Verdict::Agrees } else { Verdict::Undecided(suspects) }
-    };
-    (verdict, RunCounts { reference: reference.len(), model: model.len() })
+
+        while self.model.len() < model_runs {
+            let seed = Seed(self.model.len() as u64 + 1);
+            self.model.push(sides.model_outcome(seed));
+        }
+        Ok(())
+    }
+
+    fn suspicious_differences(&self, is_relevant: &dyn Fn(&Fact) -> bool) -> Vec<Difference> {
+        let aspects: BTreeSet<&Aspect> =
+            self.reference.iter().chain(&self.model).flat_map(Outcome::keys).collect();
+        aspects
+            .into_iter()
+            .filter(|aspect| is_relevant(&aspect.fact))
+            .map(|aspect| Difference::of(aspect, &self.reference, &self.model))
+            .filter(Difference::is_suspicious)
+            .collect()
+    }
+
+    fn counts(&self) -> RunCounts {
+        RunCounts { reference: self.reference.len(), model: self.model.len() }
+    }
 }
 
 /// Returns the p-value of Fisher's exact test, in the direction of the observed difference. Each

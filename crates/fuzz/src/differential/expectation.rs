@@ -10,14 +10,20 @@ use crate::differential::probes::{self, cli};
 /// An ending is only a candidate. For example, it names a node ID by the node's current port, which
 /// is wrong after CLUSTER RESET HARD. The caller must run it on both sides.
 pub(super) fn candidates(difference: &Difference) -> Vec<Vec<String>> {
-    let value = difference.typical_value();
-    let in_model = difference.model.0.iter().filter_map(|(it, _)| it.as_deref());
-    let in_model = in_model.filter(|it| Some(*it) != value).take(1);
+    let fact = &difference.aspect.fact;
+    let reference_value = difference.typical_value();
+    let mut model_values = difference.model.0.iter().filter_map(|(value, _)| value.as_deref());
+    let model_value = model_values.find(|&value| Some(value) != reference_value);
+
     // Assert a line that the reference has, or else the absence of a line that the model has.
-    let present = value.into_iter().flat_map(str::lines).map(|line| (line, ""));
-    let absent = in_model.flat_map(str::lines).map(|line| (line, "not "));
-    let steps = |(line, not)| assertion(&difference.aspect.fact, line, not);
-    present.chain(absent).filter_map(steps).collect()
+    let mut endings = Vec::new();
+    for line in reference_value.unwrap_or_default().lines() {
+        endings.extend(assertion(fact, line, ""));
+    }
+    for line in model_value.unwrap_or_default().lines() {
+        endings.extend(assertion(fact, line, "not "));
+    }
+    endings
 }
 
 /// Returns the steps that assert one line of a value. `not` is empty, or negates the assertion.
@@ -71,8 +77,9 @@ fn id_of(name: &str) -> String {
 }
 
 fn quoted(text: &str) -> String {
-    match text.contains('\'') {
-        true => format!("\"{}\"", text.replace('"', "\\\"")),
-        false => format!("'{text}'"),
+    if text.contains('\'') {
+        format!("\"{}\"", text.replace('"', "\\\""))
+    } else {
+        format!("'{text}'")
     }
 }

@@ -3,6 +3,7 @@
 //! Node IDs and the numeric values of epochs depend on the seed. Nodes are therefore named by their
 //! port, and only the order of epochs is kept.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
@@ -130,35 +131,54 @@ impl Sink for Recorder {
 impl Recorder {
     pub(super) fn into_outcome(self, ending: Ending) -> Outcome {
         let mut outcome = Outcome::new();
-        let mut epochs = Vec::new();
-        for (moment, line, output) in &self.commands {
-            let probe = line.strip_prefix("redis-cli -p ").and_then(|rest| rest.split_once(' '));
-            let probe = probe.and_then(|(port, command)| Some((port.parse().ok()?, command)));
-            let facts = match probe {
+        let mut final_epochs = Vec::new();
+        for (moment, line, output) in self.commands {
+            let facts = match port_and_command(&line) {
                 Some((node, probes::NODES)) => {
-                    let table = NodeTable::parse(node, output);
-                    epochs.extend(table.master_epoch().filter(|_| *moment == Moment::End));
+                    let table = NodeTable::parse(node, &output);
+                    if moment == Moment::End {
+                        final_epochs.extend(table.master_epoch());
+                    }
                     table.facts()
                 }
-                Some((node, probes::STATE | probes::REPLICATION)) => fields(node, output),
-                Some((node, probes::KEYS)) => keys(node, output),
-                _ => vec![(Fact::Reply, reply(output))],
+                Some((node, probes::STATE | probes::REPLICATION)) => fields(node, &output),
+                Some((node, probes::KEYS)) => keys(node, &output),
+                _ => vec![(Fact::Reply, reply(&output))],
             };
-            let at = |(fact, value)| (Aspect { moment: *moment, fact }, value);
-            outcome.extend(facts.into_iter().map(at));
-        }
-        let mut add = |fact, value: &str| {
-            outcome.insert(Aspect { moment: Moment::End, fact }, value.to_owned());
-        };
-        for (index, (a, of_a)) in epochs.iter().enumerate() {
-            for (b, of_b) in &epochs[index + 1..] {
-                let order = ["<", "=", ">"][(of_a.cmp(of_b) as isize + 1).unsigned_abs()];
-                add(Fact::EpochOrder(*a, *b), order);
+            for (fact, value) in facts {
+                outcome.insert(Aspect { moment, fact }, value);
             }
         }
-        add(Fact::Ending, ending.word());
+
+        let mut final_facts = epoch_orders(&final_epochs);
+        final_facts.push((Fact::Ending, ending.word().to_owned()));
+        for (fact, value) in final_facts {
+            outcome.insert(Aspect { moment: Moment::End, fact }, value);
+        }
         outcome
     }
+}
+
+/// Parses `redis-cli -p PORT COMMAND`.
+fn port_and_command(line: &str) -> Option<(u16, &str)> {
+    let (port, command) = line.strip_prefix("redis-cli -p ")?.split_once(' ')?;
+    Some((port.parse().ok()?, command))
+}
+
+/// Compares the config epochs of every pair of masters.
+fn epoch_orders(epochs: &[(u16, u64)]) -> Vec<(Fact, String)> {
+    let mut facts = Vec::new();
+    for (index, &(node, epoch)) in epochs.iter().enumerate() {
+        for &(peer, peer_epoch) in &epochs[index + 1..] {
+            let order = match epoch.cmp(&peer_epoch) {
+                Ordering::Less => "<",
+                Ordering::Equal => "=",
+                Ordering::Greater => ">",
+            };
+            facts.push((Fact::EpochOrder(node, peer), order.to_owned()));
+        }
+    }
+    facts
 }
 
 /// Masks a reply, and removes the prompts of a redis-cli session.
@@ -167,23 +187,31 @@ fn reply(output: &str) -> String {
     if output.starts_with("Could not connect to ") {
         return "Connection refused".to_owned();
     }
+
     let has_epoch = output.starts_with("BUMPED ") || output.starts_with("STILL ");
-    let is_masked = |word: &str| {
-        let is_id = word.len() == 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-        // redis-cli prints the elapsed time after a slow reply, such as `(0.52s)`.
-        let is_elapsed = word.strip_suffix('s').is_some_and(|it| it.parse::<f64>().is_ok());
-        is_id || is_elapsed || has_epoch && word.parse::<u64>().is_ok()
-    };
-    let line = |line: &str| {
-        let is_prompt = |word: &&str| word.starts_with("127.0.0.1:") && word.ends_with('>');
-        let words = line.split(' ').skip_while(is_prompt);
-        let mask = |word: &str| match word.trim_matches(|c: char| !c.is_ascii_alphanumeric()) {
-            core if is_masked(core) => word.replace(core, MASK),
-            _ => word.to_owned(),
-        };
-        words.map(mask).collect::<Vec<_>>().join(" ")
-    };
-    output.lines().map(line).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
+    let mut lines = Vec::new();
+    for line in output.lines() {
+        let words = line.split(' ').skip_while(|word| is_prompt(word));
+        let masked = words.map(|word| mask(word, has_epoch)).collect::<Vec<_>>().join(" ");
+        if !masked.is_empty() {
+            lines.push(masked);
+        }
+    }
+    lines.join("\n")
+}
+
+fn is_prompt(word: &str) -> bool {
+    word.starts_with("127.0.0.1:") && word.ends_with('>')
+}
+
+/// Masks a word that depends on the seed, and keeps the punctuation around it.
+fn mask(word: &str, numbers_are_epochs: bool) -> String {
+    let core = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
+    let is_id = core.len() == 40 && core.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // redis-cli prints the elapsed time after a slow reply, such as `(0.52s)`.
+    let is_elapsed = core.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok());
+    let is_epoch = numbers_are_epochs && core.parse::<u64>().is_ok();
+    if is_id || is_elapsed || is_epoch { word.replace(core, MASK) } else { word.to_owned() }
 }
 
 fn fields(node: u16, info: &str) -> Vec<(Fact, String)> {
@@ -221,34 +249,51 @@ impl NodeTable<'_> {
 
     fn facts(&self) -> Vec<(Fact, String)> {
         // Several entries can share a port, for example after CLUSTER RESET HARD.
-        let mut facts: BTreeMap<Fact, Vec<String>> = BTreeMap::new();
-        let mut add = |fact, value| facts.entry(fact).or_default().push(value);
-        add(Fact::Running(self.node), if self.lines.is_empty() { "down" } else { "up" }.to_owned());
+        let mut grouped: BTreeMap<Fact, Vec<String>> = BTreeMap::new();
         for (line, text) in &self.lines {
-            let words: Vec<&str> = text.split(' ').collect();
-            let state = match line.master {
-                Some(_) => format!("{} of {}", words[2], self.name(words[3])),
-                None => words[2].to_owned(),
-            };
-            match line.flags.any(Flags::MYSELF) {
-                true => add(Fact::Role(self.node), state),
-                false => add(Fact::Peer(self.node, line.port), state),
-            }
-            let (open, owned): (Vec<&str>, Vec<&str>) =
-                words[8..].iter().partition(|word| word.starts_with('['));
-            if !owned.is_empty() {
-                add(Fact::Slots(self.node, line.port), owned.join(" "));
-            }
-            for (slot, id) in open.iter().filter_map(|word| word.rsplit_once('-')) {
-                let other = self.name(id.trim_end_matches(']'));
-                add(Fact::OpenSlots(self.node), format!("{slot}-{other}]"));
+            for (fact, value) in self.line_facts(line, text) {
+                grouped.entry(fact).or_default().push(value);
             }
         }
-        let join = |(fact, mut values): (Fact, Vec<String>)| {
+
+        let status = if self.lines.is_empty() { "down" } else { "up" };
+        let mut facts = vec![(Fact::Running(self.node), status.to_owned())];
+        for (fact, mut values) in grouped {
             values.sort();
-            (fact, values.join("\n"))
+            facts.push((fact, values.join("\n")));
+        }
+        facts
+    }
+
+    /// Returns the role, the slots and the open slots in one line of CLUSTER NODES.
+    fn line_facts(&self, line: &NodeLine, text: &str) -> Vec<(Fact, String)> {
+        let columns: Vec<&str> = text.split(' ').collect();
+        let flags = columns[2];
+        let master_id = columns[3];
+        let slots = &columns[8..];
+
+        let subject = if line.flags.any(Flags::MYSELF) {
+            Fact::Role(self.node)
+        } else {
+            Fact::Peer(self.node, line.port)
         };
-        facts.into_iter().map(join).collect()
+        let state = match line.master {
+            Some(_) => format!("{flags} of {}", self.name(master_id)),
+            None => flags.to_owned(),
+        };
+        let mut facts = vec![(subject, state)];
+
+        // An open slot is listed as `[SLOT->-ID]` or `[SLOT-<-ID]`.
+        let (open, owned): (Vec<&str>, Vec<&str>) =
+            slots.iter().partition(|entry| entry.starts_with('['));
+        if !owned.is_empty() {
+            facts.push((Fact::Slots(self.node, line.port), owned.join(" ")));
+        }
+        for (prefix, id) in open.iter().filter_map(|entry| entry.rsplit_once('-')) {
+            let peer = self.name(id.trim_end_matches(']'));
+            facts.push((Fact::OpenSlots(self.node), format!("{prefix}-{peer}]")));
+        }
+        facts
     }
 }
 
@@ -268,6 +313,13 @@ mod tests {
         assert_eq!(reply("(integer) 7\n"), "(integer) 7");
         let session = "127.0.0.1:7000> OK\n127.0.0.1:7000> (error) ASK 5 127.0.0.1:7001\n";
         assert_eq!(reply(session), "OK\n(error) ASK 5 127.0.0.1:7001");
+    }
+
+    #[test]
+    fn every_pair_of_epochs_is_ordered() {
+        let expected = [(1, 2, "<"), (1, 3, "="), (2, 3, ">")]
+            .map(|(node, peer, order)| (Fact::EpochOrder(node, peer), order.to_owned()));
+        assert_eq!(epoch_orders(&[(1, 5), (2, 9), (3, 5)]), expected);
     }
 
     #[test]

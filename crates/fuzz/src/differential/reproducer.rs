@@ -41,18 +41,29 @@ impl Reproducer {
         verdict: &Verdict,
     ) -> Reproducer {
         let reference = campaign.reference;
-        let shrunk = campaign.shrinks.then(|| shrink(&case, verdict, reference)).flatten();
+        let shrunk = if campaign.shrinks { shrink(&case, verdict, reference) } else { None };
         let (mut case, verdict) = shrunk.unwrap_or((case, verdict.clone()));
         case.title = Some(Located::new(format!("Random scenario {}", origin.0)));
         let steps = probes::lines(&case);
-        let differences = verdict.differences().iter().take(DIFFERENCES_MAX);
-        let asserting = (differences.filter(|_| verdict.is_failure()))
-            .find_map(|difference| with_expectation(&case, difference, reference));
-        let has_expectation = asserting.is_some();
-        let file = asserting.unwrap_or_else(|| match &verdict {
-            Verdict::Crash(seed, _) | Verdict::Error(seed, _) => aborting(&case, *seed, reference),
-            _ => probes::runnable(&case, steps.clone()),
-        });
+
+        // Prefer a file that fails when it is run, through an expectation or an abort.
+        let mut has_expectation = false;
+        let failing_file = match &verdict {
+            Verdict::Disagrees(differences) => {
+                let file = differences
+                    .iter()
+                    .take(DIFFERENCES_MAX)
+                    .find_map(|difference| with_expectation(&case, difference, reference));
+                has_expectation = file.is_some();
+                file
+            }
+            Verdict::Crash(seed, _) | Verdict::Error(seed, _) => {
+                Some(aborting(&case, *seed, reference))
+            }
+            Verdict::Agrees | Verdict::Undecided(_) => None,
+        };
+        let file = failing_file.unwrap_or_else(|| probes::runnable(&case, steps.clone()));
+
         let mut reproducer = Reproducer { verdict, steps, text: String::new(), has_expectation };
         let sides = Sides::as_written(&file, reference).expect("the scenario has already run");
         let body = file.to_toml().expect("a scenario that was loaded can be written");
@@ -72,7 +83,8 @@ impl Reproducer {
     }
 
     fn header(&self, sides: &Sides<'_>) -> String {
-        let (server, model) = (sides.reference_title(), sides.model_title());
+        let server = sides.reference_title();
+        let model = sides.model_title();
         let mut text = format!("Found by `sim verify --random` with {server}.\n");
         if let Verdict::Crash(_, problem) | Verdict::Error(_, problem) = &self.verdict {
             let _ = writeln!(text, "{problem}\nReplay it with `sim run FILE --server PROGRAM`.");
@@ -128,21 +140,26 @@ fn shrink(
             shrink_disagreement(case, differences.first()?, reference)
         }
         Verdict::Crash(seed, _) => {
-            let crash = |case: &ScenarioFile| {
-                let sides = Sides::of(case, reference).ok()?;
-                let crash_with = |seed| match sides.run_reference(seed, &mut Silence) {
-                    Err(Abort::Crash(crash)) => Some(Verdict::Crash(seed, crash)),
-                    _ => None,
-                };
-                // Removing a step shifts the timing, so a race may need another seed.
-                crash_with(*seed).or_else(|| crash_with(Seed(seed.0 + 1)))
-            };
-            let case = shrink_while(case, &|case| crash(case).is_some());
-            crash(&case).map(|verdict| (case, verdict))
+            let shrunk =
+                shrink_while(case, &|case| reproduce_crash(case, *seed, reference).is_some());
+            let verdict = reproduce_crash(&shrunk, *seed, reference)?;
+            Some((shrunk, verdict))
         }
         // Each candidate of a hang would take seconds, and a rare outcome would be lost.
         Verdict::Agrees | Verdict::Undecided(_) | Verdict::Error(..) => None,
     }
+}
+
+fn reproduce_crash(case: &ScenarioFile, seed: Seed, reference: Reference<'_>) -> Option<Verdict> {
+    let sides = Sides::of(case, reference).ok()?;
+    // Removing a step shifts the timing, so a race may need another seed.
+    for attempt in 0..2 {
+        let seed = Seed(seed.0 + attempt);
+        if let Err(Abort::Crash(crash)) = sides.run_reference(seed, &mut Silence) {
+            return Some(Verdict::Crash(seed, crash));
+        }
+    }
+    None
 }
 
 fn shrink_disagreement(
@@ -150,22 +167,39 @@ fn shrink_disagreement(
     target: &Difference,
     reference: Reference<'_>,
 ) -> Option<(ScenarioFile, Verdict)> {
-    let kind = target.aspect.fact.kind();
-    let disagreement = |case: &ScenarioFile, test: &SequentialTest| {
-        let sides = Sides::of(case, reference).ok()?;
-        // A script that fails on both sides, for example with a pending `after`, cannot be given
-        // an expectation.
-        let is_complete = || sides.run_model(Seed(1), &mut Silence) == Ending::Done;
-        let (verdict, _) = compare(&sides, test, &|fact| fact.kind() == kind);
-        let disagrees = matches!(verdict, Verdict::Disagrees(_));
-        (disagrees && (target.aspect.fact == Fact::Ending || is_complete())).then_some(verdict)
-    };
+    let fact = &target.aspect.fact;
     // The quick test sometimes accepts a difference that is due to chance. In that case, start
     // again with the full test.
-    [&QUICK_TEST, &FULL_TEST].into_iter().find_map(|test| {
-        let case = shrink_while(case, &|case| disagreement(case, test).is_some());
-        disagreement(&case, &FULL_TEST).map(|verdict| (case, verdict))
-    })
+    for test in [&QUICK_TEST, &FULL_TEST] {
+        let shrunk = shrink_while(case, &|case| {
+            reproduce_disagreement(case, fact, test, reference).is_some()
+        });
+        if let Some(verdict) = reproduce_disagreement(&shrunk, fact, &FULL_TEST, reference) {
+            return Some((shrunk, verdict));
+        }
+    }
+    None
+}
+
+/// Returns the verdict if the sides disagree about a fact of the same kind as `target`.
+fn reproduce_disagreement(
+    case: &ScenarioFile,
+    target: &Fact,
+    test: &SequentialTest,
+    reference: Reference<'_>,
+) -> Option<Verdict> {
+    let sides = Sides::of(case, reference).ok()?;
+    let (verdict, _) = compare(&sides, test, &|fact| fact.kind() == target.kind());
+    if !matches!(verdict, Verdict::Disagrees(_)) {
+        return None;
+    }
+
+    // A script that fails on both sides, for example with a pending `after`, cannot be given an
+    // expectation.
+    if *target != Fact::Ending && sides.run_model(Seed(1), &mut Silence) != Ending::Done {
+        return None;
+    }
+    Some(verdict)
 }
 
 /// Returns `case` with an expectation, and a seed for which it passes only on the reference.
@@ -176,16 +210,20 @@ fn with_expectation(
 ) -> Option<ScenarioFile> {
     let mut steps = probes::lines(case);
     if let Moment::Step(index) = difference.aspect.moment {
+        // An expectation of a reply follows the step. Any other expectation replaces it.
         let is_reply = difference.aspect.fact == Fact::Reply;
         steps.truncate(if is_reply { step_end(&steps, index) } else { index });
     }
-    expectation::candidates(difference).into_iter().find_map(|ending| {
-        let file = probes::runnable(case, [steps.clone(), ending].concat());
-        let sides = Sides::as_written(&file, reference).ok()?;
-        let separates = |seed: &Seed| {
-            sides.run_model(*seed, &mut Silence) != Ending::Done
-                && matches!(sides.run_reference(*seed, &mut Silence), Ok(Ending::Done))
-        };
-        (1..=SEEDS_MAX).map(Seed).find(separates).map(|seed| with_seed(file, seed))
-    })
+
+    for last_steps in expectation::candidates(difference) {
+        let file = probes::runnable(case, [steps.clone(), last_steps].concat());
+        let Ok(sides) = Sides::as_written(&file, reference) else { continue };
+        for seed in (1..=SEEDS_MAX).map(Seed) {
+            let model_fails = sides.run_model(seed, &mut Silence) != Ending::Done;
+            if model_fails && matches!(sides.run_reference(seed, &mut Silence), Ok(Ending::Done)) {
+                return Some(with_seed(file, seed));
+            }
+        }
+    }
+    None
 }

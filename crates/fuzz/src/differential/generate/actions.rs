@@ -39,7 +39,8 @@ impl Script {
         if self.killed.contains(&node) {
             return self.start("start", node);
         }
-        if self.fault(&format!("{verb} {node}")) > self.timeout.times(2) {
+        let duration = self.fault(&format!("{verb} {node}"));
+        if duration > self.timeout.times(2) {
             self.await_failover(node);
         }
     }
@@ -87,10 +88,17 @@ impl Script {
 
     fn partition(&mut self) {
         let node = self.member();
-        let mut group = self.nodes();
-        let (count, is_alone) = (group.len(), self.chance(2));
-        group.retain(|&other| other == node || !is_alone && self.chance(3));
-        if group.len() == count {
+        let is_alone = self.chance(2);
+        let all_nodes = self.nodes();
+        let mut group = Vec::new();
+        for &other in &all_nodes {
+            if other == node || (!is_alone && self.chance(3)) {
+                group.push(other);
+            }
+        }
+
+        // The other side of the partition must not be empty.
+        if group.len() == all_nodes.len() {
             group = vec![node];
         }
         let group: Vec<String> = group.iter().map(u16::to_string).collect();
@@ -180,7 +188,8 @@ impl Script {
     }
 
     fn config_set(&mut self) {
-        let (node, (name, values)) = (self.member(), self.one_of(&SETTINGS));
+        let node = self.member();
+        let (name, values) = self.one_of(&SETTINGS);
         let mut values = values.to_vec();
         values.dedup();
         let value = self.one_of(&values);
@@ -194,7 +203,8 @@ impl Script {
     }
 
     fn save_or_flush(&mut self) {
-        let (node, command) = (self.member(), self.one_of(&["save", "bgsave", "flushall"]));
+        let node = self.member();
+        let command = self.one_of(&["save", "bgsave", "flushall"]);
         self.send(node, command);
     }
 

@@ -137,9 +137,13 @@ fn sequential(version: &'static str, mut rng: SmallStream) -> ScenarioFile {
 fn from_fuzzer(seed: Seed, version: &'static str, rng: SmallStream) -> ScenarioFile {
     let mut profile = Profile::default();
     profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
-    (profile.clients, profile.rest, profile.version) = (0, Span::secs(12), Some(version));
+    profile.clients = 0;
+    profile.rest = Span::secs(12);
+    profile.version = Some(version);
     profile.settings.clear();
-    EXCLUDED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
+    for kind in EXCLUDED {
+        profile.set_weight(kind, 0);
+    }
     let mut case = fuzzer::case(seed, &profile, None);
     // Atomic slot migrations come with crash points.
     case.steps.retain(|timed| match &timed.step {

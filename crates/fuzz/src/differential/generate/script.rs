@@ -23,6 +23,20 @@ pub(super) struct UsedSlot {
     pub(super) keys: Vec<String>,
 }
 
+impl UsedSlot {
+    /// Tries the hash tags `{t0}`, `{t1}` and so on, until one maps to a slot in the shard's range.
+    fn find(shard: usize, range: std::ops::RangeInclusive<i32>) -> Option<UsedSlot> {
+        for index in 0.. {
+            let tag = format!("{{t{index}}}");
+            let number = Slot::of_key(tag.as_bytes()).number();
+            if range.contains(&i32::from(number)) {
+                return Some(UsedSlot { number, tag, shard, keys: Vec::new() });
+            }
+        }
+        None
+    }
+}
+
 pub(super) struct Script {
     pub(super) rng: SmallStream,
     pub(super) version: &'static str,
@@ -48,17 +62,18 @@ impl Script {
         version: &'static str,
         rng: SmallStream,
     ) -> Script {
-        let members = |shard| (0..=replicas).map(move |round| round * masters + shard);
-        let ports = |shard| members(shard).map(|node| (FIRST_PORT + node) as u16).collect();
-        let slot = |(shard, range): (usize, std::ops::RangeInclusive<i32>)| {
-            let tags = (0..).map(|number| format!("{{t{number}}}"));
-            let mut slots = tags.map(|tag| (Slot::of_key(tag.as_bytes()).number(), tag));
-            let (number, tag) = slots.find(|(slot, _)| range.contains(&i32::from(*slot)))?;
-            Some(UsedSlot { number, tag, shard, keys: Vec::new() })
-        };
+        // The masters have the first ports, followed by one replica of each master per round.
+        let mut shards = Vec::new();
+        for shard in 0..masters {
+            let ports = (0..=replicas).map(|round| (FIRST_PORT + round * masters + shard) as u16);
+            shards.push(ports.collect());
+        }
+
+        let ranges = split_evenly(masters as usize).enumerate();
+        let slots = ranges.filter_map(|(shard, range)| UsedSlot::find(shard, range)).collect();
         Script {
-            shards: (0..masters).map(ports).collect(),
-            slots: split_evenly(masters as usize).enumerate().filter_map(slot).collect(),
+            shards,
+            slots,
             steps: Vec::new(),
             shard: 0,
             killed: BTreeSet::new(),
@@ -97,7 +112,9 @@ impl Script {
     }
 
     pub(super) fn write_to_every_shard(&mut self) {
-        (0..self.slots.len()).for_each(|slot| self.write(slot));
+        for slot in 0..self.slots.len() {
+            self.write(slot);
+        }
     }
 
     /// Adds actions from a random subset of their kinds, so that some scripts repeat one kind.
@@ -105,15 +122,20 @@ impl Script {
         let mut enabled = Vec::new();
         while enabled.is_empty() {
             for (action, weight) in ACTIONS {
-                enabled.extend(std::iter::repeat_n(action, weight * usize::from(self.chance(2))));
+                if self.chance(2) {
+                    enabled.extend(std::iter::repeat_n(action, weight));
+                }
             }
         }
-        for index in 0..2 + self.rng.below(6) {
+
+        let count = 2 + self.rng.below(6);
+        for index in 0..count {
             // Most differences need several actions on the same shard.
             if index == 0 || self.chance(3) {
                 self.shard = pick(&mut self.rng, self.shards.len());
             }
-            self.one_of(&enabled)(self);
+            let action = self.one_of(&enabled);
+            action(self);
             self.pause();
             if self.chance(2) {
                 self.access_data();
@@ -195,7 +217,11 @@ impl Script {
     }
 
     pub(super) fn master(&self) -> u16 {
-        self.shards[self.shard][0]
+        self.master_of(self.shard)
+    }
+
+    pub(super) fn master_of(&self, shard: usize) -> u16 {
+        self.shards[shard][0]
     }
 
     /// Picks a node in the current shard. The master is picked at least half of the time.
@@ -219,8 +245,13 @@ impl Script {
 
     /// Picks a slot, usually one of the current shard.
     pub(super) fn slot(&mut self) -> usize {
-        let own = self.slots.iter().position(|slot| slot.shard == self.shard);
-        own.filter(|_| !self.chance(8)).unwrap_or_else(|| pick(&mut self.rng, self.slots.len()))
+        let in_shard = self.slots.iter().position(|slot| slot.shard == self.shard);
+        if let Some(slot) = in_shard
+            && !self.chance(8)
+        {
+            return slot;
+        }
+        pick(&mut self.rng, self.slots.len())
     }
 
     /// Records that `node` has probably become the master of the current shard.

@@ -7,7 +7,8 @@ impl Script {
     pub(super) fn migration(&mut self) {
         let slot = self.slot();
         self.shard = self.slots[slot].shard;
-        let (target, is_faulty) = (self.other_shard(), !self.chance(3));
+        let target = self.other_shard();
+        let is_faulty = !self.chance(3);
         self.migrate_slot(slot, target, is_faulty);
         if self.chance(2) {
             self.shard = target;
@@ -17,8 +18,11 @@ impl Script {
     /// Moves a slot with the commands that redis-cli uses. A faulty migration omits one of them or
     /// stops early.
     pub(super) fn migrate_slot(&mut self, slot: usize, shard: usize, is_faulty: bool) {
-        let (number, keys) = (self.slots[slot].number, self.slots[slot].keys.join(" "));
-        let (source, target) = (self.shards[self.slots[slot].shard][0], self.shards[shard][0]);
+        let number = self.slots[slot].number;
+        let keys = self.slots[slot].keys.join(" ");
+        let source = self.master_of(self.slots[slot].shard);
+        let target = self.master_of(shard);
+
         let setslot = |state, node| format!("cluster setslot {number} {state} {{{node}.id}}");
         let mut commands =
             vec![(target, setslot("importing", source)), (source, setslot("migrating", target))];
@@ -29,11 +33,14 @@ impl Script {
         commands.extend([assignment.clone(), (source, setslot("node", target))]);
         if is_faulty {
             let index = pick(&mut self.rng, commands.len());
-            match self.chance(2) {
-                true => commands.truncate(index.max(1)),
-                false => drop(commands.remove(index)),
+            if self.chance(2) {
+                commands.truncate(index.max(1));
+            } else {
+                commands.remove(index);
             }
         }
+
+        // The slot counts as moved if the target is still going to claim it.
         if commands.contains(&assignment) {
             self.slots[slot].shard = shard;
         }
@@ -44,8 +51,9 @@ impl Script {
 
     /// Sends a SETSLOT that is not part of a migration.
     pub(super) fn stray_setslot(&mut self) {
-        let (slot, shard) = (self.slot(), self.other_shard());
-        let other = if self.chance(6) { self.any_node() } else { self.shards[shard][0] };
+        let slot = self.slot();
+        let shard = self.other_shard();
+        let other = if self.chance(6) { self.any_node() } else { self.master_of(shard) };
         let node = if self.chance(3) { other } else { self.member() };
         let named = if self.chance(4) { self.master() } else { other };
         let state = match self.one_of(&["stable", "node", "node", "importing", "migrating"]) {
@@ -56,8 +64,11 @@ impl Script {
     }
 
     pub(super) fn add_or_delete_slot(&mut self) {
-        let (slot, shard) = (self.slot(), self.other_shard());
-        let (number, other) = (self.slots[slot].number, self.shards[shard][0]);
+        let slot = self.slot();
+        let shard = self.other_shard();
+        let number = self.slots[slot].number;
+        let other = self.master_of(shard);
+
         let deleting = match self.rng.below(4) {
             0 => vec![self.member()],
             1 => vec![other],
