@@ -42,7 +42,7 @@ pub enum RealError {
         says: String,
     },
     /// Not enough ports are free.
-    #[error("cannot find {0} free ports between 11000 and 22767 with free bus ports (+10000)")]
+    #[error("cannot find {0} free ports between 11000 and 20999 with free bus ports (+10000)")]
     NoPorts(usize),
     /// A server exited during startup.
     #[error("a server exited during startup; its last log lines were:\n{}", last.join("\n"))]
