@@ -18,10 +18,6 @@ use sim_store::time::Span;
 impl WhatifReport<'_> {
     pub(super) fn advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let all = &self.answer.advice;
-        let is_remedy = |advice: &Advice| {
-            use Advice::{Force, Repair, Start, TakeOver};
-            matches!(advice, TakeOver { .. } | Force { .. } | Start { .. } | Repair { .. })
-        };
         let is_stuck =
             matches!(self.answer.verdict, FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_));
         if is_stuck && !all.iter().any(is_remedy) {
@@ -29,6 +25,8 @@ impl WhatifReport<'_> {
                 CLUSTER NODES from every running node and pass the files to `sim diagnose`.";
             wrapped(out, "Do", text)?;
         }
+
+        // `LosesKeys` is a warning about the advice that follows it.
         let mut lost_shards: &[usize] = &[];
         for advice in all {
             self.write_advice(advice, lost_shards, out)?;
@@ -56,119 +54,33 @@ impl WhatifReport<'_> {
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let plan = &self.answer.plan;
-        let (hosts, is, possessive) = self.failed_nodes();
-        let warning = match lost_shards {
-            [] => String::new(),
-            shards => format!(
-                "This LOSES ALL KEYS of {}. First copy the data directories of their nodes, after \
-                 BGSAVE on any whose DBSIZE is above 0. ",
-                slots_of(plan, shards)
-            ),
-        };
         match advice {
             Advice::LosesKeys(_) => Ok(()),
             Advice::TakeOver { replicas, served_after, lost }
             | Advice::Force { replicas, served_after, lost } => {
-                let which = if replicas.len() == 1 { "one replica" } else { "these replicas" };
-                let text = format!(
-                    "{warning}If {hosts} {is} really down and not just partitioned, promote {which}:"
-                );
-                wrapped(out, "Do", &text)?;
-                self.write_commands(advice, out)?;
-                let after = self.answer.trial.witness().map(|run| roles_at(plan, run, None));
-                let masters = after.iter().flat_map(|it| &it.masters);
-                let dead = masters
-                    .filter(|it| !it.slots.is_empty() && self.answer.down.contains(&it.node));
-                let follow = if dead.count() > replicas.len() {
-                    "The other shards then fail over automatically. "
-                } else {
-                    ""
-                };
-                wrapped(
-                    out,
-                    "",
-                    &format!("{follow}{}", self.result(served_after, lost, lost_shards)),
-                )
+                let result = self.result(served_after, lost, lost_shards);
+                self.write_promotion(advice, replicas, lost_shards, &result, out)
             }
             Advice::Repair { repair, served_after, lost } => {
+                let warning = self.key_loss_warning(lost_shards);
                 wrapped(out, "Do", &format!("{warning}{}:", describe_repair(repair)))?;
                 self.write_commands(advice, out)?;
                 wrapped(out, "", &self.result(served_after, lost, lost_shards))
             }
             Advice::DoNotStart { lost, is_fine_with_aof } => {
-                let unless = match (is_fine_with_aof, is) {
-                    (true, "is") => ", unless it has AOF enabled",
-                    (true, _) => ", unless they have AOF enabled",
-                    (false, _) => "",
-                };
-                if !lost_shards.is_empty() {
-                    let text = format!(
-                        "restart {hosts} first{unless}: a master that comes back empty wipes its \
-                         replicas, which LOSES ALL KEYS of {}.",
-                        slots_of(plan, lost_shards)
-                    );
-                    return wrapped(out, "Don't", &text);
-                }
-                let back = match self.answer.hit.len() {
-                    1 => "the master reloads its last RDB snapshot, and its replicas resync from that stale data"
-                        .to_owned(),
-                    _ => format!(
-                        "{possessive} masters reload their last RDB snapshots, and the replicas \
-                            resync from that stale data"
-                    ),
-                };
-                let lost = count(lost.median());
-                let text = format!(
-                    "restart {hosts} first{unless}: {back} ({lost} acknowledged writes lost in simulation)."
-                );
-                wrapped(out, "Don't", &text)
+                wrapped(out, "Don't", &self.restart_warning(lost, *is_fine_with_aof, lost_shards))
             }
             Advice::Start { served_after, lost, is_fine_with_aof } => {
-                let text = format!(
-                    "{warning}Restart {hosts}. All slots are available again after {}.",
-                    median_and_worst(served_after)
-                );
-                let is_second =
-                    self.answer.advice.iter().any(|it| matches!(it, Advice::Force { .. }));
-                wrapped(out, if is_second { "Or" } else { "Do" }, &text)?;
-                if lost.median() == 0 || !lost_shards.is_empty() || self.loses_keys() {
-                    return Ok(());
-                }
-                let (it, reloads) = if is == "is" { ("it", "reloads") } else { ("they", "reload") };
-                let text = if *is_fine_with_aof {
-                    format!(
-                        "Without AOF, {it} {reloads} {possessive} last RDB snapshot and newer writes are lost."
-                    )
-                } else {
-                    format!(
-                        "{} {reloads} {possessive} last RDB snapshot, and newer writes are lost.",
-                        capitalize(it)
-                    )
-                };
-                wrapped(out, "", &text)
+                self.write_restart(served_after, lost, *is_fine_with_aof, lost_shards, out)
             }
             Advice::ServeTheRest { served_after } => {
-                let others = share(&self.answer.plan, &self.answer.others);
-                let after = median_and_worst(served_after);
-                wrapped(
-                    out,
-                    "",
-                    &format!(
-                        "Meanwhile, the following restores the other {others} of the slots in \
-                         {after}:"
-                    ),
-                )?;
-                let commands = self.answer.commands(advice);
-                commands.iter().take(1).try_for_each(|line| write_command(out, line))?;
-                match commands.len() {
-                    0 | 1 => Ok(()),
-                    all => wrapped(out, "", &format!("Repeat it on all {all} running nodes.")),
-                }
+                self.write_partial_recovery(advice, served_after, out)
             }
             Advice::StartSoon(unprotected) => {
-                let bare = join_names(&names(plan, unprotected));
-                let has = if bare.contains(" and ") { "have" } else { "has" };
-                let text = format!("Restart {hosts} soon: until then, {bare} {has} no replica.");
+                let hosts = self.failed_nodes().names;
+                let masters = join_names(&names(plan, unprotected));
+                let has = if masters.contains(" and ") { "have" } else { "has" };
+                let text = format!("Restart {hosts} soon: until then, {masters} {has} no replica.");
                 wrapped(out, "Do", &text)
             }
             Advice::FailOverFirst { replicas, outage, lost: _ } => {
@@ -223,6 +135,139 @@ impl WhatifReport<'_> {
         }
     }
 
+    fn key_loss_warning(&self, lost_shards: &[usize]) -> String {
+        if lost_shards.is_empty() {
+            return String::new();
+        }
+        format!(
+            "This LOSES ALL KEYS of {}. First copy the data directories of their nodes, after \
+             BGSAVE on any whose DBSIZE is above 0. ",
+            slots_of(&self.answer.plan, lost_shards)
+        )
+    }
+
+    fn write_promotion(
+        &self,
+        advice: &Advice,
+        replicas: &[NodeNo],
+        lost_shards: &[usize],
+        result: &str,
+        out: &mut WrappingWriter<'_>,
+    ) -> io::Result<()> {
+        let FailedNodes { names, is_single } = self.failed_nodes();
+        let warning = self.key_loss_warning(lost_shards);
+        let is = if is_single { "is" } else { "are" };
+        let targets = if replicas.len() == 1 { "one replica" } else { "these replicas" };
+        let text = format!(
+            "{warning}If {names} {is} really down and not just partitioned, promote {targets}:"
+        );
+        wrapped(out, "Do", &text)?;
+        self.write_commands(advice, out)?;
+
+        let other_shards = if self.failed_slot_owners() > replicas.len() {
+            "The other shards then fail over automatically. "
+        } else {
+            ""
+        };
+        wrapped(out, "", &format!("{other_shards}{result}"))
+    }
+
+    /// Counts the masters with slots that are down at the end of the witness run.
+    fn failed_slot_owners(&self) -> usize {
+        let Some(run) = self.answer.trial.witness() else { return 0 };
+        let roles = roles_at(&self.answer.plan, run, None);
+        let owners = roles.masters.iter().filter(|master| !master.slots.is_empty());
+        owners.filter(|master| self.answer.down.contains(&master.node)).count()
+    }
+
+    /// Returns the sentence that follows the label `Don't`.
+    fn restart_warning(
+        &self,
+        lost: &SortedSample<u64>,
+        is_fine_with_aof: bool,
+        lost_shards: &[usize],
+    ) -> String {
+        let FailedNodes { names, is_single } = self.failed_nodes();
+        let mut action = format!("restart {names} first");
+        if is_fine_with_aof {
+            let they_have = if is_single { "it has" } else { "they have" };
+            action += &format!(", unless {they_have} AOF enabled");
+        }
+
+        if !lost_shards.is_empty() {
+            return format!(
+                "{action}: a master that comes back empty wipes its replicas, which LOSES ALL \
+                 KEYS of {}.",
+                slots_of(&self.answer.plan, lost_shards)
+            );
+        }
+
+        let reload = if self.answer.hit.len() == 1 {
+            "the master reloads its last RDB snapshot, and its replicas".to_owned()
+        } else {
+            let their = if is_single { "its" } else { "their" };
+            format!("{their} masters reload their last RDB snapshots, and the replicas")
+        };
+        format!(
+            "{action}: {reload} resync from that stale data ({} acknowledged writes lost in \
+             simulation).",
+            count(lost.median())
+        )
+    }
+
+    fn write_restart(
+        &self,
+        served_after: &SortedSample<Span>,
+        lost: &SortedSample<u64>,
+        is_fine_with_aof: bool,
+        lost_shards: &[usize],
+        out: &mut WrappingWriter<'_>,
+    ) -> io::Result<()> {
+        let FailedNodes { names, is_single } = self.failed_nodes();
+        let warning = self.key_loss_warning(lost_shards);
+        let delay = median_and_worst(served_after);
+        let text =
+            format!("{warning}Restart {names}. All slots are available again after {delay}.");
+        let is_alternative =
+            self.answer.advice.iter().any(|advice| matches!(advice, Advice::Force { .. }));
+        wrapped(out, if is_alternative { "Or" } else { "Do" }, &text)?;
+
+        if lost.median() == 0 || !lost_shards.is_empty() || self.loses_keys() {
+            return Ok(());
+        }
+
+        let reload = if is_single { "it reloads its" } else { "they reload their" };
+        let text = if is_fine_with_aof {
+            format!("Without AOF, {reload} last RDB snapshot and newer writes are lost.")
+        } else {
+            format!("{} last RDB snapshot, and newer writes are lost.", capitalize(reload))
+        };
+        wrapped(out, "", &text)
+    }
+
+    fn write_partial_recovery(
+        &self,
+        advice: &Advice,
+        served_after: &SortedSample<Span>,
+        out: &mut WrappingWriter<'_>,
+    ) -> io::Result<()> {
+        let others = share(&self.answer.plan, &self.answer.others);
+        let delay = median_and_worst(served_after);
+        let text = format!(
+            "Meanwhile, the following restores the other {others} of the slots in {delay}:"
+        );
+        wrapped(out, "", &text)?;
+
+        let commands = self.answer.commands(advice);
+        if let Some(first) = commands.first() {
+            write_command(out, first)?;
+        }
+        if commands.len() > 1 {
+            wrapped(out, "", &format!("Repeat it on all {} running nodes.", commands.len()))?;
+        }
+        Ok(())
+    }
+
     /// Describes the simulated outcome of a remedy.
     fn result(
         &self,
@@ -246,54 +291,67 @@ impl WhatifReport<'_> {
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let keeps_pause = !self.answer.plan.version().has(Rule::FailoverPauseEnds);
-        let then = match outage.worst() {
+        let impact = if keeps_pause {
             // The trial stops the old master at once, which hides most of the pause.
-            _ if keeps_pause => "in this release, a replaced master then holds its clients' \
-                writes for 10 s or until you stop it"
-                .to_owned(),
-            Span::ZERO => "clients then see no outage".to_owned(),
-            _ => format!("some slots are then unavailable for {}", median_and_worst(outage)),
+            "in this release, a replaced master then holds its clients' writes for 10 s or until \
+             you stop it"
+                .to_owned()
+        } else if outage.worst() == Span::ZERO {
+            "clients then see no outage".to_owned()
+        } else {
+            format!("some slots are then unavailable for {}", median_and_worst(outage))
         };
+
         let (these, reports) = match replicas {
             [_] => ("a replica", "it reports"),
             _ => ("replicas", "they report"),
         };
         wrapped(out, "Before", &format!("For planned maintenance, fail over to {these} first:"))?;
         self.write_commands(advice, out)?;
-        let text = format!("Wait until {reports} `master` in `redis-cli … role`; {then}.");
+        let text = format!("Wait until {reports} `master` in `redis-cli … role`; {impact}.");
         wrapped(out, "", &text)
     }
 
-    /// Returns the names of the failed nodes, along with `is` and `its`, or `are` and `their`.
-    fn failed_nodes(&self) -> (String, &'static str, &'static str) {
+    fn failed_nodes(&self) -> FailedNodes {
         let plan = &self.answer.plan;
         let absent = plan.absent();
         let down = self.answer.down.iter().copied().filter(|node| !absent.contains(node));
         let places = display_names(plan, &down.collect::<Vec<_>>());
-        match places.len() {
-            1 => (join_names(&places), "is", "its"),
-            _ => (join_names(&places), "are", "their"),
-        }
+        FailedNodes { names: join_names(&places), is_single: places.len() == 1 }
     }
 }
 
+/// The nodes or hosts that the fault took down, as the subject of a sentence.
+struct FailedNodes {
+    names: String,
+    is_single: bool,
+}
+
+fn is_remedy(advice: &Advice) -> bool {
+    use Advice::{Force, Repair, Start, TakeOver};
+    matches!(advice, TakeOver { .. } | Force { .. } | Start { .. } | Repair { .. })
+}
+
 fn describe_repair(repair: &Repair) -> String {
-    let promote = match repair.promote.len() {
-        1 => "promote the replica",
-        _ => "promote the replicas",
-    };
-    let parts = [
-        (&repair.meet, "introduce the nodes at their new addresses"),
-        (&repair.promote, promote),
-        (&repair.unguard, "accept writes without a replica until one is back"),
-    ];
-    let parts: Vec<&str> = parts.iter().filter(|it| !it.0.is_empty()).map(|it| it.1).collect();
-    capitalize(&parts.join(", then "))
+    let mut steps = Vec::new();
+    if !repair.meet.is_empty() {
+        steps.push("introduce the nodes at their new addresses");
+    }
+    match repair.promote.len() {
+        0 => {}
+        1 => steps.push("promote the replica"),
+        _ => steps.push("promote the replicas"),
+    }
+    if !repair.unguard.is_empty() {
+        steps.push("accept writes without a replica until one is back");
+    }
+    capitalize(&steps.join(", then "))
 }
 
 /// Formats the median, followed by the worst case if it differs.
 fn median_and_worst(spread: &SortedSample<Span>) -> String {
-    let (median, worst) = (approx_duration(spread.median()), approx_duration(spread.worst()));
+    let median = approx_duration(spread.median());
+    let worst = approx_duration(spread.worst());
     if median == worst { median } else { format!("{median} (worst case {worst})") }
 }
 

@@ -82,17 +82,24 @@ impl Answer {
     /// Returns the masters that must come back before the outage can end, or `None` if the cluster
     /// can recover without any of them.
     pub(super) fn awaited_masters(&self) -> Option<Vec<NodeNo>> {
-        let Answer { plan, trial, hit, .. } = self;
+        // Only a temporary fault has an end to wait for.
         self.lasts?;
-        let is_unreplaced = |node: &&NodeNo| {
-            let shard = plan.masters.iter().position(|master| master.node == **node);
-            shard.is_some_and(|shard| {
-                trial.outage(&[shard]).median() > Span::ZERO && trial.promoted(shard).is_none()
-            })
+
+        let awaited: Vec<NodeNo> =
+            self.away.iter().copied().filter(|&node| self.is_unreplaced_master(node)).collect();
+        let covers_affected_shards =
+            self.hit.iter().all(|&shard| awaited.contains(&self.plan.masters[shard].node));
+        if awaited.is_empty() || !covers_affected_shards {
+            return None;
+        }
+        Some(awaited)
+    }
+
+    fn is_unreplaced_master(&self, node: NodeNo) -> bool {
+        let Some(shard) = self.plan.masters.iter().position(|master| master.node == node) else {
+            return false;
         };
-        let away: Vec<NodeNo> = self.away.iter().filter(is_unreplaced).copied().collect();
-        let is_all = hit.iter().all(|&shard| away.contains(&plan.masters[shard].node));
-        (is_all && !away.is_empty()).then_some(away)
+        self.trial.outage(&[shard]).median() > Span::ZERO && self.trial.promoted(shard).is_none()
     }
 
     /// Returns true if the median outage of the affected shards exceeds the node timeout.
@@ -102,10 +109,16 @@ impl Answer {
 
     /// Returns true if a process starts again after the fault.
     pub(super) fn has_restarts(&self) -> bool {
-        let is_back = |node: &NodeNo| !self.down.contains(node);
-        let mut absences = self.trial.witness().into_iter().flat_map(|run| &run.absences);
-        self.restarts_at_once
-            || (self.stops_processes && absences.any(|it| it.1.iter().any(is_back)))
+        if self.restarts_at_once {
+            return true;
+        }
+        if !self.stops_processes {
+            return false;
+        }
+
+        let Some(run) = self.trial.witness() else { return false };
+        let mut ever_absent = run.absences.iter().flat_map(|(_, nodes)| nodes);
+        ever_absent.any(|node| !self.down.contains(node))
     }
 
     pub(super) fn stalls(&self) -> bool {
@@ -302,44 +315,50 @@ impl CaseColumns {
     }
 
     /// Writes one row, wrapping the last column onto further lines if necessary.
-    fn line(self, out: &mut WrappingWriter<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
-        let [_, recovers, ..] = cells;
+    fn line(self, out: &mut WrappingWriter<'_>, cells: [&str; 4], details: &str) -> io::Result<()> {
         let times = Column::right(if self.p99 { 21 } else { 14 }).gap(1);
         let columns = [Column::left(self.width), Column::left(9), Column::left(10), times];
-        let line = padded_row(&columns, &cells) + "  ";
+        let mut line = padded_row(&columns, &cells) + "  ";
+
+        // Measure the line before adding escape codes, which take no space.
         let indent = line.chars().count();
-        let line = match recovers {
-            NO => line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1),
-            _ => line,
-        };
-        let why = out.width.minus(indent).lines(why);
-        writeln!(
-            out,
-            "{}",
-            format!("{line}{}", why.first().map_or("", String::as_str)).trim_end()
-        )?;
-        why.iter().skip(1).try_for_each(|more| writeln!(out, "{:indent$}{more}", ""))
+        let [_, recovers, ..] = cells;
+        if recovers == NO {
+            line = line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1);
+        }
+
+        let detail_lines = out.width.minus(indent).lines(details);
+        if let Some(first) = detail_lines.first() {
+            line += first;
+        }
+        writeln!(out, "{}", line.trim_end())?;
+        for continuation in detail_lines.iter().skip(1) {
+            writeln!(out, "{:indent$}{continuation}", "")?;
+        }
+        Ok(())
     }
 
-    fn row(self, tried: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let answer = &tried.answer;
+    fn row(self, case: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let WhatifCaseResult { name, answer } = case;
         let shards = answer.most_affected();
-        let spread = answer.trial.outage(&shards);
-        let why = why(answer);
-        let keys = match share(&answer.plan, &answer.simultaneously_down(&shards)).as_str() {
-            "100 %" => "all".to_owned(),
-            share => share.to_owned(),
-        };
+        let details = why(answer);
+        let share = share(&answer.plan, &answer.simultaneously_down(&shards));
+        let slots_down = if share == "100 %" { "all" } else { &share };
+
         if !answer.is_survived() {
             let recovers =
                 if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "sometimes" } else { NO };
-            return self.line(out, [&tried.name, recovers, &keys, "indefinitely"], &why);
+            return self.line(out, [name, recovers, slots_down, "indefinitely"], &details);
         }
-        if spread.worst() == Span::ZERO {
-            return self.print(out, [&tried.name, "yes", "-", "-", "-", "-"], &why);
+
+        let outage = answer.trial.outage(&shards);
+        if outage.worst() == Span::ZERO {
+            return self.print(out, [name, "yes", "-", "-", "-", "-"], &details);
         }
-        let [median, p99, worst] = [50, 99, 100].map(|at| approx_duration(spread.percentile(at)));
-        self.print(out, [&tried.name, "yes", &keys, &median, &p99, &worst], &why)
+
+        let [median, p99, worst] =
+            [50, 99, 100].map(|percent| approx_duration(outage.percentile(percent)));
+        self.print(out, [name, "yes", slots_down, &median, &p99, &worst], &details)
     }
 }
 
@@ -360,48 +379,58 @@ fn why(answer: &Answer) -> String {
 }
 
 fn cause(answer: &Answer) -> String {
-    let plan = &answer.plan;
-    let address = |node| names::node(plan, node);
     match &answer.verdict {
         FaultOutcome::Stuck(Reason::Strangers(_)) => "master back with a new ID".to_owned(),
         FaultOutcome::Stuck(Reason::Moved(_)) => "new addresses are unknown".to_owned(),
         FaultOutcome::Stuck(Reason::TooFewReplicas(_)) => "too few replicas to write".to_owned(),
         FaultOutcome::Stuck(Reason::NotPromoted(_)) => "no replica is elected".to_owned(),
-        FaultOutcome::Stuck(Reason::NoMajority { left, of }) => match left {
-            0 if of == &1 => "the only master with slots".to_owned(),
-            _ => format!("{} of {of} masters down: no quorum", of - left),
-        },
-        FaultOutcome::Stuck(Reason::NoHeir(masters)) => match masters.as_slice() {
-            [master] => {
-                let shard = plan.masters.iter().find(|shard| shard.node == *master);
-                let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
-                match replicas.len() {
-                    _ if replicas.iter().any(|replica| !answer.down.contains(replica)) => {
-                        format!("{}: replica has failover disabled", address(*master))
-                    }
-                    0 => format!("{} has no replica", address(*master)),
-                    1 => format!("{} and its only replica down", address(*master)),
-                    _ => format!("{} and all its replicas down", address(*master)),
-                }
-            }
-            _ => format!("{} masters with no eligible replica", masters.len()),
-        },
+        FaultOutcome::Stuck(Reason::NoMajority { left: 0, of: 1 }) => {
+            "the only master with slots".to_owned()
+        }
+        FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
+            format!("{} of {of} masters down: no quorum", of - left)
+        }
+        FaultOutcome::Stuck(Reason::NoHeir(masters)) => describe_missing_replicas(answer, masters),
         FaultOutcome::DownAlready => "cluster already down".to_owned(),
         _ if answer.stalls() => "STALLS".to_owned(),
         FaultOutcome::Unnoticed if answer.targets_only_down_nodes() => "already down".to_owned(),
         FaultOutcome::Unnoticed if answer.down.is_empty() => String::new(),
         FaultOutcome::Unnoticed => "only replicas down".to_owned(),
-        _ if answer.trial.lost().median() > 0 => {
-            format!("{} writes lost", count(answer.trial.lost().median()))
-        }
-        _ => {
-            let promoted = answer.hit.iter().filter_map(|&shard| answer.trial.promoted(shard));
-            match promoted.collect::<Vec<_>>().as_slice() {
-                [] if answer.trial.replaced() == 0 => "no failover".to_owned(),
-                [] => "failover varies by run".to_owned(),
-                [heir] => format!("{} promoted", address(*heir)),
-                many => format!("{} replicas promoted", many.len()),
-            }
-        }
+        _ => describe_failovers(answer),
+    }
+}
+
+fn describe_missing_replicas(answer: &Answer, masters: &[NodeNo]) -> String {
+    let &[master] = masters else {
+        return format!("{} masters with no eligible replica", masters.len());
+    };
+    let address = names::node(&answer.plan, master);
+    let shard = answer.plan.masters.iter().find(|shard| shard.node == master);
+    let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
+
+    if replicas.iter().any(|replica| !answer.down.contains(replica)) {
+        return format!("{address}: replica has failover disabled");
+    }
+    match replicas.len() {
+        0 => format!("{address} has no replica"),
+        1 => format!("{address} and its only replica down"),
+        _ => format!("{address} and all its replicas down"),
+    }
+}
+
+/// Reports the lost writes if there are any, and otherwise the promoted replicas.
+fn describe_failovers(answer: &Answer) -> String {
+    let Answer { plan, trial, hit, .. } = answer;
+    let lost_writes = trial.lost().median();
+    if lost_writes > 0 {
+        return format!("{} writes lost", count(lost_writes));
+    }
+
+    let promoted: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.promoted(shard)).collect();
+    match promoted[..] {
+        [] if trial.replaced() == 0 => "no failover".to_owned(),
+        [] => "failover varies by run".to_owned(),
+        [replica] => format!("{} promoted", names::node(plan, replica)),
+        _ => format!("{} replicas promoted", promoted.len()),
     }
 }

@@ -19,34 +19,45 @@ use sim_store::time::Span;
 impl WhatifReport<'_> {
     /// Reports pods that never became ready, hooks that failed and servers that were killed.
     pub(super) fn pod_problems(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let (plan, trial) = (&self.answer.plan, &self.answer.trial);
-        type Filter = fn(PodChange) -> bool;
-        let kinds: [(&str, Filter); 3] = [
-            ("Stall", |it| matches!(it, PodChange::Stalled { .. })),
-            ("Hook", |it| it == PodChange::HookFailed),
-            ("Killed", |it| it == PodChange::Killed),
-        ];
-        for (label, is_kind) in kinds {
-            let runs = trial.results().iter();
-            let events: Vec<_> =
-                runs.filter_map(|run| run.pods.iter().find(|it| is_kind(it.change))).collect();
-            let Some(first) = events.first() else { continue };
-            let runs = plural(trial.runs(), "run");
-            let text = format!("In {} of {runs}, for example: {}.", events.len(), first.text);
-            let is_constant =
-                events.len() == trial.runs() && events.iter().all(|it| it.text == first.text);
-            let constant = format!("P{}.", &first.text[1..]);
-            wrapped(out, label, if is_constant { &constant } else { &text })?;
-        }
-        let causes: Vec<String> = pods::steps(plan).flat_map(|it| self.pod_causes(it)).collect();
+        self.write_pod_events("Stall", |change| matches!(change, PodChange::Stalled { .. }), out)?;
+        self.write_pod_events("Hook", |change| change == PodChange::HookFailed, out)?;
+        self.write_pod_events("Killed", |change| change == PodChange::Killed, out)?;
+
+        let causes: Vec<String> =
+            pods::steps(&self.answer.plan).flat_map(|step| self.pod_causes(step)).collect();
         if causes.is_empty() { Ok(()) } else { wrapped(out, "Pods", &causes.join(" ")) }
     }
 
+    /// Summarises the first matching event of each run.
+    fn write_pod_events(
+        &self,
+        label: &str,
+        is_wanted: fn(PodChange) -> bool,
+        out: &mut WrappingWriter<'_>,
+    ) -> io::Result<()> {
+        let trial = &self.answer.trial;
+        let events: Vec<_> = trial
+            .results()
+            .iter()
+            .filter_map(|run| run.pods.iter().find(|event| is_wanted(event.change)))
+            .collect();
+        let Some(first) = events.first() else { return Ok(()) };
+
+        let is_same_in_all_runs =
+            events.len() == trial.runs() && events.iter().all(|event| event.text == first.text);
+        let text = if is_same_in_all_runs {
+            // Capitalises the leading "pod".
+            format!("P{}.", &first.text[1..])
+        } else {
+            let runs = plural(trial.runs(), "run");
+            format!("In {} of {runs}, for example: {}.", events.len(), first.text)
+        };
+        wrapped(out, label, &text)
+    }
+
     /// Explains the consequences that follow from the way in which a step replaces its pods.
-    fn pod_causes(&self, PodStep { nodes, options, .. }: &PodStep) -> Vec<String> {
-        let (plan, trial) = (&self.answer.plan, &self.answer.trial);
-        let name =
-            |node| plan.roster.pod(node).map_or_else(|| names::node(plan, node), str::to_owned);
+    fn pod_causes(&self, step: &PodStep) -> Vec<String> {
+        let PodStep { nodes, options, .. } = step;
         let mut causes = Vec::new();
         if !options.keeps_volume {
             causes.push(
@@ -58,39 +69,41 @@ impl WhatifReport<'_> {
         if !options.keeps_data {
             causes.push("A pod without its data comes back empty, with its old ID.".to_owned());
         }
-        let is_replaced = |node: &NodeNo| nodes.contains(node);
+
+        let plan = &self.answer.plan;
+        let replaces_all_pods = plan.roster.members().all(|node| nodes.contains(&node));
         if options.is_sequential {
-            let is_harmful =
-                nodes.len() > 1 && (!options.keeps_volume || !trial.always_recovered());
-            let is_slow = options.keeps_volume && options.loading > Span::ZERO;
-            if nodes.len() > 1 && is_slow && options.readiness == Readiness::None {
-                let text = "Without a readiness probe, the next pod is deleted while the previous \
-                            one is still loading.";
-                causes.push(text.to_owned());
-                if is_harmful && !options.keeps_address {
-                    let text = "A loading node does not learn the new addresses of its peers, so it \
-                                needs CLUSTER MEET if they have all moved in the meantime.";
-                    causes.push(text.to_owned());
-                }
-            } else if is_harmful && options.readiness < Readiness::ClusterOk {
-                let text =
-                    "No readiness probe checks the cluster, so the next pod is deleted anyway.";
-                causes.push(text.to_owned());
+            causes.extend(self.readiness_causes(step).into_iter().map(str::to_owned));
+        } else if options.budget.is_none() && !replaces_all_pods {
+            causes.extend(describe_deleted_shards(plan, nodes));
+        }
+        causes
+    }
+
+    /// Explains why a sequential step moves on to the next pod too early.
+    fn readiness_causes(&self, step: &PodStep) -> Vec<&'static str> {
+        let PodStep { nodes, options, .. } = step;
+        if nodes.len() <= 1 {
+            return Vec::new();
+        }
+        let is_harmful = !options.keeps_volume || !self.answer.trial.always_recovered();
+        let loads_data = options.keeps_volume && options.loading > Span::ZERO;
+
+        let mut causes = Vec::new();
+        if loads_data && options.readiness == Readiness::None {
+            causes.push(
+                "Without a readiness probe, the next pod is deleted while the previous one is \
+                 still loading.",
+            );
+            if is_harmful && !options.keeps_address {
+                causes.push(
+                    "A loading node does not learn the new addresses of its peers, so it needs \
+                     CLUSTER MEET if they have all moved in the meantime.",
+                );
             }
-        } else if options.budget.is_none() && !plan.roster.members().all(|node| is_replaced(&node))
-        {
-            let masters = plan.masters.iter().filter(|it| {
-                !it.slots.is_empty()
-                    && !it.replicas.is_empty()
-                    && it.replicas.iter().chain([&it.node]).all(is_replaced)
-            });
-            causes.extend(masters.map(|master| {
-                let replicas = match master.replicas[..] {
-                    [only] => format!("its only replica {}", name(only)),
-                    _ => "all of its replicas".to_owned(),
-                };
-                format!("{} and {replicas} are deleted together.", name(master.node))
-            }));
+        } else if is_harmful && options.readiness < Readiness::ClusterOk {
+            causes
+                .push("No readiness probe checks the cluster, so the next pod is deleted anyway.");
         }
         causes
     }
@@ -98,13 +111,19 @@ impl WhatifReport<'_> {
     pub(super) fn pod_advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Some(advice) = &self.answer.pod_advice else { return Ok(()) };
         let Some(step) = pods::steps(&self.answer.plan).next() else { return Ok(()) };
+
+        let mut options = step.options;
+        for setting in &advice.settings {
+            options = setting.applied_to(step, options);
+        }
+
         let changes: Vec<&str> =
-            advice.settings.iter().rev().map(|it| describe(*it, step.action)).collect();
-        let options = advice.settings.iter().fold(step.options, |it, by| by.applied_to(step, it));
+            advice.settings.iter().rev().map(|&setting| describe(setting, step.action)).collect();
         let outage = match advice.outage {
             Span::ZERO => "there is no outage".to_owned(),
             outage => format!("no outage lasts longer than {}", approx_duration(outage)),
         };
+
         // The flag leaves no trace in the options, but overrides any budget that is added to them.
         let bypasses_budget = advice.settings.contains(&PodSetting::DisruptionBudget)
             && self.question.faults.iter().any(|fault| fault.contains("--disable-eviction"));
@@ -117,6 +136,30 @@ impl WhatifReport<'_> {
         );
         wrapped(out, "Spec", &text)
     }
+}
+
+/// Returns a sentence for each master with slots that is deleted along with all of its replicas.
+fn describe_deleted_shards(plan: &Plan, deleted: &[NodeNo]) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for master in &plan.masters {
+        let is_shard_deleted = deleted.contains(&master.node)
+            && master.replicas.iter().all(|replica| deleted.contains(replica));
+        if master.slots.is_empty() || master.replicas.is_empty() || !is_shard_deleted {
+            continue;
+        }
+
+        let name = pod_name(plan, master.node);
+        let replicas = match master.replicas[..] {
+            [only] => format!("its only replica {}", pod_name(plan, only)),
+            _ => "all of its replicas".to_owned(),
+        };
+        sentences.push(format!("{name} and {replicas} are deleted together."));
+    }
+    sentences
+}
+
+fn pod_name(plan: &Plan, node: NodeNo) -> String {
+    plan.roster.pod(node).map_or_else(|| names::node(plan, node), str::to_owned)
 }
 
 fn describe(setting: PodSetting, action: PodAction) -> &'static str {

@@ -4,6 +4,11 @@ use crate::trial::{OutageDetails, Run};
 use crate::whatif::{Answer, SortedSample};
 use sim_store::time::Span;
 
+/// Switching master is only reported if it shortens the median outage by more than this.
+const MIN_SWITCHING_GAIN: Span = Span::millis(500);
+/// Doomed writes are only reported if some run accepts them for at least this long.
+const MIN_DOOMED_TIME: Span = Span::millis(100);
+
 /// One figure for the affected slots, over all runs.
 pub(super) struct ClientFigure {
     pub(super) label: &'static str,
@@ -14,33 +19,49 @@ pub(super) struct ClientFigure {
 
 /// Returns the figures that add something to the outage of the scenario's clients.
 pub(super) fn figures(answer: &Answer) -> Vec<ClientFigure> {
-    let figure = |label, field, read: fn(&OutageDetails) -> Span| {
-        let longest = |run: &Run| {
-            let times = answer.hit.iter().map(|&shard| read(&run.shards[shard].details));
-            times.max().unwrap_or_default()
-        };
-        ClientFigure { label, field, times: answer.trial.results().iter().map(longest).collect() }
-    };
     let mut figures = Vec::new();
 
-    let switching =
-        figure("  if clients switch master", "switching_outage_us", |it| it.if_switching);
-    if switching.times.median() + Span::millis(500) < answer.trial.outage(&answer.hit).median() {
-        figures.push(switching);
+    let switching = longest_per_run(answer, |details| details.if_switching);
+    if switching.median() + MIN_SWITCHING_GAIN < answer.trial.outage(&answer.hit).median() {
+        figures.push(ClientFigure {
+            label: "  if clients switch master",
+            field: "switching_outage_us",
+            times: switching,
+        });
     }
+
     if is_partitioned(answer) && !answer.hit.is_empty() {
-        figures.push(figure("  on their master's side", "master_side_outage_us", |it| {
-            it.on_own_side.unwrap_or_default()
-        }));
-        figures.push(figure("  on the other side", "other_side_outage_us", |it| {
-            it.on_other_side.unwrap_or_default()
-        }));
+        figures.push(ClientFigure {
+            label: "  on their master's side",
+            field: "master_side_outage_us",
+            times: longest_per_run(answer, |details| details.on_own_side.unwrap_or_default()),
+        });
+        figures.push(ClientFigure {
+            label: "  on the other side",
+            field: "other_side_outage_us",
+            times: longest_per_run(answer, |details| details.on_other_side.unwrap_or_default()),
+        });
     }
-    let doomed = figure("doomed writes accepted", "doomed_us", |it| it.doomed);
-    if doomed.times.worst() >= Span::millis(100) {
-        figures.push(doomed);
+
+    let doomed = longest_per_run(answer, |details| details.doomed);
+    if doomed.worst() >= MIN_DOOMED_TIME {
+        figures.push(ClientFigure {
+            label: "doomed writes accepted",
+            field: "doomed_us",
+            times: doomed,
+        });
     }
     figures
+}
+
+/// Returns each run's longest `duration` among the affected shards.
+fn longest_per_run(answer: &Answer, duration: fn(&OutageDetails) -> Span) -> SortedSample<Span> {
+    let runs = answer.trial.results().iter();
+    runs.map(|run| {
+        let times = answer.hit.iter().map(|&shard| duration(&run.shards[shard].details));
+        times.max().unwrap_or_default()
+    })
+    .collect()
 }
 
 /// Returns true if the fault splits the nodes into sides.
@@ -51,7 +72,13 @@ pub(super) fn is_partitioned(answer: &Answer) -> bool {
 
 /// Returns true if a partitioned master accepts doomed writes in most runs.
 pub(super) fn dooms_writes(answer: &Answer) -> bool {
-    let dooms = |run: &&Run| run.shards.iter().any(|shard| shard.details.doomed > Span::ZERO);
-    is_partitioned(answer)
-        && answer.trial.results().iter().filter(dooms).count() * 2 > answer.trial.runs()
+    if !is_partitioned(answer) {
+        return false;
+    }
+    let affected_runs = answer.trial.results().iter().filter(|run| has_doomed_writes(run)).count();
+    affected_runs * 2 > answer.trial.runs()
+}
+
+fn has_doomed_writes(run: &Run) -> bool {
+    run.shards.iter().any(|shard| shard.details.doomed > Span::ZERO)
 }

@@ -18,27 +18,26 @@ pub(super) fn explain_no_failover(
     down: &[NodeNo],
     out: &mut WrappingWriter<'_>,
 ) -> io::Result<()> {
+    // Completes sentences such as "2 of 3 masters are ...".
     let place = match display_names(plan, down).as_slice() {
-        [host] if down.len() > 1 => {
-            format!("on {host}")
-        }
+        [host] if down.len() > 1 => format!("on {host}"),
         _ => "down".to_owned(),
     };
+
     let mut causes = Vec::new();
-    let nobody_left = plan.roster.members().all(|node| down.contains(&node));
-    if nobody_left {
-        let all = plan.roster.members().count();
-        causes.push(format!("All {all} nodes are {place}."));
-    } else if let Reason::NoMajority { left, of } = reason {
-        causes.push(no_majority(plan, *left, *of, &place));
-    }
-    if !nobody_left {
-        let lost = without_eligible_replica(plan, down);
-        causes.extend(
-            lost.into_iter().filter_map(|master| no_eligible_replica(plan, master, down, &place)),
-        );
+    if plan.roster.members().all(|node| down.contains(&node)) {
+        let total = plan.roster.members().count();
+        causes.push(format!("All {total} nodes are {place}."));
+    } else {
+        if let Reason::NoMajority { left, of } = reason {
+            causes.push(no_majority(plan, *left, *of, &place));
+        }
+        for master in without_eligible_replica(plan, down) {
+            causes.extend(no_eligible_replica(plan, master, down, &place));
+        }
     }
     causes.extend(other_cause(plan, reason));
+
     wrapped(out, "Why", &format!("{lead}{}", causes.join(" ")))
 }
 
@@ -69,37 +68,33 @@ fn no_eligible_replica(
     place: &str,
 ) -> Option<String> {
     let shard = plan.masters.iter().position(|other| other.node == master)?;
-    let (address, slots) = (names::node(plan, master), slots_of(plan, &[shard]));
+    let subject = format!("{} ({})", names::node(plan, master), slots_of(plan, &[shard]));
     let replicas = &plan.masters[shard].replicas;
-    let is_left = replicas.iter().any(|replica| !down.contains(replica));
+
+    let has_running_replica = replicas.iter().any(|replica| !down.contains(replica));
+    if has_running_replica {
+        let replicas_have =
+            if replicas.len() == 1 { "only replica has" } else { "remaining replicas have" };
+        return Some(format!(
+            "{subject} is {place}, and its {replicas_have} automatic failover disabled."
+        ));
+    }
+
     Some(match replicas.len() {
-        1 if is_left => format!(
-            "{address} ({slots}) is {place}, and its only replica has automatic failover disabled."
-        ),
-        _ if is_left => format!(
-            "{address} ({slots}) is {place}, and its remaining replicas have automatic failover disabled."
-        ),
-        0 => format!("{address} ({slots}) has no replica."),
-        1 => format!("{address} ({slots}) and its only replica are both {place}."),
-        _ => format!("{address} ({slots}) and all of its replicas are {place}."),
+        0 => format!("{subject} has no replica."),
+        1 => format!("{subject} and its only replica are both {place}."),
+        _ => format!("{subject} and all of its replicas are {place}."),
     })
 }
 
 /// Explains the reasons that do not follow from the set of stopped nodes.
 fn other_cause(plan: &Plan, reason: &Reason) -> Option<String> {
-    let subject = |nodes: &[NodeNo], singular: &str, plural: &str| {
-        with_verb(
-            &nodes.iter().map(|&it| names::node(plan, it)).collect::<Vec<_>>(),
-            singular,
-            plural,
-        )
-    };
     Some(match reason {
         Reason::NoMajority { .. } | Reason::NoHeir(_) => return None,
         Reason::Strangers(masters) => format!(
             "{} back without nodes.conf, and so with a new ID and no slots. The other nodes keep \
              the old ID as the slots' owner, and no replica replaces it.",
-            subject(masters, "comes", "come")
+            nodes_with_verb(plan, masters, "comes", "come")
         ),
         Reason::Moved(nodes) => format!(
             "{} nodes move to new addresses before the others have learned them. Each still dials the \
@@ -109,12 +104,12 @@ fn other_cause(plan: &Plan, reason: &Reason) -> Option<String> {
         Reason::TooFewReplicas(masters) => format!(
             "{} fewer replicas than min-replicas-to-write requires, so writes fail with \
              NOREPLICAS. Reads still work.",
-            subject(masters, "has", "have")
+            nodes_with_verb(plan, masters, "has", "have")
         ),
         Reason::NotPromoted(masters) => format!(
             "{} down, and no replica wins an election although a quorum is left. A replica does not \
              stand if it has restarted since its last sync, or if its data is too old.",
-            subject(masters, "is", "are")
+            nodes_with_verb(plan, masters, "is", "are")
         ),
         Reason::Unclear => {
             "The cause is none of those that this command recognises. To trace it, put \
@@ -122,6 +117,11 @@ fn other_cause(plan: &Plan, reason: &Reason) -> Option<String> {
                 .to_owned()
         }
     })
+}
+
+fn nodes_with_verb(plan: &Plan, nodes: &[NodeNo], singular: &str, plural: &str) -> String {
+    let names: Vec<String> = nodes.iter().map(|&node| names::node(plan, node)).collect();
+    with_verb(&names, singular, plural)
 }
 
 /// Describes the failovers that turned the roles of `before` into those of `after`.

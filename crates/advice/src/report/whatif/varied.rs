@@ -51,87 +51,80 @@ impl Varied<'_> {
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let Some(first) = self.tried.first().map(|tried| &tried.answer) else { return Ok(()) };
-        let answers: Vec<&Answer> = self.tried.iter().map(|tried| &tried.answer).collect();
+        let answers: Vec<&Answer> = self.tried.iter().map(|case| &case.answer).collect();
+        let Some(first) = answers.first() else { return Ok(()) };
+
         let headline = self.headline() + &super::pods::stalled_cases(self.tried);
         paragraph(out, &assumptions::qualified(headline, &answers))?;
-        let name = match self.key {
-            NODE_TIMEOUT => "node timeout",
-            key => key.rsplit('.').next().unwrap_or(key),
-        };
-        let values: Vec<String> = self.tried.iter().map(|tried| self.value(&tried.name)).collect();
-        let width = values.iter().map(String::len).max().unwrap_or(0);
-        // Put a long name on the first header line, so that it does not widen the column.
-        let (above, name) = if name.len() > NAME_MAX { (name, "") } else { ("", name) };
-        let width = width.max(name.len()).min(VALUE_MAX);
-        let (pause, is_replaced) = if self.hasty.iter().any(Option::is_some) {
-            ("   failover after", "   a 4 s stall")
-        } else {
-            ("", "")
-        };
-        let affected = first.most_affected();
-        let mut hit = slots_of(&first.plan, &affected);
-        let differs = |answer: &&Answer| slots_of(&answer.plan, &answer.most_affected()) != hit;
-        if affected.is_empty() || answers.iter().any(differs) {
-            hit = "affected slots".to_owned();
-        }
-        let mut columns = [
-            Column::left(width),
-            Column::right(17).gap(1),
-            Column::right(16).gap(1),
-            Column::right(8).gap(1),
-        ];
-        let pair = |median: &str, worst: &str| {
-            padded_row(&[Column::right(0), Column::right(8).gap(1)], &[median, worst])
-        };
-        let both = pair("median", "worst");
-        writeln!(
-            out,
-            "\n{}{pause}",
-            padded_row(&columns, &[above, &hit, "other slots", "writes"])
-        )?;
-        writeln!(out, "{}{is_replaced}", padded_row(&columns, &[name, &both, &both, "lost"]))?;
 
-        columns[0] = Column::right(width);
-        for ((tried, value), hasty) in self.tried.iter().zip(values).zip(self.hasty) {
-            let Answer { trial, others, .. } = &tried.answer;
-            let cells = |spread: SortedSample<Span>| -> String {
-                pair(&approx_duration(spread.median()), &approx_duration(spread.worst()))
-            };
-            let of_hit = if tried.answer.is_survived() {
-                cells(trial.outage(&tried.answer.most_affected()))
-            } else {
-                "indefinitely".to_owned()
-            };
-            let stall_failovers = match hasty {
-                None => String::new(),
-                Some((0, _)) => "   never".to_owned(),
-                Some((some, all)) if some == all => "   always".to_owned(),
-                Some((some, all)) => format!("   in {} % of runs", some * 100 / all),
-            };
-            let lost = if trial.shards_losing_keys().is_empty() {
-                count(trial.lost().median())
-            } else {
-                "all keys".to_owned()
-            };
-            let row = padded_row(&columns, &[value, of_hit, cells(trial.outage(others)), lost]);
-            writeln!(out, "{row}{stall_failovers}")?;
-        }
+        let value_width = self.write_header(&affected_heading(first, &answers), out)?;
+        self.write_rows(value_width, out)?;
+        writeln!(out)?;
+
+        assumptions::write_not_understood(&answers, out)?;
         let servers = match self.key {
             "cluster.version" => String::new(),
             _ => format!(", simulating {}", servers(self.tried)),
         };
-        writeln!(out)?;
-        assumptions::write_not_understood(&answers, out)?;
         let assumed = assumptions::of_all(&answers).join(", ");
         let runs = first.trial.runs();
         paragraph(out, &format!("Based on {runs} runs per value{servers}. Assumptions: {assumed}."))
     }
 
+    /// Writes the two header lines, and returns the width of the value column.
+    fn write_header(&self, affected: &str, out: &mut WrappingWriter<'_>) -> io::Result<usize> {
+        let name = match self.key {
+            NODE_TIMEOUT => "node timeout",
+            key => key.rsplit('.').next().unwrap_or(key),
+        };
+        // Put a long name on the first header line, so that it does not widen the column.
+        let (upper_name, lower_name) = if name.len() > NAME_MAX { (name, "") } else { ("", name) };
+        let longest_value = self.tried.iter().map(|case| self.value(&case.name).len()).max();
+        let value_width = longest_value.unwrap_or(0).max(lower_name.len()).min(VALUE_MAX);
+
+        let columns = columns(Column::left(value_width));
+        let statistics = pair_cell("median", "worst");
+        let mut upper = padded_row(&columns, &[upper_name, affected, "other slots", "writes"]);
+        let mut lower = padded_row(&columns, &[lower_name, &statistics, &statistics, "lost"]);
+        if self.hasty.iter().any(Option::is_some) {
+            upper += "   failover after";
+            lower += "   a 4 s stall";
+        }
+
+        writeln!(out, "\n{upper}\n{lower}")?;
+        Ok(value_width)
+    }
+
+    fn write_rows(&self, value_width: usize, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let columns = columns(Column::right(value_width));
+        for (case, &stall_failovers) in self.tried.iter().zip(self.hasty) {
+            let Answer { trial, others, .. } = &case.answer;
+            let affected_outage = if case.answer.is_survived() {
+                outage_cell(&trial.outage(&case.answer.most_affected()))
+            } else {
+                "indefinitely".to_owned()
+            };
+            let other_outage = outage_cell(&trial.outage(others));
+            let lost = if trial.shards_losing_keys().is_empty() {
+                count(trial.lost().median())
+            } else {
+                "all keys".to_owned()
+            };
+
+            let cells = [self.value(&case.name), affected_outage, other_outage, lost];
+            writeln!(out, "{}{}", padded_row(&columns, &cells), stall_cell(stall_failovers))?;
+        }
+        Ok(())
+    }
+
     /// Formats a value for display. Node timeouts are shown as durations.
     fn value(&self, text: &str) -> String {
-        let ms = text.parse::<u64>().ok().filter(|_| self.key == NODE_TIMEOUT);
-        ms.map_or(text.to_owned(), |ms| approx_duration(Span::millis(ms)))
+        if self.key == NODE_TIMEOUT
+            && let Ok(millis) = text.parse()
+        {
+            return approx_duration(Span::millis(millis));
+        }
+        text.to_owned()
     }
 
     /// Returns a clause such as `for 3 s with yes`, which names its share of the slots unless that
@@ -158,27 +151,61 @@ impl Varied<'_> {
         if is_down_already(self.tried) {
             return DOWN_ALREADY.to_owned();
         }
-        let Some(share) = self.tried.iter().find_map(|tried| unavailable_share(&tried.answer))
-        else {
+        let Some(share) = self.tried.iter().find_map(|case| unavailable_share(&case.answer)) else {
             return "The median run has no outage with any of the values.".to_owned();
         };
 
-        let each: Vec<String> =
-            self.tried.iter().map(|tried| self.outage_clause(tried, &share)).collect();
-        let keys = capitalize(&share);
+        let mut clauses: Vec<String> =
+            self.tried.iter().map(|case| self.outage_clause(case, &share)).collect();
+        let slots = capitalize(&share);
         if self.key != RULES {
-            return format!("{keys} are unavailable {}.", each.join(", "));
+            return format!("{slots} are unavailable {}.", clauses.join(", "));
         }
+
         // Most rules make no difference, so only list the rules that do.
-        let length = |text: &String| text.split(" with ").next().map(str::to_owned);
-        let usual = each.first().and_then(length).unwrap_or_default();
-        let others: Vec<String> =
-            each.iter().filter(|it| length(it) != Some(usual.clone())).cloned().collect();
-        if others.is_empty() {
-            format!("{keys} are unavailable {usual}, whichever rule is disabled.")
+        let baseline = outage_extent(&clauses[0]).to_owned();
+        clauses.retain(|clause| outage_extent(clause) != baseline);
+        if clauses.is_empty() {
+            format!("{slots} are unavailable {baseline}, whichever rule is disabled.")
         } else {
-            format!("{keys} are unavailable {usual}, but {}.", others.join(", "))
+            format!("{slots} are unavailable {baseline}, but {}.", clauses.join(", "))
         }
+    }
+}
+
+/// Returns the `for 3 s` of a clause such as `for 3 s with yes`.
+fn outage_extent(clause: &str) -> &str {
+    clause.split_once(" with ").map_or(clause, |(extent, _)| extent)
+}
+
+/// Names the most affected slots if they are the same in all answers.
+fn affected_heading(first: &Answer, answers: &[&Answer]) -> String {
+    let shards = first.most_affected();
+    let slots = slots_of(&first.plan, &shards);
+    let is_common = !shards.is_empty()
+        && answers.iter().all(|answer| slots_of(&answer.plan, &answer.most_affected()) == slots);
+    if is_common { slots } else { "affected slots".to_owned() }
+}
+
+/// Returns the columns for the value, the affected slots, the other slots and the lost writes.
+fn columns(value: Column) -> [Column; 4] {
+    [value, Column::right(17).gap(1), Column::right(16).gap(1), Column::right(8).gap(1)]
+}
+
+fn pair_cell(median: &str, worst: &str) -> String {
+    padded_row(&[Column::right(0), Column::right(8).gap(1)], &[median, worst])
+}
+
+fn outage_cell(outage: &SortedSample<Span>) -> String {
+    pair_cell(&approx_duration(outage.median()), &approx_duration(outage.worst()))
+}
+
+fn stall_cell(stall_failovers: Option<(usize, usize)>) -> String {
+    match stall_failovers {
+        None => String::new(),
+        Some((0, _)) => "   never".to_owned(),
+        Some((failovers, runs)) if failovers == runs => "   always".to_owned(),
+        Some((failovers, runs)) => format!("   in {} % of runs", failovers * 100 / runs),
     }
 }
 

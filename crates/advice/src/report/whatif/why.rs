@@ -24,23 +24,16 @@ impl WhatifReport<'_> {
     pub(super) fn why(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, down, .. } = self.answer;
         let Some(run) = trial.witness() else { return Ok(()) };
+
         match &self.answer.verdict {
             FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_) => {
-                let after = roles_at(plan, run, None);
-                let lead = earlier_failovers(plan, &after, down);
-                explain_no_failover(&lead, &after, &Reason::of_trial(plan, trial), down, out)
+                let final_roles = roles_at(plan, run, None);
+                let lead = earlier_failovers(plan, &final_roles, down);
+                explain_no_failover(&lead, &final_roles, &Reason::of_trial(plan, trial), down, out)
             }
             FaultOutcome::DownAlready => self.down_already(out),
             FaultOutcome::Recovers if sides::dooms_writes(self.answer) => {
-                let mut text = "A partitioned master keeps accepting writes until it detects the \
-                    partition. Meanwhile a replica is promoted without those writes, and they are \
-                    discarded when the partition heals."
-                    .to_owned();
-                let minority = Some(Obstacle::ClusterDown(DownReason::Minority));
-                if self.main_cause(run).and_then(Access::obstacle) == minority {
-                    text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it.";
-                }
-                wrapped(out, "Why", &text)
+                self.explain_doomed_writes(run, out)
             }
             FaultOutcome::Recovers => {
                 let is_explained = self.explain_long_outage(run, out)?;
@@ -48,6 +41,19 @@ impl WhatifReport<'_> {
             }
             FaultOutcome::Unnoticed => Ok(()),
         }
+    }
+
+    fn explain_doomed_writes(&self, run: &Run, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let mut text = "A partitioned master keeps accepting writes until it detects the \
+            partition. Meanwhile a replica is promoted without those writes, and they are \
+            discarded when the partition heals."
+            .to_owned();
+
+        let obstacle = self.main_cause(run).and_then(Access::obstacle);
+        if obstacle == Some(Obstacle::ClusterDown(DownReason::Minority)) {
+            text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it.";
+        }
+        wrapped(out, "Why", &text)
     }
 
     /// Returns the state of the shard that took longest to recover.
@@ -58,15 +64,19 @@ impl WhatifReport<'_> {
 
     /// Points out that a temporary outage mostly affected writes alone.
     pub(super) fn why_writes_fail(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let run = self.answer.trial.witness().filter(|run| run.has_recovered());
-        let run = run.filter(|run| run.shards.iter().any(|shard| !shard.outages.is_empty()));
-        let Some(Access::WritesHeld(why) | Access::WritesRefused(why)) =
-            run.and_then(|run| self.main_cause(run))
+        let Some(run) = self.answer.trial.witness() else { return Ok(()) };
+        if !run.has_recovered() || run.shards.iter().all(|shard| shard.outages.is_empty()) {
+            return Ok(());
+        }
+        let Some(Access::WritesHeld(obstacle) | Access::WritesRefused(obstacle)) =
+            self.main_cause(run)
         else {
             return Ok(());
         };
-        let reason = service_text::obstacle_clause(why, "the master", "was");
-        let setting = why.setting().map(|name| format!(" because of {name}")).unwrap_or_default();
+
+        let reason = service_text::obstacle_clause(obstacle, "the master", "was");
+        let setting =
+            obstacle.setting().map(|name| format!(" because of {name}")).unwrap_or_default();
         wrapped(out, "Note", &format!("Reads still worked while {reason}{setting}."))
     }
 
@@ -74,98 +84,120 @@ impl WhatifReport<'_> {
     /// failover would take. Returns true if there is such a cause.
     fn explain_long_outage(&self, run: &Run, out: &mut WrappingWriter<'_>) -> io::Result<bool> {
         let outages = run.shards.iter().flat_map(|shard| &shard.outages);
-        let longest = outages.max_by_key(|outage| outage.length());
-        let Some(outage) = longest.filter(|it| it.length() > self.answer.node_timeout()) else {
+        let Some(longest) = outages.max_by_key(|outage| outage.length()) else { return Ok(false) };
+        if longest.length() <= self.answer.node_timeout() {
             return Ok(false);
-        };
-        let middle = outage.from + Span(outage.length().0 / 2);
-        let (then, down) = (roles_at(&self.answer.plan, run, Some(middle)), run.absent_at(middle));
-        let reason = Reason::of(&then, down);
-        let lead = match reason {
+        }
+
+        let midpoint = longest.from + Span(longest.length().0 / 2);
+        let roles = roles_at(&self.answer.plan, run, Some(midpoint));
+        let down = run.absent_at(midpoint);
+        let reason = Reason::of(&roles, down);
+
+        let duration = match reason {
             Reason::NoMajority { .. } => {
                 "The outage lasts until enough masters are back to form a quorum. "
             }
             Reason::NoHeir(_) => "",
             _ => return Ok(false),
         };
-        let lead = format!("{lead}{}", earlier_failovers(&self.answer.plan, &then, down));
-        explain_no_failover(&lead, &then, &reason, down, out).map(|()| true)
+        let lead = format!("{duration}{}", earlier_failovers(&self.answer.plan, &roles, down));
+        explain_no_failover(&lead, &roles, &reason, down, out)?;
+        Ok(true)
     }
 
     /// Explains an existing outage, using the findings of `sim diagnose` if there are any.
     fn down_already(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        if !outages(&Diagnosis::of(&self.question.cluster), out)? {
-            let absent = self.answer.plan.absent();
-            let Answer { plan, trial, .. } = self.answer;
-            let reason = match (Reason::of(plan, &absent), Reason::of_trial(plan, trial)) {
-                (Reason::Unclear, reason @ Reason::TooFewReplicas(_)) | (reason, _) => reason,
-            };
-            return explain_no_failover("", plan, &reason, &absent, out);
+        let is_explained = outages(&Diagnosis::of(&self.question.cluster), out)?;
+        if is_explained {
+            return Ok(());
         }
-        Ok(())
+
+        let Answer { plan, trial, .. } = self.answer;
+        let absent = plan.absent();
+        let reason = match (Reason::of(plan, &absent), Reason::of_trial(plan, trial)) {
+            (Reason::Unclear, simulated @ Reason::TooFewReplicas(_)) => simulated,
+            (from_topology, _) => from_topology,
+        };
+        explain_no_failover("", plan, &reason, &absent, out)
     }
 
     /// Explains which replicas were promoted, or why no failover was needed.
     fn explain_failover(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Answer { plan, trial, hit, others, .. } = self.answer;
-        let promoted: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.promoted(shard)).collect();
-        let (all, left) = (hit.len() + others.len(), others.len());
-        let is_replaced = |&shard: &usize| trial.outcomes(shard).all(|it| it.promoted.is_some());
-        if !hit.is_empty() && hit.iter().all(is_replaced) {
-            let mut text = match promoted.as_slice() {
-                [heir] if hit.len() == 1 => {
-                    format!("Replica {} is promoted.", names::node(plan, *heir))
-                }
-                _ => "A replica is promoted in each affected shard.".to_owned(),
-            };
-            if self.answer.only_kills && self.answer.lasts.is_none() {
-                let needed = majority(all);
-                text += &format!(" {left} of {all} masters remain, and the quorum is {needed}.");
-            }
+        let Answer { trial, hit, .. } = self.answer;
+        let mut outcomes = hit.iter().flat_map(|&shard| trial.outcomes(shard));
+        if !hit.is_empty() && outcomes.all(|outcome| outcome.promoted.is_some()) {
+            return wrapped(out, "Why", &self.describe_promotions());
+        }
+
+        let failovers = trial.replaced();
+        let runs = trial.runs();
+        if 0 < failovers && failovers < runs {
+            let text = format!(
+                "A replica is promoted in {failovers} of {runs} runs, depending on timing."
+            );
             return wrapped(out, "Why", &text);
         }
-        if (1..trial.runs()).contains(&trial.replaced()) {
-            let (some, runs) = (trial.replaced(), trial.runs());
-            let text =
-                format!("A replica is promoted in {some} of {runs} runs, depending on timing.");
-            return wrapped(out, "Why", &text);
-        }
+
         let is_short = trial.outage(hit).worst() <= self.answer.node_timeout();
         let cause = trial.witness().and_then(|run| self.main_cause(run));
-        let was_away = matches!(cause, Some(Access::Down(_)));
-        if hit.is_empty() || trial.replaced() > 0 || !is_short || !was_away {
-            return Ok(());
+        let was_down = matches!(cause, Some(Access::Down(_)));
+        if !hit.is_empty() && failovers == 0 && is_short && was_down {
+            return wrapped(out, "Why", &self.describe_quick_return());
         }
+        Ok(())
+    }
+
+    fn describe_promotions(&self) -> String {
+        let Answer { plan, trial, hit, others, .. } = self.answer;
+        let mut text = if let [shard] = hit[..]
+            && let Some(replica) = trial.promoted(shard)
+        {
+            format!("Replica {} is promoted.", names::node(plan, replica))
+        } else {
+            "A replica is promoted in each affected shard.".to_owned()
+        };
+
+        let masters_stay_down = self.answer.only_kills && self.answer.lasts.is_none();
+        if masters_stay_down {
+            let remaining = others.len();
+            let total = hit.len() + remaining;
+            let quorum = majority(total);
+            text += &format!(" {remaining} of {total} masters remain, and the quorum is {quorum}.");
+        }
+        text
+    }
+
+    fn describe_quick_return(&self) -> String {
+        let Answer { plan, hit, others, .. } = self.answer;
         let masters: Vec<NodeNo> = hit.iter().map(|&shard| plan.masters[shard].node).collect();
-        let back = with_verb(&display_names(plan, &masters), "is", "are");
+        let masters_are = with_verb(&display_names(plan, &masters), "is", "are");
         let timeout = approx_duration(self.answer.node_timeout());
-        let rest = if others.is_empty() { "" } else { " and the other masters keep serving" };
-        let text = format!(
-            "{back} back within the node timeout of {timeout}, so there is no failover{rest}."
-        );
-        wrapped(out, "Why", &text)
+        let suffix = if others.is_empty() { "" } else { " and the other masters keep serving" };
+        format!(
+            "{masters_are} back within the node timeout of {timeout}, so there is no failover{suffix}."
+        )
     }
 
     /// Points out that `restart host` only restarts the processes, and suggests `reboot` instead.
     pub(super) fn reboot(&self, listing: &str, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let is_known = step::verbs().any(|verb| verb == "reboot");
-        let restarts = |fault: &&String| {
-            let words: Vec<&str> = step::from_verb(fault).take(2).collect();
-            matches!(words.as_slice(), ["restart", "host" | "zone"])
-        };
-        match self.question.faults.iter().find(restarts).filter(|_| is_known) {
-            Some(fault) => {
-                wrapped(
-                    out,
-                    "Note",
-                    "This only restarts the server processes. To simulate a reboot, run:",
-                )?;
-                let fault = fault.replacen("restart", "reboot", 1);
-                write_command(out, &shell::join(["sim", "whatif", listing, &fault]))
-            }
-            None => Ok(()),
+        if !step::verbs().any(|verb| verb == "reboot") {
+            return Ok(());
         }
+        let Some(restart) = self.question.faults.iter().find(|fault| restarts_hosts(fault)) else {
+            return Ok(());
+        };
+
+        let text = "This only restarts the server processes. To simulate a reboot, run:";
+        wrapped(out, "Note", text)?;
+        let reboot = restart.replacen("restart", "reboot", 1);
+        write_command(out, &shell::join(["sim", "whatif", listing, &reboot]))
     }
+}
+
+fn restarts_hosts(fault: &str) -> bool {
+    let words: Vec<&str> = step::from_verb(fault).take(2).collect();
+    matches!(words.as_slice(), ["restart", "host" | "zone"])
 }
 
 /// Writes the report for a cluster that cannot be simulated because some slots have no owner.
