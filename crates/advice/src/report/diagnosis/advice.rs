@@ -14,32 +14,24 @@ impl DiagnosisReport<'_> {
     pub(in crate::report) fn instructions(&self, finding: &Finding) -> Vec<AdviceParagraph> {
         let mut instructions = self.paragraphs(finding);
         let deployment = &self.diagnosis.cluster().deployment;
-        let has_commands = |it: &&Finding| self.paragraphs(it).iter().any(|it| !it.1.is_empty());
+
+        // The reminder appears once, in the first finding that has commands.
         if let Some(reminder) = access_reminder(deployment.needs_password, deployment.is_tls)
-            && self.findings.iter().find(has_commands) == Some(finding)
+            && self.findings.iter().find(|other| self.has_commands(other)) == Some(finding)
         {
             instructions.insert(0, (reminder, Vec::new()));
         }
         instructions
     }
 
-    fn paragraphs(&self, finding: &Finding) -> Vec<AdviceParagraph> {
-        let mut paragraphs = Vec::new();
-        let Some(remedy) = &finding.remedy else {
-            let text = self.without_remedy(finding);
-            if text.is_empty() {
-                return paragraphs;
-            }
-            // Repairing a link needs no command, but it lets nodes resync.
-            if !finding.trouble.has_remedies() {
-                for guard in self.diagnosis.safeguards(&finding.trouble, &[]) {
-                    paragraphs.extend(self.safeguard(&guard));
-                }
-            }
-            paragraphs.push((text, Vec::new()));
-            return paragraphs;
-        };
+    fn has_commands(&self, finding: &Finding) -> bool {
+        self.paragraphs(finding).iter().any(|(_, commands)| !commands.is_empty())
+    }
 
+    fn paragraphs(&self, finding: &Finding) -> Vec<AdviceParagraph> {
+        let Some(remedy) = &finding.remedy else { return self.paragraphs_without_remedy(finding) };
+
+        let mut paragraphs = Vec::new();
         paragraphs.extend(self.possible_successors(remedy));
         for branch in remedy.steps.iter().flatten() {
             paragraphs.extend(branch.safeguards.iter().flat_map(|guard| self.safeguard(guard)));
@@ -48,11 +40,29 @@ impl DiagnosisReport<'_> {
         paragraphs
     }
 
+    fn paragraphs_without_remedy(&self, finding: &Finding) -> Vec<AdviceParagraph> {
+        let text = self.without_remedy(finding);
+        if text.is_empty() {
+            return Vec::new();
+        }
+
+        let mut paragraphs = Vec::new();
+        // Repairing a link needs no command, but it lets nodes resync.
+        if !finding.trouble.has_remedies() {
+            for guard in self.diagnosis.safeguards(&finding.trouble, &[]) {
+                paragraphs.extend(self.safeguard(&guard));
+            }
+        }
+        paragraphs.push((text, Vec::new()));
+        paragraphs
+    }
+
     /// Returns a check of the masters without slots, if the remedy can give up on a shard's keys.
     fn possible_successors(&self, remedy: &Remedy) -> Option<AdviceParagraph> {
-        let mut branches = remedy.steps.iter().flatten();
-        if !branches.any(|it| it.case == Some(BranchCase::NoCopy) || it.way == RemedyKind::Reassign)
-        {
+        let may_abandon_keys = remedy.steps.iter().flatten().any(|branch| {
+            branch.case == Some(BranchCase::NoCopy) || branch.way == RemedyKind::Reassign
+        });
+        if !may_abandon_keys {
             return None;
         }
         let masters = self.diagnosis.unqueried_slotless_masters();
@@ -91,8 +101,11 @@ impl DiagnosisReport<'_> {
         if let Some(error) = &finding.error {
             return format!("No fix could be tested in simulation ({error}).");
         }
+        if finding.deferral.is_some() {
+            return String::new();
+        }
+
         let text = match &finding.trouble {
-            _ if finding.deferral.is_some() => "",
             Problem::OneHost(_) => "",
             Problem::Zone(problem) => return placement::advice(problem),
             Problem::CutLink { .. } => {
@@ -143,13 +156,16 @@ impl DiagnosisReport<'_> {
     /// Describes a branch: its condition, what to do, and then what is lost.
     fn branch(&self, problem: &Problem, branch: &AdviceBranch) -> String {
         let master = branch.master.map(|id| self.holder(id)).unwrap_or_default();
-        let mut conditions = Vec::from_iter(branch.case.as_ref().map(|check| match check {
-            BranchCase::HasNewestCopy(id) => {
-                format!("{} has the most recent copy", self.holder(*id))
-            }
-            BranchCase::NoCopy => "no node has a copy".to_owned(),
-            BranchCase::IsGone => "a node is gone for good".to_owned(),
-        }));
+        let mut conditions = Vec::new();
+        if let Some(case) = &branch.case {
+            conditions.push(match case {
+                BranchCase::HasNewestCopy(id) => {
+                    format!("{} has the most recent copy", self.holder(*id))
+                }
+                BranchCase::NoCopy => "no node has a copy".to_owned(),
+                BranchCase::IsGone => "a node is gone for good".to_owned(),
+            });
+        }
         if matches!(branch.way, RemedyKind::TakeOver | RemedyKind::StartReplica) {
             conditions.push(format!("{master} is really down and not just partitioned"));
         }
@@ -181,8 +197,11 @@ impl DiagnosisReport<'_> {
 
         let nodes = &self.diagnosis.cluster().nodes;
         let has_pod_table = nodes.iter().any(|node| node.facts.pod_status.is_some());
-        let without_pod = nodes.iter().filter(|it| ids.contains(&it.id) && it.facts.pod.is_none());
-        let without_pod: Vec<NodeId> = without_pod.map(|node| node.id).collect();
+        let without_pod: Vec<NodeId> = nodes
+            .iter()
+            .filter(|node| ids.contains(&node.id) && node.facts.pod.is_none())
+            .map(|node| node.id)
+            .collect();
         if has_pod_table && !without_pod.is_empty() {
             text += &format!(
                 ". No pod in the table has the address of {}: such a node can only return in a pod \
@@ -194,7 +213,8 @@ impl DiagnosisReport<'_> {
     }
 
     fn action(&self, problem: &Problem, branch: &AdviceBranch, master: &str) -> String {
-        let it = if self.affected(problem).0.len() == 1 { "it" } else { "them" };
+        let (affected_nodes, _) = self.affected(problem);
+        let pronoun = if affected_nodes.len() == 1 { "it" } else { "them" };
         let text = match (branch.way, problem) {
             (RemedyKind::Wait, _) if branch.master.is_some() => {
                 return format!(
@@ -290,7 +310,7 @@ impl DiagnosisReport<'_> {
                 "swap the masters of two replicas"
             }
             (RemedyKind::Replicate, Problem::NoReplica(_)) => "use spare nodes as replicas",
-            (RemedyKind::Replicate, _) => return format!("attach {it} to a master"),
+            (RemedyKind::Replicate, _) => return format!("attach {pronoun} to a master"),
             (RemedyKind::AddNode | RemedyKind::AddMaster, _) if self.diagnosis.uses_loopback() => {
                 "start an empty node and add it. It must run on the same host for as long as the \
                  nodes use loopback addresses"
@@ -306,7 +326,7 @@ impl DiagnosisReport<'_> {
                 "start an empty node on another host, and move slots to it"
             }
             (RemedyKind::Forget, _) => {
-                return format!("remove {it} from every node with CLUSTER FORGET");
+                return format!("remove {pronoun} from every node with CLUSTER FORGET");
             }
         };
         text.to_owned()

@@ -40,52 +40,55 @@ impl ConcernRecord {
     }
 
     pub(super) fn new(diagnosis: &Diagnosis, concern: &Concern) -> ConcernRecord {
-        let names = |ids: &[NodeId]| Vec::from_iter(ids.iter().map(|&id| diagnosis.name(id)));
-        let (kind, text, nodes) = match concern {
+        match concern {
             Concern::Signal(signal, count) => {
                 let (kind, text) = explain(&signal.kind);
-                let nodes = names(signal.node.as_slice());
-                return ConcernRecord {
-                    kind,
-                    text,
-                    quote: Some(signal.quote.clone()),
-                    count: *count,
-                    nodes,
-                };
+                let quote = Some(signal.quote.clone());
+                let nodes = node_names(diagnosis, signal.node.as_slice());
+                ConcernRecord { kind, text, quote, count: *count, nodes }
             }
             Concern::Disconnected(ids) => {
+                let nodes = node_names(diagnosis, ids);
                 let text = format!(
                     "The bus link to {} is `disconnected`, without a failure flag. Take a new \
                      listing after one node timeout, and check the bus port if this persists.",
-                    join_names(&names(ids))
+                    join_names(&nodes)
                 );
-                ("disconnected", text, names(ids))
+                Self::unquoted("disconnected", text, nodes)
             }
             Concern::RolesDiffer(ids) => {
-                let nodes = join_names(&names(ids));
+                let nodes = node_names(diagnosis, ids);
                 let text = format!(
-                    "The listings disagree on the role or master of {nodes}. {ASK_FOR_LISTINGS}"
+                    "The listings disagree on the role or master of {}. {ASK_FOR_LISTINGS}",
+                    join_names(&nodes)
                 );
-                ("contradiction", text, names(ids))
+                Self::unquoted("contradiction", text, nodes)
             }
-            Concern::Symptom(symptom, evidence) => return Self::of_symptom(*symptom, evidence, 1),
+            Concern::Symptom(symptom, evidence) => Self::of_symptom(*symptom, evidence, 1),
             Concern::Gap(gap) => {
                 let (kind, text) = explain_gap(*gap);
-                (kind, text.to_owned(), Vec::new())
+                Self::unquoted(kind, text.to_owned(), Vec::new())
             }
             Concern::LogWarnings => {
                 let text = "The listing shows no problem, but it does not account for the logs.";
-                ("log-warnings", text.to_owned(), Vec::new())
+                Self::unquoted("log-warnings", text.to_owned(), Vec::new())
             }
             Concern::PartlyAssigned(slots) => {
                 let slots = the_slots(slots);
                 let text =
                     format!("Only some listings have an owner for {slots}. {ASK_FOR_LISTINGS}");
-                ("contradiction", text, Vec::new())
+                Self::unquoted("contradiction", text, Vec::new())
             }
-        };
+        }
+    }
+
+    fn unquoted(kind: &'static str, text: String, nodes: Vec<String>) -> ConcernRecord {
         ConcernRecord { kind, text, quote: None, count: 1, nodes }
     }
+}
+
+fn node_names(diagnosis: &Diagnosis, ids: &[NodeId]) -> Vec<String> {
+    ids.iter().map(|&id| diagnosis.name(id)).collect()
 }
 
 fn explain_gap(gap: EvidenceGap) -> (&'static str, &'static str) {
@@ -197,7 +200,8 @@ pub(super) fn write_list(
     concerns: &[Concern],
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    write_records(concerns.iter().map(|it| ConcernRecord::new(diagnosis, it)).collect(), out)
+    let records = concerns.iter().map(|concern| ConcernRecord::new(diagnosis, concern));
+    write_records(records.collect(), out)
 }
 
 pub(super) fn write_records(

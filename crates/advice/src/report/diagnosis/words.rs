@@ -1,6 +1,8 @@
 //! The messages that describe each problem.
 
-use crate::diagnosis::Problem;
+use std::net::IpAddr;
+
+use crate::diagnosis::{OpenSlotMove, Problem};
 use crate::report::diagnosis::{DiagnosisReport, placement};
 use crate::report::words::join_names;
 use sim_runner::story::narration::capitalize;
@@ -67,6 +69,12 @@ pub(super) fn slots(slots: &SlotSet) -> String {
     }
 }
 
+/// Starts a sentence, for example with `Slot 5 is` or `Slots 0-5460 are`.
+fn slots_are(set: &SlotSet) -> String {
+    let verb = if set.len() == 1 { "is" } else { "are" };
+    format!("{} {verb}", capitalize(&slots(set)))
+}
+
 impl DiagnosisReport<'_> {
     pub(super) fn names(&self, ids: &[NodeId]) -> String {
         join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
@@ -81,9 +89,12 @@ impl DiagnosisReport<'_> {
         all
     }
 
+    fn with_slots(&self, ids: &[NodeId]) -> (Vec<NodeId>, SlotSet) {
+        (ids.to_vec(), self.slots_of(ids))
+    }
+
     /// Returns the nodes and slots affected by a problem.
     pub(super) fn affected(&self, trouble: &Problem) -> (Vec<NodeId>, SlotSet) {
-        let with_slots = |ids: &[NodeId]| (ids.to_vec(), self.slots_of(ids));
         match trouble {
             Problem::NoMajority { down: ids, .. }
             | Problem::MastersOnOneHost { masters: ids, .. }
@@ -91,9 +102,13 @@ impl DiagnosisReport<'_> {
             | Problem::NotReplacedYet(ids)
             | Problem::HeldBack(ids)
             | Problem::NoFailover(ids)
-            | Problem::NoReplica(ids) => with_slots(ids),
-            Problem::Lone(id) | Problem::Skewed(id) => with_slots(&[*id]),
-            Problem::Moved(ids) | Problem::Unreachable(ids) => with_slots(ids),
+            | Problem::NoReplica(ids)
+            | Problem::Moved(ids)
+            | Problem::Unreachable(ids) => self.with_slots(ids),
+            Problem::Lone(id)
+            | Problem::Skewed(id)
+            | Problem::LostAddress(id)
+            | Problem::ReplicasOnItsHost(id) => self.with_slots(&[*id]),
             Problem::Forgotten { replicas, slots } => (replicas.clone(), slots.clone()),
             Problem::OpenOnReplica(id, slots) => (vec![*id], slots.clone()),
             Problem::Loading(ids)
@@ -102,8 +117,9 @@ impl DiagnosisReport<'_> {
             | Problem::Orphans(ids)
             | Problem::Outsiders(ids)
             | Problem::OwnAddress(ids) => (ids.clone(), SlotSet::default()),
-            Problem::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
-            Problem::LostAddress(id) | Problem::ReplicasOnItsHost(id) => with_slots(&[*id]),
+            Problem::NoHeir(masters) => {
+                self.with_slots(&self.diagnosis.with_dead_replicas(masters))
+            }
             Problem::Unowned(slots) => (Vec::new(), slots.clone()),
             Problem::TwoOwners { slots, claims } => {
                 (claims.iter().map(|(owner, _)| *owner).collect(), slots.clone())
@@ -116,22 +132,23 @@ impl DiagnosisReport<'_> {
             | Problem::Leftovers(ids) => (ids.clone(), SlotSet::default()),
             Problem::OpenSlots(moves) => {
                 let mut nodes: Vec<NodeId> =
-                    moves.iter().flat_map(|it| [it.from, it.to]).flatten().collect();
+                    moves.iter().flat_map(|open| [open.from, open.to]).flatten().collect();
                 nodes.sort_unstable();
                 nodes.dedup();
-                (nodes, moves.iter().map(|it| it.slot).collect())
+                (nodes, moves.iter().map(|open| open.slot).collect())
             }
-            Problem::Zone(problem) => with_slots(&problem.masters),
+            Problem::Zone(problem) => self.with_slots(&problem.masters),
             Problem::OneHost(_) => (Vec::new(), SlotSet::default()),
         }
     }
 
     pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
         let (ids, all) = self.affected(trouble);
-        let (names, slots) = (self.names(&ids), slots(&all));
+        let names = self.names(&ids);
+        let slots = slots(&all);
         let is_one = ids.len() == 1;
         let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
-        let are_slots = if all.len() == 1 { "is" } else { "are" };
+
         match trouble {
             Problem::Lone(_) if all.is_empty() => {
                 "This node knows no other node and has no slots. If every node looks like this, \
@@ -156,10 +173,10 @@ impl DiagnosisReport<'_> {
                 self.describe_isolation(ids)
             ),
             Problem::Forgotten { .. } => format!(
-                "{} {are_slots} unavailable: a master was probably forgotten before a failover. Its \
+                "{} unavailable: a master was probably forgotten before a failover. Its \
                     replica ({names}, listed as `slave -`) may have the only copy of the keys, so do \
                     not assign the slots to another master.",
-                capitalize(&slots)
+                slots_are(&all)
             ),
             Problem::OpenOnReplica(..) => {
                 format!(
@@ -193,9 +210,9 @@ impl DiagnosisReport<'_> {
                 usize::from(all.len()) * 100 / usize::from(SLOTS)
             ),
             Problem::NoMajority { down, of } => format!(
-                "{} {are_slots} unavailable: {names} {is} down. With {} of {of} slot-owning \
+                "{} unavailable: {names} {is} down. With {} of {of} slot-owning \
                     masters left, there is no quorum for a failover.",
-                capitalize(&slots),
+                slots_are(&all),
                 of - down.len()
             ),
             Problem::NoHeir(masters) => {
@@ -207,16 +224,16 @@ impl DiagnosisReport<'_> {
                     (1, _) => " (a master and its replicas)".to_owned(),
                     (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capitalize(&slots))
+                format!("{} unavailable: {names} {is} down{why}.", slots_are(&all))
             }
             Problem::NotReplacedYet(_) => format!(
-                "{} {are_slots} unavailable: {names} {is} down, and no replica is listed as \
+                "{} unavailable: {names} {is} down, and no replica is listed as \
                  promoted yet.",
-                capitalize(&slots)
+                slots_are(&all)
             ),
             Problem::HeldBack(masters) => format!(
-                "{} {are_slots} unavailable: {names} {is} down, and {}.",
-                capitalize(&slots),
+                "{} unavailable: {names} {is} down, and {}.",
+                slots_are(&all),
                 self.describe_nofailover(masters)
             ),
             Problem::NoFailover(masters) => format!(
@@ -224,40 +241,20 @@ impl DiagnosisReport<'_> {
                 self.describe_nofailover(masters),
                 if is_one { "" } else { "one of " }
             ),
-            Problem::LostAddress(_) if self.diagnosis.may_have_outdated_addresses() => format!(
-                "The queried node has no address for master {names}, which may have moved or lost \
-                 its ID."
-            ),
-            Problem::LostAddress(id)
-                if !self.diagnosis.entries().any(|it| it.id == *id && it.flags.noaddr) =>
-            {
-                format!("Master {names} is listed without an address, so clients may not find it.")
-            }
-            Problem::LostAddress(_) => {
-                let served = if all.is_empty() {
-                    String::new()
-                } else {
-                    format!(" {} {are_slots} unavailable.", capitalize(&slots))
-                };
-                format!(
-                    "Master {names} has lost its address (`noaddr`), usually because a node with \
-                     another ID has answered there, so the old ID may be gone for good.{served}"
-                )
-            }
+            Problem::LostAddress(id) => self.describe_lost_address(*id, &all),
             Problem::Unowned(_) => format!(
-                "{} {are_slots} unavailable{}: no listed node owns {}. Unless \
+                "{} unavailable{}: no listed node owns {}. Unless \
                  cluster-require-full-coverage is set to no, a node with this view returns \
                  CLUSTERDOWN for every key.",
-                capitalize(&slots),
+                slots_are(&all),
                 if self.diagnosis.may_lack_lines() { " if the listing is complete" } else { "" },
                 if all.len() == 1 { "it" } else { "them" },
             ),
             Problem::TwoOwners { claims, .. } => {
-                let claim = |(owner, reporters): &(NodeId, Vec<String>)| {
-                    let verb = if reporters.len() == 1 { "reports" } else { "report" };
-                    format!("{} {verb} {}", join_names(reporters), self.diagnosis.name(*owner))
-                };
-                let claims: Vec<String> = claims.iter().map(claim).collect();
+                let claims: Vec<String> = claims
+                    .iter()
+                    .map(|(owner, reporters)| self.describe_claim(*owner, reporters))
+                    .collect();
                 format!("The nodes disagree on the owner of {slots}: {}.", claims.join("; "))
             }
             Problem::Suspected { asked, suspects } => {
@@ -285,42 +282,9 @@ impl DiagnosisReport<'_> {
                     self.source_name(*asked)
                 )
             }
-            Problem::OpenSlots(moves) => {
-                let marks = Vec::from_iter(self.diagnosis.entries().flat_map(|entry| &entry.open));
-                let one = moves.first().map(|it| (it.from, it.to));
-                let name = |id: NodeId| self.diagnosis.name(id);
-                let way = match one.filter(|way| moves.iter().all(|it| (it.from, it.to) == *way)) {
-                    Some((Some(from), Some(to))) => format!(" from {} to {}", name(from), name(to)),
-                    Some((Some(from), None)) => format!(" away from {}", name(from)),
-                    Some((None, Some(to))) => format!(" to {}", name(to)),
-                    _ => String::new(),
-                };
-                let mut text = format!(
-                    "{} {are_slots} marked as moving{way}, so keys may be on several nodes.",
-                    capitalize(&slots)
-                );
-                if marks.iter().all(|mark| mark.is_importing) {
-                    text += " An importing mark comes from a migration, or from a start with keys \
-                        of another master's slots, as after a restore.";
-                }
-                text
-            }
+            Problem::OpenSlots(moves) => self.describe_open_slots(moves, &all),
             Problem::Zone(problem) => placement::text(self.diagnosis, problem),
-            Problem::OneHost(ip) => {
-                let host = placement::machine(self.diagnosis, None);
-                let nodes = &self.diagnosis.cluster().nodes;
-                let has_all_hosts = nodes.iter().all(|node| self.diagnosis.has_host(node));
-                let subject =
-                    if has_all_hosts { "All nodes" } else { "All nodes with a known address" };
-                let mut text = format!(
-                    "{subject} are on host {host}: if it fails, the whole cluster goes down."
-                );
-                if ip.is_loopback() && nodes.iter().any(|node| !node.facts.is_host_assumed) {
-                    text += " Clients on another host or in another container cannot follow redirects \
-                             to this address (see `cluster-announce-ip`).";
-                }
-                text
-            }
+            Problem::OneHost(ip) => self.describe_single_host(*ip),
             Problem::FewMasters(_) if is_one => {
                 format!(
                     "Only {names} owns slots: if it fails, no master is left to vote for a failover."
@@ -334,8 +298,9 @@ impl DiagnosisReport<'_> {
             Problem::MastersOnOneHost { masters, of, .. } => {
                 let host = placement::machine(self.diagnosis, masters.first());
                 let nodes = &self.diagnosis.cluster().nodes;
-                let is_exact =
-                    nodes.iter().all(|it| it.slots().is_none() || self.diagnosis.has_host(it));
+                let is_exact = nodes
+                    .iter()
+                    .all(|node| node.slots().is_none() || self.diagnosis.has_host(node));
                 let bound = if is_exact { "" } else { "At least " };
                 format!(
                     "{bound}{} of {of} slot-owning masters are on host {host}: if it fails, the \
@@ -343,22 +308,7 @@ impl DiagnosisReport<'_> {
                     masters.len()
                 )
             }
-            Problem::NoReplica(ids)
-                if ids.iter().filter_map(|id| self.diagnosis.node(*id)).any(|it| !it.is_up) =>
-            {
-                format!("{names} {has} no listed replica to fail over to.")
-            }
-            Problem::NoReplica(_) => {
-                let (replica, fails) = if is_one {
-                    ("replica", "it fails")
-                } else {
-                    ("replicas", "one of them fails")
-                };
-                let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
-                format!(
-                    "{names} {has} no {running}{replica}: if {fails}, its slots become unavailable."
-                )
-            }
+            Problem::NoReplica(masters) => self.describe_no_replica(masters),
             Problem::ReplicasOnItsHost(master) => {
                 let host = placement::machine(self.diagnosis, Some(master));
                 format!(
@@ -377,6 +327,99 @@ impl DiagnosisReport<'_> {
                 )
             }
         }
+    }
+
+    fn describe_lost_address(&self, master: NodeId, owned: &SlotSet) -> String {
+        let name = self.names(&[master]);
+        if self.diagnosis.may_have_outdated_addresses() {
+            return format!(
+                "The queried node has no address for master {name}, which may have moved or lost \
+                 its ID."
+            );
+        }
+        if !self.diagnosis.entries().any(|entry| entry.id == master && entry.flags.noaddr) {
+            return format!(
+                "Master {name} is listed without an address, so clients may not find it."
+            );
+        }
+
+        let mut text = format!(
+            "Master {name} has lost its address (`noaddr`), usually because a node with \
+             another ID has answered there, so the old ID may be gone for good."
+        );
+        if !owned.is_empty() {
+            text += &format!(" {} unavailable.", slots_are(owned));
+        }
+        text
+    }
+
+    fn describe_claim(&self, owner: NodeId, reporters: &[String]) -> String {
+        let verb = if reporters.len() == 1 { "reports" } else { "report" };
+        format!("{} {verb} {}", join_names(reporters), self.diagnosis.name(owner))
+    }
+
+    fn describe_open_slots(&self, moves: &[OpenSlotMove], slots: &SlotSet) -> String {
+        let mut text = format!(
+            "{} marked as moving{}, so keys may be on several nodes.",
+            slots_are(slots),
+            self.describe_direction(moves)
+        );
+
+        let mut marks = self.diagnosis.entries().flat_map(|entry| &entry.open);
+        if marks.all(|mark| mark.is_importing) {
+            text += " An importing mark comes from a migration, or from a start with keys of \
+                another master's slots, as after a restore.";
+        }
+        text
+    }
+
+    /// Returns a phrase such as ` from A to B` if all slots have the same source and target.
+    fn describe_direction(&self, moves: &[OpenSlotMove]) -> String {
+        let Some(first) = moves.first() else { return String::new() };
+        if moves.iter().any(|other| other.from != first.from || other.to != first.to) {
+            return String::new();
+        }
+
+        let source = first.from.map(|id| self.diagnosis.name(id));
+        let target = first.to.map(|id| self.diagnosis.name(id));
+        match (source, target) {
+            (Some(source), Some(target)) => format!(" from {source} to {target}"),
+            (Some(source), None) => format!(" away from {source}"),
+            (None, Some(target)) => format!(" to {target}"),
+            (None, None) => String::new(),
+        }
+    }
+
+    fn describe_single_host(&self, ip: IpAddr) -> String {
+        let host = placement::machine(self.diagnosis, None);
+        let nodes = &self.diagnosis.cluster().nodes;
+        let has_all_hosts = nodes.iter().all(|node| self.diagnosis.has_host(node));
+        let subject = if has_all_hosts { "All nodes" } else { "All nodes with a known address" };
+        let mut text =
+            format!("{subject} are on host {host}: if it fails, the whole cluster goes down.");
+
+        if ip.is_loopback() && nodes.iter().any(|node| !node.facts.is_host_assumed) {
+            text += " Clients on another host or in another container cannot follow redirects \
+                to this address (see `cluster-announce-ip`).";
+        }
+        text
+    }
+
+    fn describe_no_replica(&self, masters: &[NodeId]) -> String {
+        let names = self.names(masters);
+        let has = if masters.len() == 1 { "has" } else { "have" };
+        let mut nodes = masters.iter().filter_map(|id| self.diagnosis.node(*id));
+        if nodes.any(|node| !node.is_up) {
+            return format!("{names} {has} no listed replica to fail over to.");
+        }
+
+        let (replica, fails) = if masters.len() == 1 {
+            ("replica", "it fails")
+        } else {
+            ("replicas", "one of them fails")
+        };
+        let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
+        format!("{names} {has} no {running}{replica}: if {fails}, its slots become unavailable.")
     }
 
     /// Returns a sentence about the outage if the other masters lack a quorum without `ids`.
@@ -400,19 +443,23 @@ impl DiagnosisReport<'_> {
     }
 
     fn are_half_of_the_masters(&self, ids: &[NodeId]) -> bool {
-        let votes = |id: &&NodeId| self.diagnosis.node(**id).is_some_and(|it| it.slots().is_some());
-        self.masters().saturating_sub(ids.iter().filter(votes).count()) < majority(self.masters())
+        let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
+        let lost_votes = nodes.filter(|node| node.slots().is_some()).count();
+        self.masters().saturating_sub(lost_votes) < majority(self.masters())
     }
 
     /// Describes failed nodes that own no slots, and names any masters left without a replica.
     fn describe_down(&self, ids: &[NodeId]) -> String {
         let nodes = &self.diagnosis.cluster().nodes;
-        let has_no_replica = |master: &NodeId| {
-            !nodes.iter().any(|node| node.master() == Some(*master) && node.is_up)
-        };
-        let masters = ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master());
-        let mut unprotected: Vec<NodeId> = masters.filter(has_no_replica).collect();
+        let mut unprotected = Vec::new();
+        for master in ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master()) {
+            let has_replica = nodes.iter().any(|node| node.master() == Some(master) && node.is_up);
+            if !has_replica {
+                unprotected.push(master);
+            }
+        }
         unprotected.dedup();
+
         let is = if ids.len() == 1 { "is" } else { "are" };
         let names = self.names(ids);
         match unprotected.len() {
