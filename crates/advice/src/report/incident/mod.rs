@@ -53,7 +53,7 @@ impl IncidentReport<'_> {
             json!({ "name": log.name, "clock_correction_ms": log.shift, "aligned": log.is_aligned })
         });
         json!({
-            "incidents": self.analysis.incidents.iter().map(incident).collect::<Vec<_>>(),
+            "incidents": self.analysis.incidents.iter().map(incident_json).collect::<Vec<_>>(),
             "logs": logs.collect::<Vec<_>>(),
             "log_next_steps": next_steps::of(&self.analysis.incidents),
             "log_stack_traces": self.analysis.stack_traces.iter().map(lines::trace_json).collect::<Vec<_>>(),
@@ -89,30 +89,39 @@ fn write_incident(number: usize, incident: &LoggedIncident, out: &mut dyn Write)
     writeln!(out)
 }
 
-fn incident(incident: &LoggedIncident) -> Value {
-    let stamp = |at: i64| {
-        time(at, if has_year(at) { "%Y-%m-%dT%H:%M:%S%.3f" } else { "--%m-%dT%H:%M:%S%.3f" })
-    };
-    let node = |node: &LoggedNode| json!({ "id": node.id.map(|id| id.to_string()), "address": node.address, "log": node.log });
-    let evidence = incident.evidence.iter().map(|it| {
-        json!({ "at": stamp(it.at), "file": it.file, "line": it.line, "log": it.log, "text": it.text })
-    });
+fn incident_json(incident: &LoggedIncident) -> Value {
+    let has_successor = incident.successor != LoggedNode::default();
+    let successor = if has_successor { node_json(&incident.successor) } else { Value::Null };
     let text = [words::cause(incident), words::outcome(incident), words::caveats(incident)];
+
     json!({
-        "at": stamp(incident.at),
-        "node": node(&incident.node),
+        "at": timestamp(incident.at),
+        "node": node_json(&incident.node),
         "role": incident.is_master.map(|is_master| if is_master { "master" } else { "replica" }),
         "cause": words::cause_name(incident.cause),
         "possible_causes": words::possible_causes(incident),
         "outcome": words::outcome_name(incident.outcome),
-        "successor": (incident.successor != LoggedNode::default()).then(|| node(&incident.successor)),
-        "flagged_at": incident.flagged_at.map(stamp),
-        "promoted_at": incident.promoted_at.map(stamp),
-        "back_at": incident.back_at.map(stamp),
+        "successor": successor,
+        "flagged_at": incident.flagged_at.map(timestamp),
+        "promoted_at": incident.promoted_at.map(timestamp),
+        "back_at": incident.back_at.map(timestamp),
         "replica_wiped": incident.wiped_replica,
         "text": text.join(" ").trim_end(),
-        "evidence": evidence.collect::<Vec<_>>(),
+        "evidence": incident.evidence.iter().map(quote_json).collect::<Vec<_>>(),
     })
+}
+
+fn node_json(node: &LoggedNode) -> Value {
+    json!({ "id": node.id.map(|id| id.to_string()), "address": node.address, "log": node.log })
+}
+
+fn quote_json(quote: &LogQuote) -> Value {
+    let LogQuote { at, file, line, log, text } = quote;
+    json!({ "at": timestamp(*at), "file": file, "line": line, "log": log, "text": text })
+}
+
+fn timestamp(at: i64) -> String {
+    time(at, if has_year(at) { "%Y-%m-%dT%H:%M:%S%.3f" } else { "--%m-%dT%H:%M:%S%.3f" })
 }
 
 fn time(at: i64, format: &str) -> String {
@@ -122,10 +131,16 @@ fn time(at: i64, format: &str) -> String {
 
 /// Shortens each ID to eight digits.
 fn short_ids(text: &str) -> String {
-    let words = text.split_inclusive(|c: char| !c.is_ascii_hexdigit());
-    let shorten = |word: &str| match word.bytes().take_while(u8::is_ascii_hexdigit).count() {
-        40 => format!("{}…{}", &word[..8], &word[40..]),
-        _ => word.to_owned(),
-    };
-    words.map(shorten).collect()
+    const ID_DIGITS: usize = 40;
+
+    let mut shortened = String::new();
+    for word in text.split_inclusive(|c: char| !c.is_ascii_hexdigit()) {
+        let digits = word.bytes().take_while(u8::is_ascii_hexdigit).count();
+        if digits == ID_DIGITS {
+            shortened += &format!("{}…{}", &word[..8], &word[ID_DIGITS..]);
+        } else {
+            shortened += word;
+        }
+    }
+    shortened
 }
