@@ -100,6 +100,13 @@ impl NodePoller {
     }
 }
 
+/// Stops the threads if a run ends with an error.
+impl Drop for NodePoller {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+    }
+}
+
 fn is_same_state(old: &NodeSnapshot, new: &NodeSnapshot) -> bool {
     old.state_ok() == new.state_ok() && old.lines == new.lines
 }
