@@ -98,7 +98,7 @@ impl Node {
     pub fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         self.invalidate_idle_cron(&input);
         let first_new_effect = ctx.out.effects.len();
-        let mut keeps_reading = false;
+        let mut postpones_before_sleep = false;
 
         // The most common inputs own no heap data, so skip the destructor. It accounts for 1% of
         // the run time.
@@ -108,7 +108,9 @@ impl Node {
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
-                keeps_reading = ctx.out.reads_on && self.can_postpone_before_sleep(packet.kind);
+                let has_more_input = ctx.out.reads_on;
+                postpones_before_sleep =
+                    has_more_input && self.can_postpone_before_sleep(packet.kind);
             }
             // `serverCron` does not run during a load or a busy script (15.37).
             Input::Tick if self.is_loading() || self.clients.scripts.is_busy() => {}
@@ -124,7 +126,7 @@ impl Node {
 
         if self.process.stage == BootStage::Ended {
             Node::discard_effects_after_exit(ctx);
-        } else if keeps_reading {
+        } else if postpones_before_sleep {
             // More input is pending in this iteration, so `beforeSleep` runs after that.
             ctx.out.owes_rest = true;
         } else if !self.is_loading() {
@@ -132,15 +134,18 @@ impl Node {
         }
 
         self.count_output(ctx, first_new_effect);
-        if !ctx.out.frames {
+        let host_accepts_frames = ctx.out.frames;
+        if !host_accepts_frames {
             effect::unframe::unframe(&mut ctx.out.effects);
         }
 
         let has_view_observer = ctx.out.beliefs;
         if has_view_observer {
-            self.publish_view(ctx, !keeps_reading);
+            let ends_batch = !postpones_before_sleep;
+            self.publish_view(ctx, ends_batch);
         } else if cfg!(debug_assertions) {
-            // A copy of an observed node no longer publishes, which the audit must allow for.
+            // This may be an unobserved copy of an observed node. The admission state that it last
+            // published is no longer updated, so the debug audit must not check it.
             self.clients.admission.is_stale = true;
         }
     }
@@ -274,6 +279,7 @@ impl Node {
         if took_fast_path {
             return;
         }
+        // A full run may change which commands the node admits.
         self.clients.admission.is_stale = true;
 
         let now = ctx.now.millis();

@@ -26,13 +26,14 @@ impl Bus {
         std::mem::take(&mut self.queued) > 0
     }
 
+    /// Runs the work that handlers have deferred to the end of this event loop iteration.
     #[inline(never)]
     pub(crate) fn run_deferred_work(&mut self, ctx: &mut BusCtx<'_>) {
         // Work that the steps below defer waits for the next iteration.
         let todo = std::mem::take(&mut self.todo);
 
-        let state_first = later::updates_state_before_failover(self);
-        if todo.any(Todo::UPDATE) && state_first {
+        let updates_state_first = later::updates_state_before_failover(self);
+        if todo.any(Todo::UPDATE) && updates_state_first {
             self.update_state(ctx);
         }
 
@@ -45,7 +46,7 @@ impl Bus {
 
         // The failover step may have promoted this node, which must take effect first.
         self.then(ctx, move |bus, ctx| {
-            if todo.any(Todo::UPDATE) && !state_first {
+            if todo.any(Todo::UPDATE) && !updates_state_first {
                 bus.update_state(ctx);
             }
             if todo.any(Todo::SAVE) {

@@ -41,7 +41,7 @@ pub(crate) struct Claim<'a> {
 struct SlotTransfer {
     /// The number of slots taken from this node's shard. If this node is a replica whose master is
     /// unknown, previously unassigned slots are counted instead, as in Redis.
-    from_my_shard: u16,
+    lost_by_my_shard: u16,
     /// The slots that this node lost, if any.
     lost: Option<Box<SlotSet>>,
     /// All slots that were assigned to the claimer.
@@ -76,20 +76,20 @@ impl Bus {
         was_replica: bool,
         packet: &Packet,
     ) {
-        let is_master = self.table.flags(sender).is_master();
-        if !is_master && later::ignores_replica_claims(self) {
+        let sender_is_master = self.table.flags(sender).is_master();
+        if !sender_is_master && later::ignores_replica_claims(self) {
             return;
         }
         let epoch = packet.config_epoch;
 
         let slots_differ = self.claim_differs(sender, &packet.slots);
-        let is_promoted = was_replica && is_master;
+        let is_promoted = was_replica && sender_is_master;
         if slots_differ || (is_promoted && later::treats_promotion_as_claim(self)) {
             let (by, shard) = self.id_and_shard(ctx.ids, sender);
             self.log(ctx, BusLine::OtherSlots { by, shard });
 
             // Only a master can win slots, but any sender is corrected if its view is stale.
-            if is_master || defect::accepts_claims_from_replicas(self) {
+            if sender_is_master || defect::accepts_claims_from_replicas(self) {
                 self.update_slots(ctx, Claim { claimer: sender, epoch, slots: &packet.slots });
             }
             self.then_with(ctx, packet, move |bus, ctx, packet| {
@@ -98,7 +98,7 @@ impl Bus {
         }
 
         self.then(ctx, move |bus, ctx| {
-            if is_master && bus.has_epoch_collision(sender, epoch) {
+            if sender_is_master && bus.has_epoch_collision(sender, epoch) {
                 bus.resolve_epoch_collision(ctx, sender);
             }
         });
@@ -180,7 +180,7 @@ impl Bus {
         later::update_open_slots(self, ctx, claim, &transfer.taken);
         later::log_moved_slots(self, ctx, claimer, &transfer.moved);
 
-        let outcome = self.outcome(ctx, claim, transfer.from_my_shard);
+        let outcome = self.outcome(ctx, claim, transfer.lost_by_my_shard);
         if outcome == ClaimOutcome::StayEmpty {
             let (to, shard) = self.id_and_shard(ctx.ids, claimer);
             self.log(ctx, BusLine::NowEmptyMaster { to, shard });
@@ -205,10 +205,11 @@ impl Bus {
     /// (§5.8.3).
     fn slots_won(&self, claim: Claim<'_>) -> SlotTransfer {
         let mut transfer = SlotTransfer::default();
-        let wanted = claim.slots.without(&self.table.peer(claim.claimer).slots);
+        let newly_claimed = claim.slots.without(&self.table.peer(claim.claimer).slots);
 
         // Visit the slots in ranges that each have a single owner.
-        for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
+        for ((first, last), owner) in newly_claimed.runs().flat_map(|run| self.slots.parts(run)) {
+            // A slot that its owner has released goes to any claimer, whatever the epochs.
             let beats_owner = owner.is_none_or(|owner| self.claim_beats(claim, owner));
             if !beats_owner && !later::has_released_slots(self) {
                 continue;
@@ -251,7 +252,7 @@ impl Bus {
     ) {
         transfer.taken.insert_run(first, last);
         if owner == self.master_of(self.myself) {
-            transfer.from_my_shard += first.up_to(last).len() as u16;
+            transfer.lost_by_my_shard += first.up_to(last).len() as u16;
         }
         if owner == Some(self.myself) {
             transfer.lost.get_or_insert_default().insert_run(first, last);
@@ -263,23 +264,24 @@ impl Bus {
     fn add_won_slot(&self, transfer: &mut SlotTransfer, slot: Slot, owner: Option<PeerIx>) {
         transfer.taken.insert(slot);
         if owner == self.master_of(self.myself) {
-            transfer.from_my_shard += 1;
+            transfer.lost_by_my_shard += 1;
         }
         if owner == Some(self.myself) {
             transfer.lost.get_or_insert_default().insert(slot);
         }
     }
 
-    /// Decides this node's role after a claim has taken `from_my_shard` slots from its shard
+    /// Decides this node's role after a claim has taken `lost_by_my_shard` slots from its shard
     /// (§5.8.5).
-    fn outcome(&self, ctx: &BusCtx<'_>, claim: Claim<'_>, from_my_shard: u16) -> ClaimOutcome {
-        if from_my_shard > 0 || later::is_empty_shard_failover(self, claim) {
+    fn outcome(&self, ctx: &BusCtx<'_>, claim: Claim<'_>, lost_by_my_shard: u16) -> ClaimOutcome {
+        if lost_by_my_shard > 0 || later::is_empty_shard_failover(self, claim) {
+            // The real server dereferences a null pointer if a replica does not know its master.
             let Some(master) = self.master_of(self.myself) else { return ClaimOutcome::Crash };
 
             // A shard that has lost its last slot follows the new owner.
             if self.table.peer(master).slot_count == 0 {
                 let may_follow =
-                    ctx.config.allow_replica_migration || self.is_failover(claim, from_my_shard);
+                    ctx.config.allow_replica_migration || self.is_failover(claim, lost_by_my_shard);
                 if may_follow && !defect::refuses_demotion(self) {
                     return ClaimOutcome::FollowClaimer;
                 }
@@ -289,6 +291,7 @@ impl Bus {
             }
         }
 
+        // A replica of a replica may switch to the master at the top of the chain.
         match later::grandmaster_after_claim(self) {
             Some(master) => ClaimOutcome::FollowGrandmaster(master),
             None => ClaimOutcome::Stay,
@@ -297,9 +300,9 @@ impl Bus {
 
     /// Returns true if a claim that emptied this node's shard is a failover and not a resharding.
     /// Redis infers that from a claim that consists of exactly the slots that the shard lost.
-    fn is_failover(&self, claim: Claim<'_>, from_my_shard: u16) -> bool {
+    fn is_failover(&self, claim: Claim<'_>, lost_by_my_shard: u16) -> bool {
         later::is_failover_by_shard_id(self, claim.claimer)
-            .unwrap_or_else(|| claim.slots.len() == from_my_shard)
+            .unwrap_or_else(|| claim.slots.len() == lost_by_my_shard)
     }
 
     /// Replicates the node that has taken the last slot of this node's shard (§5.8.5).
@@ -320,7 +323,8 @@ impl Bus {
         let Body::Update { node, config_epoch: epoch, ref slots } = packet.body else { return };
         let Some(owner) = self.table.find(node) else { return };
 
-        // Ignore the message unless it is newer than the local view.
+        // Ignore the message unless it is newer than the local view, or shows that `owner` has the
+        // same config epoch as this master.
         let known_epoch = self.table.peer(owner).config_epoch;
         let reveals_collision = proposed::update_reveals_collision(self, owner, epoch);
         if epoch <= known_epoch && !reveals_collision {

@@ -62,6 +62,7 @@ impl Bus {
         written(|out| self.write_info(out))
     }
 
+    /// Writes the fields of `CLUSTER INFO`.
     fn write_info(&self, out: &mut String) -> fmt::Result {
         let release = self.rules.version.release();
         let state = if self.state_ok { "ok" } else { "fail" };

@@ -66,7 +66,7 @@ impl Bus {
         section: &mut GossipSection,
     ) {
         // Redis's `freshnodes`: the possible entries, which exclude the sender and the receiver.
-        let mut candidates = self.table.len().saturating_sub(2);
+        let mut fresh_nodes = self.table.len().saturating_sub(2);
         let max_entries = self.max_gossip_entries();
         let mut quota = Quota { draws: DRAWS_PER_ENTRY * max_entries, wanted: max_entries };
         section.reserve(max_entries);
@@ -74,7 +74,7 @@ impl Bus {
 
         // A small table is sampled in one call.
         let small_sample =
-            self.table.sample_small(&mut self.gossip_draws, quota, candidates, skipped);
+            self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes, skipped);
         if let Some(sample) = small_sample {
             for &peer in sample.drawn() {
                 self.table.add_to_gossip(peer, section);
@@ -108,9 +108,10 @@ impl Bus {
                         quota.wanted = quota.wanted.saturating_sub(1);
                     }
                 }
+                // This node cannot be gossiped about, so fewer entries may be possible.
                 Suitability::Useless => {
-                    candidates = candidates.saturating_sub(1);
-                    quota.wanted = max_entries.min(candidates).saturating_sub(section.len());
+                    fresh_nodes = fresh_nodes.saturating_sub(1);
+                    quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
                 }
                 Suitability::Usable | Suitability::Skipped => {}
             }
@@ -196,8 +197,8 @@ impl Bus {
     ) {
         loop {
             // The table merges entries about healthy peers, and stops at any other entry.
-            let merged = self.table.merge(entries, max_pong_secs);
-            let Some((gossip, remaining)) = entries[merged..].split_first() else { return };
+            let merged_count = self.table.merge(entries, max_pong_secs);
+            let Some((gossip, remaining)) = entries[merged_count..].split_first() else { return };
             entries = remaining;
 
             match self.table.find(gossip.node) {

@@ -117,9 +117,10 @@ impl Bus {
         }
     }
 
-    /// Checks the sender ID of a packet received on an outbound link. Returns true if processing
-    /// should continue (§5.5).
-    pub(super) fn identify(
+    /// Handles the sender ID of a packet on the outbound link to `peer`: completes a handshake, or
+    /// drops the address if another node answered. `sender` is the known node with that ID, if any.
+    /// Returns true if processing should continue (§5.5).
+    pub(super) fn handle_sender_id(
         &mut self,
         ctx: &mut BusCtx<'_>,
         end: &LinkEnd,

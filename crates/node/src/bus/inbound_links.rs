@@ -156,27 +156,31 @@ impl Bus {
         }
     }
 
-    /// Sends the MEETs that are due and schedules the next scan.
+    /// Sends another MEET to each peer that has not connected back within the handshake timeout,
+    /// and schedules the next scan.
     fn scan_inbound_links(&mut self, ctx: &mut BusCtx<'_>) {
         let now = ctx.now.millis();
         let timeout = handshake_timeout(ctx.config);
-        let skipped = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
+        let ignored_flags = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
         self.introductions.next_scan = now + SCAN_INTERVAL;
 
         for position in 0..self.table.len() {
             let peer = self.table.at(position);
             let flags = self.table.flags(peer);
-            if flags.any(skipped) || flags.is_failing() {
+            if flags.any(ignored_flags) || flags.is_failing() {
                 continue;
             }
 
             // If the inbound link is missing, scan again no later than when it times out.
-            let added = self.table.history(peer).ctime;
-            let Some(since) = self.introductions.missing_since(peer, added) else { continue };
-            self.introductions.next_scan = self.introductions.next_scan.min(since + timeout);
+            let added_at = self.table.history(peer).ctime;
+            let Some(missing_since) = self.introductions.missing_since(peer, added_at) else {
+                continue;
+            };
+            self.introductions.next_scan =
+                self.introductions.next_scan.min(missing_since + timeout);
 
             if let Some(outbound) = self.table.link(peer)
-                && now - since > timeout
+                && now - missing_since > timeout
             {
                 self.introductions.of(peer).missing_since = now;
                 self.table.set_flags(peer, Flags::MEET);

@@ -26,9 +26,9 @@ pub struct ReplicaCountCache {
 }
 
 impl Bus {
-    fn working_replicas(&self, master: PeerIx, without: Flags) -> usize {
+    fn count_replicas_without(&self, master: PeerIx, excluded_flags: Flags) -> usize {
         let replicas = self.table.replicas(master);
-        replicas.iter().filter(|&&ix| !self.table.flags(ix).any(without)).count()
+        replicas.iter().filter(|&&ix| !self.table.flags(ix).any(excluded_flags)).count()
     }
 
     /// Returns the replica counts, recomputing them only after a topology change.
@@ -48,6 +48,8 @@ impl Bus {
         }
     }
 
+    /// Counts the orphaned masters, which own slots but have no working replica left, and finds the
+    /// replica counts of the best-covered master and of this node's master.
     fn count_replicas(&self) -> ReplicaCounts {
         let mut counts = ReplicaCounts::default();
         let ignored = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::FAIL;
@@ -57,7 +59,7 @@ impl Bus {
                 continue;
             }
 
-            let replicas = self.working_replicas(peer, Flags::FAIL);
+            let replicas = self.count_replicas_without(peer, Flags::FAIL);
             let has_slots = self.table.peer(peer).slot_count > 0;
             if replicas == 0 && has_slots && flags.any(Flags::MIGRATE_TO) {
                 counts.orphaned += 1;
@@ -84,7 +86,7 @@ impl Bus {
         // A replica can migrate only if its master has at least two working replicas. Check this
         // first, because in most clusters it avoids a scan of all masters.
         let Some(master) = self.my_master() else { return false };
-        if !config.allow_replica_migration || self.working_replicas(master, Flags::FAIL) < 2 {
+        if !config.allow_replica_migration || self.count_replicas_without(master, Flags::FAIL) < 2 {
             return false;
         }
 
@@ -103,7 +105,7 @@ impl Bus {
         }
 
         // The master must be left with at least `cluster-migration-barrier` healthy replicas.
-        let healthy_replicas = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
+        let healthy_replicas = self.count_replicas_without(master, Flags::FAIL | Flags::PFAIL);
         if healthy_replicas <= ctx.config.migration_barrier as usize {
             return;
         }
@@ -124,8 +126,8 @@ impl Bus {
         ctx.decide(Decision::InvalidateData);
     }
 
-    /// Returns true if this replica is the first candidate and `target` has been orphaned for long
-    /// enough.
+    /// Returns true if `target` has been orphaned for long enough for this replica to leave
+    /// `master` for it. `rank` is the number of candidates that go before this replica.
     fn is_migration_due(
         &self,
         ctx: &BusCtx<'_>,
@@ -161,7 +163,7 @@ impl Bus {
             let peer = self.table.at(position);
             let flags = self.table.flags(peer);
             let replicas =
-                if flags.is_master() { self.working_replicas(peer, Flags::FAIL) } else { 0 };
+                if flags.is_master() { self.count_replicas_without(peer, Flags::FAIL) } else { 0 };
 
             let accepts_replicas =
                 flags.any(Flags::MIGRATE_TO) && !flags.any(Flags::REPLICA | Flags::FAIL);

@@ -28,7 +28,7 @@ impl Bus {
 
     /// Applies the open slots received in a full resync, skipping those that refer to unknown
     /// nodes.
-    pub(crate) fn open_slots_of_master(&mut self, open: &OpenSlots) {
+    pub(crate) fn adopt_master_open_slots(&mut self, open: &OpenSlots) {
         if !later::replicates_open_slots(self) {
             return;
         }

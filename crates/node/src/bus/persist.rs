@@ -175,10 +175,14 @@ impl Bus {
 
     /// Checks the keys loaded from disk against the slot assignments, and reconciles any
     /// differences. Returns the slots whose keys must be deleted (§12.4).
-    pub(crate) fn verify_slots(&mut self, ctx: &mut BusCtx<'_>, with_keys: &[Slot]) -> Vec<Slot> {
+    pub(crate) fn verify_slots(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        slots_with_keys: &[Slot],
+    ) -> Vec<Slot> {
         let mut slots_to_clear = Vec::new();
         let mut changed = false;
-        for &slot in with_keys {
+        for &slot in slots_with_keys {
             // Keys are expected in the slots that this node owns or imports.
             let owner = self.slots.owner(slot);
             if owner == Some(self.myself) || self.slots.importing.contains_key(&slot) {
@@ -204,7 +208,8 @@ impl Bus {
         }
 
         if changed {
-            self.save_config(ctx, true);
+            let fsync = true;
+            self.save_config(ctx, fsync);
         }
         slots_to_clear
     }

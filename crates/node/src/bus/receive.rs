@@ -33,6 +33,7 @@ impl Bus {
         self.log(ctx, BusLine::Processing { packet });
 
         let sender = later::sender_by_link(self, end).or_else(|| self.table.find(packet.sender));
+        // Every packet from a known node updates that node's entry, whatever its type.
         if let Some(sender) = sender {
             if proposed::drops_stale_packets(self) {
                 let is_stale = proposed::track_packet_order(self, sender, packet);
@@ -102,7 +103,7 @@ impl Bus {
         packet.config_epoch < known && defect::accepts_older_config_epoch(self)
     }
 
-    /// Handles PING and MEET (§5.3).
+    /// Handles PING and MEET (§5.3). `sender` is `None` if the packet comes from an unknown node.
     fn receive_ping(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -151,7 +152,7 @@ impl Bus {
 
         // On an outbound link, the packet must come from the node that was dialled (§5.5).
         if let Some(peer) = end.peer {
-            let is_expected_node = self.identify(ctx, end, peer, sender, packet);
+            let is_expected_node = self.handle_sender_id(ctx, end, peer, sender, packet);
             if !is_expected_node {
                 return;
             }

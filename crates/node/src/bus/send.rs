@@ -35,6 +35,7 @@ impl Bus {
         // A replica advertises its master's config epoch and slots.
         let owner = self.table.peer(shard_master);
         packet.config_epoch = owner.config_epoch;
+        // Packets are reused, so this one may already point to the bitmap.
         if !Arc::ptr_eq(&packet.slots, &owner.slots) {
             packet.slots = Arc::clone(&owner.slots);
         }

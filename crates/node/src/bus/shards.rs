@@ -138,7 +138,7 @@ impl Bus {
     }
 
     /// Removes the slots that match `is_claimed` from the unclaimed set.
-    pub(super) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
+    pub(super) fn remove_from_unclaimed(&mut self, is_claimed: impl Fn(Slot) -> bool) {
         if !self.unclaimed.is_empty() {
             self.unclaimed.retain(|&slot| !is_claimed(slot));
         }
@@ -168,26 +168,28 @@ impl Bus {
         }
     }
 
-    /// Moves a node to a shard, along with the replicas that follow it there (`updateShardId`).
-    pub(super) fn update_shard(&mut self, ix: PeerIx, shard: NodeIx) {
+    /// Moves a node to a shard, along with the replicas that follow it there (`updateShardId`). A
+    /// shard is identified by the node that founded it.
+    pub(super) fn update_shard(&mut self, node: PeerIx, shard: NodeIx) {
         let release = self.rules.version.release();
-        let updates_all = UPDATES_ALL_REPLICAS.is_in(release);
+        let updates_all_replicas = UPDATES_ALL_REPLICAS.is_in(release);
 
         // Some releases reject a replica's shard ID if it differs from its master's.
-        if let Some(master) = self.table.peer(ix).replica_of() {
-            let master = if updates_all { master } else { self.top_master(master) };
+        if let Some(master) = self.table.peer(node).replica_of() {
+            let master = if updates_all_replicas { master } else { self.top_master(master) };
             if REPLICAS_CANNOT_DIVERGE.is_in(release) && self.shard_founder(master) != shard {
                 return;
             }
         }
 
-        let has_moved = self.move_to_shard(ix, shard, Todo::SAVE);
+        let has_moved = self.move_to_shard(node, shard, Todo::SAVE);
 
         // Depending on the release, either only this node follows its master, or all replicas do.
-        if !updates_all && self.my_master() == Some(ix) {
+        if !updates_all_replicas && self.my_master() == Some(node) {
             self.move_to_shard(self.myself, shard, Todo::SAVE | Todo::FSYNC);
-        } else if updates_all && has_moved && self.table.peer(ix).replica_of().is_none() {
-            for replica in self.table.replicas(ix).to_vec() {
+        } else if updates_all_replicas && has_moved && self.table.peer(node).replica_of().is_none()
+        {
+            for replica in self.table.replicas(node).to_vec() {
                 self.move_to_shard(replica, shard, Todo::SAVE | Todo::FSYNC);
             }
         }

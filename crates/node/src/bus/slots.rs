@@ -176,9 +176,10 @@ impl SlotMap {
         // The range now has a single owner, so it can only have boundaries at its two ends.
         self.update_boundary(first.index());
         self.update_boundary(end);
-        let inner = self.boundaries_up_to(first.index())..self.boundaries_up_to(last.index());
-        if !inner.is_empty() {
-            Arc::make_mut(&mut self.boundaries).drain(inner);
+        let inner_boundaries =
+            self.boundaries_up_to(first.index())..self.boundaries_up_to(last.index());
+        if !inner_boundaries.is_empty() {
+            Arc::make_mut(&mut self.boundaries).drain(inner_boundaries);
         }
     }
 
@@ -232,7 +233,7 @@ impl Bus {
             self.table.set_flags(to, Flags::MIGRATE_TO);
         }
         self.slots.assign(slot, Some(to));
-        self.claimed_again(|other| other == slot);
+        self.remove_from_unclaimed(|other| other == slot);
         true
     }
 
@@ -245,14 +246,14 @@ impl Bus {
         let count = peer.slot_count - 1;
         self.table.set_slot_count(owner, count);
         self.slots.assign(slot, None);
-        self.claimed_again(|other| other == slot);
+        self.remove_from_unclaimed(|other| other == slot);
         true
     }
 
     /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
     /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
-        self.claimed_again(|slot| taken.contains(slot));
+        self.remove_from_unclaimed(|slot| taken.contains(slot));
 
         // Update the owner map, and collect the nodes that lose slots.
         let mut old_owners: SmallVec<[PeerIx; 4]> = SmallVec::new();
@@ -308,7 +309,7 @@ impl Bus {
             for run in slots.runs() {
                 self.slots.assign_run(run, None);
             }
-            self.claimed_again(|slot| slots.contains(slot));
+            self.remove_from_unclaimed(|slot| slots.contains(slot));
         }
         count
     }

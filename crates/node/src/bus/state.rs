@@ -107,8 +107,8 @@ impl Bus {
         }
     }
 
-    /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size` and, if this
-    /// node is in a minority partition, `among_minority`.
+    /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size`, `down_reason`
+    /// and, if this node is in a minority partition, `among_minority`.
     fn evaluate_state(&mut self, config: &Config, now: Millis) -> bool {
         let masters = self.masters();
         self.size = masters.all;
@@ -127,7 +127,7 @@ impl Bus {
             return false;
         }
 
-        // Only a master's delay can still keep the cluster down.
+        // The caller may still keep the cluster down, during a master's startup or rejoin delay.
         self.down_reason = DownReason::Delay;
         true
     }

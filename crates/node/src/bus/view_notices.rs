@@ -105,7 +105,10 @@ impl Bus {
         }
 
         // Any notice opens a batch, which `end_notice_batch` closes.
-        published.batch_open |= ctx.out.has_told;
+        let emitted_notice = ctx.out.has_told;
+        if emitted_notice {
+            published.batch_open = true;
+        }
         ctx.out.has_told = false;
         self.told = Some(published);
     }

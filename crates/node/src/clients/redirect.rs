@@ -135,7 +135,7 @@ fn format_redirect(code: &str, slot: Slot, to: PeerIx, node: &Node, ctx: &Ctx<'_
 }
 
 /// Checks that this node serves the keys of a command, or of the whole transaction for EXEC.
-/// Returns their slot (§11.2).
+/// Returns their slot, or `None` if the command needs no routing (§11.2).
 pub(crate) fn check(
     node: &mut Node,
     client: LinkId,
@@ -159,9 +159,9 @@ pub(crate) fn check(
         queue = transaction::queue(node, client);
 
         // The transaction may select other databases. Restore the selection even after an error.
-        let selected = node.keys.selected();
+        let previous_database = node.keys.selected();
         let result = collect_queued_keys(node, &queue, &mut keys, ctx);
-        node.select_database(selected);
+        node.select_database(previous_database);
         result?;
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
@@ -252,7 +252,7 @@ fn collect_keys<'a>(
                 keys.set_slot(node, slot)?;
                 keys.first = key.bytes;
             }
-            Some((first, _)) if first != slot => return Err(Redirect::CrossSlot),
+            Some((first_slot, _)) if first_slot != slot => return Err(Redirect::CrossSlot),
             // Repeating the first key does not count as a multi-key request.
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
@@ -262,9 +262,11 @@ fn collect_keys<'a>(
             if crosses_databases(node, spec, args) {
                 return Err(Redirect::TryAgain);
             }
-            let is_here = has_key(node, key, ctx);
-            keys.missing |= !is_here;
-            keys.present |= is_here;
+            if has_key(node, key, ctx) {
+                keys.present = true;
+            } else {
+                keys.missing = true;
+            }
         }
     }
     Ok(())
@@ -326,7 +328,8 @@ pub(crate) fn check_state(
     if writes() { Err(Redirect::DownForWrites) } else { Ok(()) }
 }
 
-/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8).
+/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). Returns `Ok` if
+/// this node serves the command.
 #[inline(always)]
 fn decide(
     node: &Node,

@@ -58,6 +58,7 @@ impl Config {
             }
         }
 
+        // Directories are not modelled, so any other one is reported as missing.
         if changed.get("dir") != self.get("dir") {
             return Err(ChangeError::NoSuchDirectory);
         }
@@ -200,17 +201,18 @@ impl Config {
         value: &str,
         mismatch: Mismatch,
     ) -> Option<String> {
-        let generic_reason = match mismatch {
+        let server_reason = match mismatch {
             Mismatch::Said(reason) => Some(reason),
+            // This explanation is the simulator's own.
             Mismatch::Unsaid(_) => None,
         };
 
         // Redis 6.2 gives no reason for a directive with its own parser, such as `watchdog-period`.
         if !HAS_UNIFORM_DIRECTIVES.is_in(self.version.release()) {
-            return if directive.name == "watchdog-period" { None } else { generic_reason };
+            return if directive.name == "watchdog-period" { None } else { server_reason };
         }
 
-        if let Some(reason) = generic_reason {
+        if let Some(reason) = server_reason {
             return Some(reason.replace("argument must be one of", "argument(s) must be one of"));
         }
         match directive.kind {

@@ -130,6 +130,7 @@ pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
         "cluster-announce-ip" => SettingKind::Text,
         "cluster-blacklist-ttl" => Integer(i64::MIN, i64::MAX),
         "cluster-slot-stats-enabled" if Since::redis(8, 4).is_in(release) => {
+            // The value is a list of words, which is parsed like the shutdown options.
             SettingKind::ShutdownOptions(&["no", "yes", "cpu", "net", "mem"])
         }
         "io-threads" => Integer(1, 256),

@@ -372,7 +372,8 @@ impl Node {
         }
     }
 
-    /// Installs the loaded keys, and continues the startup or the full resync.
+    /// Installs the loaded keys, and continues the startup or the full resync. `last_part_time` is
+    /// the time to load the last part, which `ctx.now` does not include yet.
     fn finish_loading(&mut self, ctx: &mut Ctx<'_>, last_part_time: Span) {
         let Some(loading) = self.loading.take() else { return };
 
@@ -396,7 +397,7 @@ impl Node {
                 ctx.out.keys.replaced(DropCause::FullResync, || loading.previous_keys);
                 let has_same_master = self.replication.upstream.link() == Some(link);
                 if has_same_master {
-                    self.bus.open_slots_of_master(&loading.dump.open_slots);
+                    self.bus.adopt_master_open_slots(&loading.dump.open_slots);
                 }
 
                 let file = match loading.source {

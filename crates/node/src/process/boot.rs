@@ -163,7 +163,7 @@ impl Node {
                 Err(fatal) => self.abort_startup(ctx, &fatal),
             },
             BootStage::OpeningPorts => {
-                self.open_ports(ctx);
+                self.log_opening_ports(ctx);
                 self.enter(ctx, BootStage::LoadingKeys, stage_durations::LOADING_KEYS);
             }
             BootStage::LoadingKeys => self.load_dataset(ctx),
@@ -276,7 +276,7 @@ impl Node {
         let nodes_conf = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
         let preformed_cluster = self.process.disk.formed.take();
 
-        let duration = if let Some(text) = nodes_conf {
+        let next_stage_duration = if let Some(text) = nodes_conf {
             let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
             self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
             self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
@@ -298,12 +298,13 @@ impl Node {
 
         let has_view_observer = ctx.out.beliefs;
         if has_view_observer {
-            self.publish_view(ctx, true);
+            let ends_batch = true;
+            self.publish_view(ctx, ends_batch);
         } else {
             self.bus.announce_all(ctx);
         }
         self.with_bus(ctx, Bus::take_configured_ports);
-        Ok(duration)
+        Ok(next_stage_duration)
     }
 
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
@@ -312,7 +313,8 @@ impl Node {
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
             // The previous process may have died before it synced the file.
-            self.bus.save_config(ctx, true);
+            let fsync = true;
+            self.bus.save_config(ctx, fsync);
         }
 
         let defers_to_replica = self.bus.rules.version.has(Rule::RestartedMastersGiveWay)
@@ -388,7 +390,7 @@ impl Node {
     }
 
     /// Writes the log lines of the stage in which the ports are opened.
-    fn open_ports(&mut self, ctx: &mut Ctx<'_>) {
+    fn log_opening_ports(&mut self, ctx: &mut Ctx<'_>) {
         if !self.has_newer_startup_log() {
             self.log_port(ctx);
         }
@@ -499,7 +501,7 @@ mod tests {
             node.process.host.open_files = Some(1_024);
             node.process.host.somaxconn = 128;
             node.set_up(ctx);
-            node.open_ports(ctx);
+            node.log_opening_ports(ctx);
         });
         assert!(lab.logged(
             0,

@@ -108,6 +108,8 @@ impl Node {
         }
     }
 
+    /// Applies a decision of the cluster bus to the rest of the node, such as replication and the
+    /// keys.
     fn apply_decision(&mut self, ctx: &mut Ctx<'_>, decision: Decision) {
         let version = self.bus.rules.version;
         match decision {

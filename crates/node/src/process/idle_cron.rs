@@ -61,7 +61,8 @@ impl Node {
         is_quiet
     }
 
-    /// Returns true if this cron run only needs to check the peers.
+    /// Returns true if this cron run only needs to check the peers. That is the case while the plan
+    /// made by the last full run is valid. Updates the plan if commands may have affected it.
     #[inline]
     fn only_peers_are_due(&mut self, now: Millis) -> bool {
         let plan = &self.process.idle_cron;

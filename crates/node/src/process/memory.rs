@@ -21,7 +21,7 @@ pub(crate) struct MemoryShare {
 }
 
 impl Node {
-    /// Counts the memory used by this node's data.
+    /// Counts the memory used by this node's data, and stores the total as the node's exact share.
     pub fn count_memory(&mut self) -> MemoryTally {
         let mut tally = MemoryTally::default();
         self.keys.tally(&mut tally);

@@ -156,7 +156,8 @@ impl Node {
             }
             if SAVES_NODES_CONF.is_in(release) {
                 notice!(self, ctx, "Saving the cluster configuration file before exiting.");
-                self.bus.save_config(ctx, true);
+                let fsync = true;
+                self.bus.save_config(ctx, fsync);
             }
         }
 

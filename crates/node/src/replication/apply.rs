@@ -128,7 +128,8 @@ impl Node {
 
             let error = "UNBLOCKED force unblock from blocking operation, instance state changed \
                          (master -> replica?)";
-            self.clients.send(ctx, link, Reply::Error(error.to_owned()), true);
+            let ends_command = true;
+            self.clients.send(ctx, link, Reply::Error(error.to_owned()), ends_command);
             ctx.out.effects.push(Effect::CloseClient(link));
             self.clients.remove(link);
         }

@@ -227,7 +227,12 @@ impl Node {
     }
 
     /// Executes a command from a connected or pending replica.
-    pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
+    pub(super) fn execute_replica_command(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        message: ReplMessage,
+    ) {
         if let Err(error) = self.admit_replica_command(ctx, link, &message) {
             self.send_replica_error(ctx, link, error);
             return;

@@ -185,7 +185,8 @@ impl Node {
             self.stream_in_background(ctx, format);
         } else {
             notice!(self, ctx, "Starting BGSAVE for SYNC with target: disk");
-            self.save_in_background(ctx, false);
+            let schedule_if_busy = false;
+            self.save_in_background(ctx, schedule_if_busy);
             self.server.storage.is_file_for_replicas = true;
         }
 

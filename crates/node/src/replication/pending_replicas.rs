@@ -68,7 +68,7 @@ impl Node {
     ) {
         // After PSYNC, a replica is no longer subject to client pauses.
         let Some(pending) = self.replication.callers.get_mut(&link) else {
-            self.answer_replica(ctx, link, message);
+            self.execute_replica_command(ctx, link, message);
             return;
         };
 
@@ -93,7 +93,7 @@ impl Node {
                     return;
                 }
             }
-            self.answer_replica(ctx, link, message);
+            self.execute_replica_command(ctx, link, message);
         }
     }
 

@@ -62,9 +62,10 @@ impl Node {
     }
 
     /// Forwards the part that the child has just written, and starts the next one.
-    pub(super) fn stream_next_part(&mut self, ctx: &mut Ctx<'_>, number: u32) {
+    pub(super) fn stream_next_part(&mut self, ctx: &mut Ctx<'_>, transfer_id: u32) {
         let Some(streaming) = &self.replication.streaming else { return };
-        if streaming.number != number {
+        // Ignore an event that belongs to an earlier transfer.
+        if streaming.number != transfer_id {
             return;
         }
         let written_part = streaming.part;
@@ -142,22 +143,22 @@ impl Node {
     /// Marks a replica as online when its first ACK arrives after a diskless sync. At this point,
     /// the child may have exited but not yet been reaped.
     pub(super) fn finish_diskless_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let has_channel = self.config.version.release().has_rdb_channel();
+        let has_rdb_channel = self.config.version.release().has_rdb_channel();
 
         // Reaping the child moves its replicas to `Streamed`, or drops them if it was killed.
         let is_saving =
             self.replication.replica(link).is_some_and(|replica| replica.stage.is_saving());
-        if is_saving && !has_channel {
+        if is_saving && !has_rdb_channel {
             self.reap_child(ctx);
         }
 
         let replicas = &self.replication.replicas;
         let index = replicas.iter().position(|replica| {
-            replica.link == link && awaits_first_ack(replica.stage, has_channel)
+            replica.link == link && awaits_first_ack(replica.stage, has_rdb_channel)
         });
         let Some(index) = index else { return };
 
-        if has_channel {
+        if has_rdb_channel {
             notice!(self, ctx, "Connection with replica (rdbchannel) {} lost.", replicas[index]);
         }
         self.put_online(ctx, index);

@@ -67,6 +67,7 @@ impl Node {
                     if self.downloads_in_a_thread() {
                         self.finish_download(ctx, position, dump);
                     } else {
+                        // Without a count of received parts, the load reads the file.
                         self.load_from_master(ctx, link, position, dump, None);
                     }
                 }
@@ -92,13 +93,13 @@ impl Node {
 
         // With `swapdb`, the old dataset and its history stay valid if the load fails.
         let keeps_dataset = !is_readable && self.config.repl_diskless_load == DisklessLoad::SwapDb;
-        // The other releases have already discarded the history, at the start of the sync.
+        // A release that does not keep the history has discarded it at the start of the sync.
         if release.keeps_history_while_syncing() && !keeps_dataset {
             self.discard_cached_master(ctx);
             self.discard_history(ctx);
         }
 
-        // Stopping the append-only file may log a line, which comes second.
+        // Stopping the append-only file may log a line, which must follow the first of these.
         let log_lines = LOAD_LINES.get(release);
         notice!(self, ctx, "{}", log_lines[0]);
         self.stop_append_only(ctx);

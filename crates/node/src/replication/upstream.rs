@@ -204,7 +204,8 @@ impl Node {
         // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
-            self.cache_master(ctx, true);
+            let keeps_history = true;
+            self.cache_master(ctx, keeps_history);
         }
         self.discard_cached_master(ctx);
         self.close_upstream(ctx);
@@ -341,14 +342,14 @@ impl Node {
         if self.is_loading_from(end.id) {
             return self.lost_while_loading(ctx, end, loss);
         }
-        if let Some(unread) = self.unread_after_download() {
-            return unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
+        if let Some(deferred_events) = self.unread_after_download() {
+            return deferred_events.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
         }
 
-        let why = loss_text(loss);
+        let error = loss_text(loss);
         match self.replication.upstream {
             Upstream::Connecting { .. } => {
-                warning!(self, ctx, "Error condition on socket for SYNC: {why}");
+                warning!(self, ctx, "Error condition on socket for SYNC: {error}");
                 self.replication.upstream = Upstream::Waiting;
             }
             Upstream::Handshake { awaits, .. } => self.lost_during_handshake(ctx, awaits, loss),
@@ -359,8 +360,8 @@ impl Node {
             }
             Upstream::Transfer { size: None, .. } => self.lost_awaiting_rdb(ctx, loss),
             Upstream::Transfer { .. } => {
-                let why = if loss == LinkLoss::Reset { why } else { "connection lost" };
-                warning!(self, ctx, "I/O error trying to sync with MASTER: {why}");
+                let error = if loss == LinkLoss::Reset { error } else { "connection lost" };
+                warning!(self, ctx, "I/O error trying to sync with MASTER: {error}");
                 self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
             }
             Upstream::Connected { .. } => self.master_lost(ctx),

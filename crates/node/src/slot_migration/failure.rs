@@ -14,7 +14,7 @@ impl Node {
     /// Fails the current task with the given reason. The destination will retry it.
     pub(super) fn fail_migration(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let had_failed = task.state == TaskState::Failed;
+        let had_already_failed = task.state == TaskState::Failed;
 
         // The error records the states in which the failure occurred.
         task.error = format!(
@@ -31,7 +31,7 @@ impl Node {
         let line = format!("{title} task {} failed: slots={slots}, err={}", task.id, task.error);
         warning!(self, ctx, "{line}");
 
-        if !had_failed {
+        if !had_already_failed {
             self.clean_up_failed_task(ctx, links);
         }
     }

@@ -163,7 +163,8 @@ impl Node {
         let has_new_source = task.source != source;
         task.source = source;
         if task.retries == 0 || has_new_source {
-            ctx.out.notice(task.notice(true));
+            let begins = true;
+            ctx.out.notice(task.notice(begins));
         }
 
         task.enter(ctx, TaskState::Connecting);

@@ -52,7 +52,7 @@ impl Node {
 
         self.report_job_outcome(ctx, index, message);
         if link.is_some() && side == JobSide::Export {
-            self.drop_target(ctx);
+            self.kill_snapshot_child(ctx);
         }
     }
 
@@ -60,7 +60,8 @@ impl Node {
     fn report_job_outcome(&mut self, ctx: &mut Ctx<'_>, index: usize, message: &str) {
         let job = &self.slot_migration.jobs[index];
         let succeeded = job.state == JobState::Success;
-        if !succeeded && let Some(failure) = job.notice(false) {
+        let begins = false;
+        if !succeeded && let Some(failure) = job.notice(begins) {
             ctx.out.notice(failure);
         }
 
@@ -82,7 +83,7 @@ impl Node {
     }
 
     /// Kills the snapshot child, if any, after the target has disconnected.
-    pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn kill_snapshot_child(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = &self.server.storage.child else { return };
         if child.task != ChildTask::Slots {
             return;

@@ -23,7 +23,7 @@ impl Node {
         let source = self.bus.table.node(self.bus.myself);
 
         // The new jobs go to the front of the list, in the order of the command's arguments.
-        let new_jobs = moves.len();
+        let new_job_count = moves.len();
         for (index, (slots, target)) in moves.into_iter().enumerate() {
             let id = MigrationId::random(&mut self.replication.draws);
             let nodes = Some(JobNodes { source, target: self.bus.table.node(target) });
@@ -32,7 +32,7 @@ impl Node {
         }
 
         let client = self.requester();
-        for index in (0..new_jobs).rev() {
+        for index in (0..new_job_count).rev() {
             let label = self.job_label(ctx, index);
             notice!(
                 self,
@@ -241,7 +241,7 @@ impl Node {
                           node for more information.";
             self.finish_job(ctx, index, JobState::Failed, reason);
         }
-        self.drop_target(ctx);
+        self.kill_snapshot_child(ctx);
     }
 
     /// Starts a delayed snapshot, or fails an export whose pause has expired.

@@ -93,7 +93,8 @@ impl Node {
         report_milestone(ctx, state.name());
         let label = job.describe(ctx);
         notice!(self, ctx, "New slot import job created: {label}.");
-        if let Some(started) = job.notice(true) {
+        let begins = true;
+        if let Some(started) = job.notice(begins) {
             ctx.out.notice(started);
         }
 

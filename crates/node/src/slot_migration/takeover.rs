@@ -26,7 +26,8 @@ impl Node {
             ctx.out.notice(Notice::Imported { from: source, first, last });
         }
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
-        self.bus.save_config(ctx, true);
+        let fsync = true;
+        self.bus.save_config(ctx, fsync);
 
         // The cluster state is not updated here, so `cluster_size` stays stale until the next
         // update.

@@ -9,6 +9,7 @@ impl Table {
         ix.index() < self.capacity() && self.find(self.node(ix)) == Some(ix)
     }
 
+    /// Asserts that the table's counters and caches agree with its peer records.
     pub(crate) fn audit(&self, ids: &Ids) {
         self.order.audit();
         self.hot_state.audit();

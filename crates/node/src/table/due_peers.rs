@@ -8,23 +8,23 @@ const SMALL_TABLE: usize = 64;
 
 impl Table {
     /// Collects all slow-path peers and every peer that may not have replied since `moment`. The
-    /// result is in iteration order.
+    /// result is in iteration order. Slow-path peers are those that cannot be checked in bulk.
     #[inline]
     pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
-        let second = whole_seconds(moment);
-        if self.hot_state.none_before(second) {
+        let cutoff_secs = whole_seconds(moment);
+        if self.hot_state.none_before(cutoff_secs) {
             // Every fast-path peer has replied, which leaves only the slow-path peers.
             silent.clear();
             silent.extend_from_slice(self.hot_state.slow());
         } else if self.len() <= SMALL_TABLE {
             // Scan in iteration order, so that the result needs no sorting.
-            let max_offset = self.hot_state.max_offset(second);
+            let max_offset = self.hot_state.max_offset(cutoff_secs);
             let peers = self.order.sequence().iter().copied();
             silent.clear();
             silent.extend(peers.filter(|&ix| self.hot_state.is_silent(ix, max_offset)));
             return;
         } else {
-            self.hot_state.silent_since(second, silent);
+            self.hot_state.silent_since(cutoff_secs, silent);
         }
 
         if silent.len() > 1 {

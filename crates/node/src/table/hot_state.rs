@@ -76,7 +76,8 @@ impl HotState {
         self.base
     }
 
-    /// Modifies a peer's bits and moves it between the fast and slow paths as needed.
+    /// Modifies a peer's bits and moves it between the fast and slow paths as needed. Fast-path
+    /// peers are processed in bulk, and slow-path peers one at a time.
     #[inline(always)]
     fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut PeerBits)) {
         let bits = &mut self.peer_bits[ix.index()];
@@ -312,17 +313,18 @@ impl HotState {
         self.pong_offsets[ix.index()] <= latest || self.peer_bits[ix.index()].has(SLOW_PATH)
     }
 
-    /// Collects the slow-path peers and the peers whose last pong was at or before `second`.
+    /// Collects the slow-path peers and the peers whose last pong was at or before `cutoff_secs`.
+    /// Pong times are stored as one-byte offsets from a base time.
     #[inline]
-    pub(super) fn silent_since(&mut self, second: u32, silent: &mut Vec<PeerIx>) {
+    pub(super) fn silent_since(&mut self, cutoff_secs: u32, silent: &mut Vec<PeerIx>) {
         silent.clear();
         silent.extend_from_slice(&self.slow);
-        let limit = self.max_offset(second);
+        let max_offset = self.max_offset(cutoff_secs);
 
         // Compare a group of offsets at a time. The mask has one bit for each peer that is due.
         let (groups, _) = self.pong_offsets.as_chunks::<LANES>();
         for (group, &offsets) in groups.iter().enumerate() {
-            let mut due_mask = u8x16::new(offsets).simd_le(u8x16::splat(limit)).to_bitmask();
+            let mut due_mask = u8x16::new(offsets).simd_le(u8x16::splat(max_offset)).to_bitmask();
             while due_mask != 0 {
                 let index = group * LANES + due_mask.trailing_zeros() as usize;
                 if self.peer_bits[index].is_fast_path() {
@@ -335,7 +337,7 @@ impl HotState {
 
         // Check the peers after the last full group.
         for index in groups.len() * LANES..self.pong_offsets.len() {
-            if self.pong_offsets[index] <= limit && self.peer_bits[index].is_fast_path() {
+            if self.pong_offsets[index] <= max_offset && self.peer_bits[index].is_fast_path() {
                 silent.push(PeerIx(index as u16));
             }
         }
@@ -361,21 +363,21 @@ impl HotState {
     }
 
     /// Merges compact gossip entries, which must use the same indices as this table. Entries that
-    /// need the slow path are appended to `unmerged`. Pong times after `limit` are ignored.
+    /// need the slow path are appended to `unmerged`. Pong times after `max_pong_secs` are ignored.
     #[inline]
     pub(super) fn merge_compact(
         &mut self,
         compact: &CompactGossip,
-        limit: u32,
+        max_pong_secs: u32,
         unmerged: &mut Vec<Gossip>,
     ) {
         // A bulk merge needs offsets from the same base time, none of which exceeds the limit.
-        if compact.base != self.base || compact.base + u32::from(compact.newest) > limit {
+        if compact.base != self.base || compact.base + u32::from(compact.newest) > max_pong_secs {
             unmerged.extend(compact.iter());
             return;
         }
 
-        // Merge all peers in one branch-free loop, after saving the offsets that may be exceptions.
+        // Merge all peers in one branch-free loop, after saving the offsets of slow-path peers.
         self.saved_offsets.clear();
         for &ix in &self.slow {
             self.saved_offsets.push(self.pong_offsets[ix.index()]);

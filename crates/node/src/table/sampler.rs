@@ -84,7 +84,7 @@ impl<'a> Sampler<'a> {
         slow: &mut Vec<PeerIx>,
     ) {
         let mut rng = SimdRng::new(&mut self.burst);
-        let (count, newest) = select_independently(
+        let (fast_path_count, newest_offset) = select_independently(
             &mut rng,
             self.hot_state.chances(),
             self.pong_offsets,
@@ -98,18 +98,18 @@ impl<'a> Sampler<'a> {
             }
         }
 
-        if count + slow.len() > quota.wanted {
+        if fast_path_count + slow.len() > quota.wanted {
             compact.clear();
             slow.clear();
             return;
         }
 
-        compact.count = count;
-        compact.newest = newest;
+        compact.count = fast_path_count;
+        compact.newest = newest_offset;
 
         // Slow-path peers only count as entries once the caller has found them usable.
-        quota.draws -= count + slow.len();
-        quota.wanted -= count;
+        quota.draws -= fast_path_count + slow.len();
+        quota.wanted -= fast_path_count;
     }
 
     /// Generates a batch of roughly `wanted` samples. The attempts are branch-free and independent,
@@ -211,12 +211,16 @@ fn select_independently(
     let mut count = 0;
     let mut newest = u8x16::ZERO;
 
-    // Each lane counts in a byte, so the lanes are added up after every `RUN` groups.
-    let runs = chances.chunks(RUN).zip(offsets.chunks(RUN)).zip(out.chunks_mut(RUN));
+    // Each lane counts in a byte, so the lanes are added up after each run, before they overflow.
+    let runs = chances
+        .chunks(GROUPS_PER_RUN)
+        .zip(offsets.chunks(GROUPS_PER_RUN))
+        .zip(out.chunks_mut(GROUPS_PER_RUN));
     for ((chances, offsets), out) in runs {
         let mut lane_counts = u8x16::ZERO;
         for ((chances, offsets), out) in chances.iter().zip(offsets).zip(out) {
             let selected = select_lanes(rng.next_batch(), chances, offsets);
+            // An unselected lane is zero, so this adds one for each selected peer.
             lane_counts += selected.min(u8x16::ONE);
             newest = newest.max(selected);
             *out = selected.to_array();
@@ -248,7 +252,7 @@ fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16], pong_offsets: &
 }
 
 /// The number of 16-peer groups that can be counted before a byte counter overflows.
-const RUN: usize = 255;
+const GROUPS_PER_RUN: usize = 255;
 
 #[cfg(test)]
 mod tests {

@@ -25,6 +25,7 @@ pub(crate) struct SmallSample {
 
 impl SmallSample {
     /// Samples peers until the quota is met or no candidates are left. `skipped` is never chosen.
+    /// This uses rejection sampling to reproduce the distribution of Redis's `dictGetRandomKey`.
     #[inline]
     pub(super) fn draw(
         hot_state: &HotState,
@@ -45,11 +46,11 @@ impl SmallSample {
         while needs_more {
             // Each random word supplies two attempts.
             let word = rng.bits();
-            for half in [word as u32, (word >> 32) as u32] {
-                let (index, accepted) = pick(peer_bits, half);
+            for random in [word as u32, (word >> 32) as u32] {
+                let (index, accepted) = pick(peer_bits, random);
                 let is_drawn = accepted & needs_more;
                 let is_eligible = peer_bits[index].has(ELIGIBLE);
-                let is_ruled_out = !is_eligible & !flags[index].any(Flags::PASSED_OVER);
+                let reduces_candidates = !is_eligible & !flags[index].any(Flags::PASSED_OVER);
 
                 // Always store the peer, but advance the count only if it is eligible and new.
                 let peer_bit = u64::from(is_drawn & is_eligible) << (index % MAX_CAPACITY);
@@ -59,7 +60,7 @@ impl SmallSample {
                 seen_mask |= new_bit;
 
                 // No counter can wrap, because `needs_more` is false once any limit is reached.
-                candidates = candidates.wrapping_sub(usize::from(is_drawn & is_ruled_out));
+                candidates = candidates.wrapping_sub(usize::from(is_drawn & reduces_candidates));
                 draws_left = draws_left.wrapping_sub(usize::from(is_drawn));
                 needs_more = (sample.count < quota.wanted.min(candidates)) & (draws_left > 0);
             }

@@ -145,7 +145,8 @@ impl Bus {
             FailoverStart::TakeOver => {
                 proposed::skip_missed_epochs(self, ctx);
                 self.bump_epoch_without_consensus(ctx);
-                self.replace_my_master(ctx, false);
+                let elected = false;
+                self.replace_my_master(ctx, elected);
             }
             FailoverStart::Ask(link) => {
                 let request = self.message(ctx, MessageType::MfStart);

@@ -216,8 +216,11 @@ pub(crate) fn track_packet_order(bus: &mut Bus, sender: PeerIx, packet: &Packet)
 
     for entry in packet.gossip.iter().filter(|entry| entry.pong_received > 0) {
         let newest_pong = bus.newest_pongs.entry((packet.sender, entry.node)).or_default();
-        is_stale |= entry.pong_received < *newest_pong;
-        *newest_pong = entry.pong_received.max(*newest_pong);
+        if entry.pong_received < *newest_pong {
+            is_stale = true;
+        } else {
+            *newest_pong = entry.pong_received;
+        }
     }
     is_stale
 }

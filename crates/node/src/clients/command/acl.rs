@@ -114,14 +114,14 @@ pub(super) fn check(
     if needs_auth(node, client) && !spec.flags.any(CommandFlags::NO_AUTH) {
         return Err(CommandError::NOT_AUTHENTICATED);
     }
-    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    let Some((user, denial)) = denial(node, client, spec, args) else { return Ok(()) };
 
     let in_transaction = node.clients.get(client).is_some_and(|state| state.transaction.is_some());
     let context = if in_transaction { "multi" } else { "toplevel" };
-    let request = denied_request(node, context, &name, &denial, spec, args);
+    let request = denied_request(node, context, &user, &denial, spec, args);
     log_denial(node, client, request, ctx);
 
-    let error = describe(&denial, &name, spec, args, node.config.version.release());
+    let error = describe(&denial, &user, spec, args, node.config.version.release());
     Err(CommandError::coded(format_args!("NOPERM {error}")))
 }
 
@@ -174,8 +174,8 @@ pub(super) fn check_in_exec(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) -> Result<(), CommandError> {
-    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
-    log_denial(node, client, denied_request(node, "multi", &name, &denial, spec, args), ctx);
+    let Some((user, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    log_denial(node, client, denied_request(node, "multi", &user, &denial, spec, args), ctx);
 
     let action = match denial {
         Forbidden::Command => "execute the command or subcommand",

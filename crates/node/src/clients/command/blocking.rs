@@ -64,10 +64,12 @@ pub(super) fn serve_group_readers(node: &mut Node, ctx: &mut Ctx<'_>) {
 }
 
 impl Node {
-    /// Marks the selected streams of each blocked XREADGROUP as ready.
+    /// Marks a stream that an XREADGROUP is blocked on as ready if `should_wake` returns true for
+    /// it, or if its database is gone. `should_wake` receives the stream's index among the
+    /// request's keys.
     pub(crate) fn signal_group_readers(
         &mut self,
-        select: impl Fn(&Keyspace, &StreamReadRequest, usize) -> bool,
+        should_wake: impl Fn(&Keyspace, &StreamReadRequest, usize) -> bool,
     ) {
         let mut ready = Vec::new();
         for (_, client) in self.clients.iter() {
@@ -78,7 +80,7 @@ impl Node {
 
             let database = self.keys.database(client.database);
             for (index, key) in request.keys.iter().enumerate() {
-                if database.is_none_or(|database| select(database, request, index)) {
+                if database.is_none_or(|database| should_wake(database, request, index)) {
                     ready.push(key.clone());
                 }
             }
@@ -146,6 +148,7 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         in_exec: false,
         rewritten: Vec::new(),
     };
+    // `Ok(None)` means that there is nothing to serve, so the client stays blocked.
     let served = match &block {
         Block::List(popping) => list_pop::serve(&mut call.db(), key, popping),
         Block::SortedSet(popping) => Ok(sorted_set::serve(&mut call.db(), key, popping)),
@@ -165,8 +168,9 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         Ok(None) => propagate::atomically(node, ctx, None, writes),
         Ok(Some(reply)) => {
             let is_write = !writes.is_empty();
+            let has_write_observer = ctx.out.writes;
             propagate::atomically(node, ctx, None, writes);
-            if is_write && ctx.out.writes {
+            if is_write && has_write_observer {
                 super::observed::note_write(node, client, ctx);
             }
             node.count_slot_wait(client, key, &reply);

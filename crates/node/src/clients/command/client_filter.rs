@@ -42,6 +42,7 @@ enum ClientCriterion<'a> {
 }
 
 impl ClientCriterion<'_> {
+    /// Returns true if the connection that `line` describes meets this criterion.
     fn holds(&self, line: &ClientLine<'_>) -> bool {
         // A replication link has no client state.
         let client = line.client;
@@ -62,6 +63,7 @@ impl ClientCriterion<'_> {
             Self::LibraryName(wanted) => library_name == Some(wanted),
             Self::LibraryVersion(wanted) => library_version == Some(wanted),
             Self::Flags(flags) => flags.iter().all(|flag| line.flags().as_bytes().contains(flag)),
+            // The only valid capability is `r`, for redirects.
             Self::Capabilities(capabilities) => {
                 capabilities.is_empty() || client.is_some_and(|client| client.follows_redirects)
             }

@@ -85,7 +85,8 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
         return Ok(describe_all(call, |_| true));
     }
     if SHARES_FILTERS.is_in(call.release()) {
-        let filter = ClientFilter::parse(call, false)?;
+        let skips_caller = false;
+        let filter = ClientFilter::parse(call, skips_caller)?;
         return Ok(describe_all(call, |line| filter.matches(line, call.client)));
     }
 
@@ -111,7 +112,10 @@ pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let filter = match options {
         [] => return Err(CommandError::SYNTAX),
         [address] => ClientFilter::of_address(address),
-        _ => ClientFilter::parse(call, true)?,
+        _ => {
+            let skips_caller = true;
+            ClientFilter::parse(call, skips_caller)?
+        }
     };
     let targets: Vec<KillTarget> = lines(call.node)
         .iter()

@@ -132,8 +132,8 @@ fn failure_prefix(name: &str) -> String {
 
 impl Node {
     /// Replaces the configuration of a running node.
-    fn reconfigure(&mut self, ctx: &mut Ctx<'_>, changed: Config) {
-        let old = std::mem::replace(&mut self.config, changed);
+    fn reconfigure(&mut self, ctx: &mut Ctx<'_>, new_config: Config) {
+        let old = std::mem::replace(&mut self.config, new_config);
         self.bus.note_reconfigured();
         let release = old.version.release();
 
@@ -141,12 +141,13 @@ impl Node {
             // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
             self.config.repl_backlog_size = self.config.repl_backlog_size.max(SMALLEST_BACKLOG);
         }
-        let size = self.config.repl_backlog_size;
-        if size != old.repl_backlog_size {
+        let backlog_size = self.config.repl_backlog_size;
+        if backlog_size != old.repl_backlog_size {
             if RESIZE_KEEPS_BACKLOG.is_in(release) {
-                self.replication.history.set_backlog_size(size);
+                self.replication.history.set_backlog_size(backlog_size);
             } else {
-                self.replication.history.resize(size);
+                // This discards the contents of the backlog.
+                self.replication.history.resize(backlog_size);
             }
         }
 

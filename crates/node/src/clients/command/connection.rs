@@ -179,8 +179,8 @@ pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Executes a CLIENT subcommand that sends exactly one reply.
 fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
-    let words = call.args.len();
-    match (subcommand, words) {
+    let argc = call.args.len();
+    match (subcommand, argc) {
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
@@ -312,6 +312,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Ok(Reply::Int(0));
     }
 
+    // Without ERROR, the command ends as if it had timed out.
     let reply = match &client.block {
         _ if with_error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
         Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => Reply::NilArray,

@@ -118,6 +118,7 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     touch_watched_keys_in(node, &swapped);
 
     node.clients.signal_all_ready();
+    // The swap invalidates the key sizes that are cached for `maxmemory`.
     node.clients.memory_limit = None;
     call.ctx.out.memory.note_bulk_change();
     Ok(Reply::ok())

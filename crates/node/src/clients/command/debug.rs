@@ -46,6 +46,7 @@ const LATER_NOT_MODELLED: &str = "asm-failpoint asm-trim-method client-enforce-r
     pause-after-fork pause-cron protect-client quicklist quicklist-packed-threshold repl-pause \
     replicate reply-copy-avoidance replybuffer script set-allow-access-expired slotmigration";
 
+/// Implements DEBUG. The subcommands that crash the server are handled here.
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = keyword(call.arg(1));
     let fault = match subcommand.as_str() {
@@ -221,7 +222,7 @@ fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// The logical size of a generated key and its value, excluding the prefix and the padding.
 const BYTES_OF_KEY: u64 = 3 * ELEMENT_BYTES + 32;
 
-/// Implements `DEBUG POPULATE count [prefix] [size]`.
+/// Implements `DEBUG POPULATE count [prefix] [size]`. The keys are not replicated.
 fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let count = call.integer(2)?;
     let size = match call.args.get(4) {
@@ -234,7 +235,6 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let prefix = call.args.get(3).map_or("key".into(), |prefix| text(prefix));
 
     let bytes_per_key = (size as u64).saturating_add(BYTES_OF_KEY + prefix.len() as u64);
-    // These keys are not replicated.
     call.node.reserve_memory(call.ctx, bytes_per_key.saturating_mul(count))?;
 
     for number in 0..count {

@@ -44,7 +44,7 @@ const OVERHEAD_PER_TTL: i64 = 32;
 /// Implements MEMORY STATS. The totals are estimates, and the other sizes are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     let used = call.node.used_memory() as i64;
-    let keys = call.node.keys.total_len() as i64;
+    let key_count = call.node.keys.total_len() as i64;
     let dataset = call.node.dataset_memory() as i64;
     let ratio = |text: &str| Reply::Double(text.to_owned());
 
@@ -70,8 +70,8 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     fields.extend(databases.iter().map(|(name, overheads)| (name.as_str(), overheads.clone())));
     fields.extend([
         ("overhead.total", Reply::Int(used - dataset)),
-        ("keys.count", Reply::Int(keys)),
-        ("keys.bytes-per-key", Reply::Int(dataset / keys.max(1))),
+        ("keys.count", Reply::Int(key_count)),
+        ("keys.bytes-per-key", Reply::Int(dataset / key_count.max(1))),
         ("dataset.bytes", Reply::Int(dataset)),
         ("dataset.percentage", ratio("0")),
         ("peak.percentage", ratio("100")),

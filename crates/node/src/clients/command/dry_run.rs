@@ -45,6 +45,7 @@ impl Node {
     }
 
     /// Emits [`Effect::Admission`] if the admission has changed, or if a new observer has attached.
+    /// The admission describes how this node currently treats single-key commands.
     #[inline(never)]
     pub(crate) fn publish_admission(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.table.is_empty() || !self.is_listening() {
@@ -109,16 +110,18 @@ impl Node {
 
     /// Returns the reason why a command would fail even if this node owned its key.
     #[inline(always)]
-    fn obstacle_to(&self, command: &SampleCommand, is_full: bool) -> Option<Obstacle> {
+    fn obstacle_to(&self, command: &SampleCommand, is_out_of_memory: bool) -> Option<Obstacle> {
         let SampleCommand { spec, args } = command;
-        if redirect::check_state(self, false, || spec.flags.any(super::CommandFlags::WRITE))
-            .is_err()
-        {
+        let is_channel = false;
+        let is_write = || spec.flags.any(super::CommandFlags::WRITE);
+        if redirect::check_state(self, is_channel, is_write).is_err() {
             return Some(Obstacle::ClusterDown(self.bus.down_reason));
         }
 
+        // The remaining checks run for a placeholder client in the default state.
         let refusal =
-            gate::check(self, LinkId::ENDED, ClientFlags::default(), spec, args, is_full).err()?;
+            gate::check(self, LinkId::ENDED, ClientFlags::default(), spec, args, is_out_of_memory)
+                .err()?;
         Some(match refusal {
             GateRefusal::OutOfMemory => Obstacle::OutOfMemory,
             GateRefusal::NoReplicas => Obstacle::NoReplicas,
@@ -143,7 +146,9 @@ impl Node {
         // Classify each slot by the redirect that a read of a missing key would get.
         let mut routes = Vec::new();
         for slot in candidates {
-            let route = match redirect::for_missing_key(self, READ.spec, slot, false) {
+            let read_with_asking =
+                |asking| redirect::for_missing_key(self, READ.spec, slot, asking);
+            let route = match read_with_asking(false) {
                 Err(Redirect::Ask(_, target)) => {
                     let endpoint = ids.endpoint(self.bus.table.endpoint(target));
                     let address = endpoint.ip.map(|ip| SocketAddr::new(ip, endpoint.port));
@@ -151,9 +156,7 @@ impl Node {
                 }
                 Err(Redirect::Trimming) => SlotRoute::Trimming,
                 // The read is only served after ASKING.
-                Err(_) if redirect::for_missing_key(self, READ.spec, slot, true).is_ok() => {
-                    SlotRoute::Importing
-                }
+                Err(_) if read_with_asking(true).is_ok() => SlotRoute::Importing,
                 _ => continue,
             };
             routes.push((slot, route));

@@ -89,7 +89,7 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         Some(word) => RestorePolicy::parse(word)?,
         None => RestorePolicy::Append,
     };
-    let codes = decode_libraries(call, call.arg(2))?;
+    let sources = decode_libraries(call, call.arg(2))?;
 
     // Modify a copy, so that an error leaves the loaded libraries unchanged.
     let mut libraries = match policy {
@@ -98,9 +98,9 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Libraries::clone(&call.node.keys.libraries)
         }
     };
-    for code in codes {
-        call.reserve(code.len() as u64)?;
-        let (name, library) = script::load_library(call, &code)?;
+    for source in sources {
+        call.reserve(source.len() as u64)?;
+        let (name, library) = script::load_library(call, &source)?;
         if policy != RestorePolicy::Replace && libraries.0.contains_key(&name) {
             return Err(CommandError::err(format_args!("Library {name} already exists")));
         }

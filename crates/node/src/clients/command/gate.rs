@@ -25,7 +25,8 @@ pub(super) enum GateRefusal {
     Paused,
 }
 
-/// Applies the checks in the same order as Redis. `is_full` is true if `maxmemory` is exceeded.
+/// Checks that the state of the node and the client allows a command to run now. The checks run in
+/// the same order as in Redis.
 #[inline(always)]
 pub(super) fn check(
     node: &Node,
@@ -33,9 +34,9 @@ pub(super) fn check(
     flags: ClientFlags,
     spec: &Spec,
     args: &[Vec<u8>],
-    is_full: bool,
+    is_out_of_memory: bool,
 ) -> Result<(), GateRefusal> {
-    if is_full && maxmemory::is_denied(node, client, flags, spec, args) {
+    if is_out_of_memory && maxmemory::is_denied(node, client, flags, spec, args) {
         return Err(GateRefusal::OutOfMemory);
     }
 
@@ -79,6 +80,7 @@ impl GateRefusal {
     ) -> Option<CommandError> {
         let release = node.config.version.release();
         Some(match self {
+            // The constant starts with the `-` of a RESP error.
             GateRefusal::OutOfMemory => CommandError::fixed(&maxmemory::OUT_OF_MEMORY[1..]),
             GateRefusal::NoReplicas => CommandError::NO_REPLICAS,
             GateRefusal::ReadOnly => CommandError::fixed(READONLY),

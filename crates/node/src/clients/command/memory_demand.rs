@@ -21,7 +21,7 @@ const MAX_COPIES: u64 = 3;
 
 /// Returns how many temporary copies a command makes of the values it accesses.
 #[inline]
-fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
+fn temporary_copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
         | "hkeys" | "hvals" | "smembers" | "geosearchstore" | "digest" | "lmovem" | "blmovem" => 1,
@@ -53,27 +53,27 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     /// The cost of sorting or merging an element, relative to the cost of copying it.
     const MERGE_FACTOR: u64 = 8;
     /// The cost of decoding the 16,384 registers of a HyperLogLog.
-    const REGISTERS: u64 = 16_384 * 32;
+    const HYPERLOGLOG_COST: u64 = 16_384 * 32;
     use sim_store::keys::footprint::ELEMENT_BYTES;
 
-    let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
+    let stored_bytes = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {
         "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
-        "pfcount" | "pfmerge" => REGISTERS * (args.len() as u64 - 1),
+        "pfcount" | "pfmerge" => HYPERLOGLOG_COST * (args.len() as u64 - 1),
         "bitcount" | "bitpos" => {
-            let range = bitmap_range_len(spec, args).unwrap_or(u64::MAX);
-            values().min(range) * MERGE_FACTOR
+            let range_bytes = bitmap_range_len(spec, args).unwrap_or(u64::MAX);
+            stored_bytes().min(range_bytes) * MERGE_FACTOR
         }
         "georadius"
         | "georadius_ro"
         | "georadiusbymember"
         | "georadiusbymember_ro"
-        | "geosearch" => values(),
+        | "geosearch" => stored_bytes(),
         "xread" | "xreadgroup" => 0,
-        _ => match copies(spec, args) {
+        _ => match temporary_copies(spec, args) {
             0 => 0,
-            1 => values(),
-            copies => values() * copies * MERGE_FACTOR,
+            1 => stored_bytes(),
+            copies => stored_bytes() * copies * MERGE_FACTOR,
         },
     }
 }
@@ -97,16 +97,16 @@ impl CommandCall<'_, '_> {
     #[inline]
     pub(super) fn admit(&mut self) -> Result<(), CommandError> {
         let spec = self.spec;
-        let mut bytes: u64 = self.args.iter().map(Footprint::footprint).sum();
-        self.check_temporary_copies(bytes)?;
+        let mut bytes_to_charge: u64 = self.args.iter().map(Footprint::footprint).sum();
+        self.check_temporary_copies(bytes_to_charge)?;
 
         if spec.flags.any(CommandFlags::WRITE) {
             // A write is stored twice: in the keyspace and in the replication stream.
-            bytes = 2 * bytes + self.journaled_bytes();
+            bytes_to_charge = 2 * bytes_to_charge + self.journaled_bytes();
             if spec.flags.any(CommandFlags::DENYOOM) {
-                self.reserve(bytes)?;
+                self.reserve(bytes_to_charge)?;
                 // Reserved memory must not be charged again below.
-                bytes = 0;
+                bytes_to_charge = 0;
             }
             self.ctx.out.memory.note_write();
         } else if spec.flags.any(CommandFlags::ADMIN) && spec.name == "save" {
@@ -121,11 +121,11 @@ impl CommandCall<'_, '_> {
             // Each local subscriber and each node may get a copy of the message.
             let subscribers = self.node.clients.subscriptions.audience(self.arg(1));
             let copies = subscribers + self.node.bus.table.len();
-            bytes = bytes.saturating_mul(1 + copies as u64);
-            self.check_buffer(bytes)?;
+            bytes_to_charge = bytes_to_charge.saturating_mul(1 + copies as u64);
+            self.check_buffer(bytes_to_charge)?;
         }
 
-        self.node.charge_memory(self.ctx, bytes);
+        self.node.charge_memory(self.ctx, bytes_to_charge);
         Ok(())
     }
 
@@ -145,7 +145,7 @@ impl CommandCall<'_, '_> {
             return Ok(());
         }
 
-        let copies = copies(self.spec, self.args);
+        let copies = temporary_copies(self.spec, self.args);
         if copies == 0 {
             return Ok(());
         }

@@ -136,7 +136,7 @@ pub(crate) struct PendingMigrate {
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
     /// The number of replies (AUTH, SELECT) that precede the per-key replies.
-    preamble: usize,
+    preamble_len: usize,
     /// The COPY option: keep the local keys.
     copy: bool,
     /// The enclosing transaction, if MIGRATE was called from EXEC.
@@ -174,6 +174,7 @@ fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>,
     let mut copy = false;
     let mut replace = false;
     let mut auth = None;
+    // The `key` argument is the only key, unless the KEYS option replaces it.
     let mut keys = &call.args[3..4];
     let mut words = call.args[6..].iter();
     while let Some(option) = words.next() {
@@ -212,27 +213,28 @@ fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>,
 /// Implements `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`.
 pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let options = parse_migrate_args(call)?;
-    let mut present = Vec::new();
+    let mut existing_keys = Vec::new();
     for key in options.keys {
         if call.db().read(key).is_some() {
-            present.push(key.clone());
+            existing_keys.push(key.clone());
         }
     }
-    if present.is_empty() {
+    if existing_keys.is_empty() {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
 
     let (Ok(ip), Ok(port)) = (text(call.arg(1)).parse(), text(call.arg(2)).parse()) else {
         // Hostnames are not resolved, so the target is unreachable unless it is given as an IP
         // address and a valid port.
-        return Err(unreachable());
+        return Err(connect_error());
     };
 
     // The target receives an optional AUTH, a SELECT, and one RESTORE per key.
     let mut requests: Vec<Args> = options.auth.into_iter().collect();
     requests.push(args(["SELECT".to_owned(), options.database.to_string()]));
-    let preamble = requests.len();
-    requests.extend(present.iter().filter_map(|key| restore_command(call, key, options.replace)));
+    let preamble_len = requests.len();
+    requests
+        .extend(existing_keys.iter().filter_map(|key| restore_command(call, key, options.replace)));
     let to = Endpoint { ip: Some(ip), port, cport: 0, pport: 0 };
     let payload = MigratePayload { to, requests, timeout: options.timeout };
     call.ctx.out.effects.push(payload.clone().into_effect());
@@ -242,8 +244,8 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
         retry: Some(payload),
         database: call.node.keys.selected(),
         changes_database: options.database != i64::from(call.node.keys.selected()),
-        keys: present,
-        preamble,
+        keys: existing_keys,
+        preamble_len,
         copy: options.copy,
         execution: None,
     })))
@@ -262,7 +264,7 @@ fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Opt
     Some(words)
 }
 
-fn unreachable() -> CommandError {
+fn connect_error() -> CommandError {
     CommandError::fixed("IOERR error or timeout connecting to the client")
 }
 
@@ -273,7 +275,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
 
     // Retry once if the connection broke before the target replied for any key.
     let is_broken = matches!(error, Some(CallError::Refused | CallError::Lost));
-    let has_key_replies = replies.len() > pending.preamble;
+    let has_key_replies = replies.len() > pending.preamble_len;
     if is_broken
         && !has_key_replies
         && let Some(payload) = pending.retry.take()
@@ -302,7 +304,8 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         None => CommandOutcome::Reply(reply),
     };
     node.select_database(0);
-    conclude(node, client, outcome, false, ctx);
+    let keeps_asking = false;
+    conclude(node, client, outcome, keeps_asking, ctx);
     wait::process_pending(node, client, ctx);
 }
 
@@ -310,7 +313,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
 /// it reports a refused connection as a write error.
 fn failure(error: CallError, release: Release) -> CommandError {
     CommandError::fixed(match error {
-        CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return unreachable(),
+        CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return connect_error(),
         CallError::Refused | CallError::Connect => {
             "IOERR error or timeout writing to target instance"
         }
@@ -327,7 +330,7 @@ fn apply_restore_replies(
 ) -> CommandResult {
     // An AUTH or SELECT error fails every key, so it is only reported once at least one RESTORE
     // reply has arrived.
-    let (preamble_replies, key_replies) = replies.split_at(migrate.preamble.min(replies.len()));
+    let (preamble_replies, key_replies) = replies.split_at(migrate.preamble_len.min(replies.len()));
     let preamble_error = preamble_replies.iter().find_map(resp::Reply::error);
 
     let mut first_error = None;

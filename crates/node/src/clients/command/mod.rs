@@ -177,7 +177,8 @@ fn dispatch(
         transaction::enqueue(node, client, args);
         CommandOutcome::Reply(Reply::Status("QUEUED".to_owned()))
     } else {
-        call(node, client, spec, args, slot, false, ctx)
+        let in_exec = false;
+        call(node, client, spec, args, slot, in_exec, ctx)
     };
 
     // A blocked command only counts towards its slot's statistics once it is served.
@@ -279,8 +280,8 @@ fn check(
     }
 
     // The node's own state may still rule the command out, or a pause may postpone it.
-    let is_full = node.config.maxmemory != 0 && node.update_memory_limit();
-    let Err(refusal) = gate::check(node, client, flags, spec, args, is_full) else {
+    let is_out_of_memory = node.config.maxmemory != 0 && node.update_memory_limit();
+    let Err(refusal) = gate::check(node, client, flags, spec, args, is_out_of_memory) else {
         return Ok(slot);
     };
     match refusal.into_error(node, spec, args) {
@@ -341,7 +342,8 @@ fn call(
         if spec.name != "exec" && !is_script {
             propagate::changed(node, ctx, slot, args, rewritten);
         }
-        if ctx.out.writes {
+        let has_write_observer = ctx.out.writes;
+        if has_write_observer {
             observed::note_write(node, client, ctx);
         }
     }
@@ -351,6 +353,7 @@ fn call(
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
     node.server.stats.count_call(spec, args, node.config.version.release(), failed);
     let effects = &ctx.out.effects[first_effect..];
+    // Only simulated sleeps count towards a command's duration.
     let duration = slowlog::slept(effects);
     slowlog::record(node, client, spec, args, duration, ctx);
     if !in_exec && let Some(slot) = slot {
@@ -450,7 +453,7 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::unblock_ready(node, ctx);
         // In all real releases, nodes.conf has already been saved by this point. Changes made by
-        // these commands are not saved until the next event loop iteration.
+        // these commands are not saved until the next event loop iteration, unless this rule is on.
         if node.config.version.has(Rule::MovedSlotsAreSynced) {
             node.before_sleep(ctx);
         }

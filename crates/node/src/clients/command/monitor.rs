@@ -43,6 +43,7 @@ pub(super) fn feed(
     }
 }
 
+/// Sends a command to every MONITOR client, with its time, database and source.
 fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], ctx: &mut Ctx<'_>) {
     let micros = ctx.now.0;
     let source = match source {

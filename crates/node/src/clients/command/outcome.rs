@@ -49,62 +49,66 @@ pub(super) fn conclude(
     node: &mut Node,
     client: LinkId,
     outcome: CommandOutcome,
-    asking: bool,
+    keeps_asking: bool,
     ctx: &mut Ctx<'_>,
 ) {
+    let ends_command = true;
     let stays_open = node.clients.get(client).is_none_or(|state| !state.closes_after_reply);
     match outcome {
         CommandOutcome::Reply(reply) if stays_open => {
-            let wanted = finish(node, client, asking);
-            send_reply(node, client, reply, wanted, true, ctx);
+            let wants_reply = finish_command(node, client, keeps_asking);
+            send_reply(node, client, reply, wants_reply, ends_command, ctx);
         }
         CommandOutcome::Replies(replies) => {
-            let wanted = finish(node, client, asking);
-            send_replies(node, client, replies, wanted, ctx);
+            let wants_reply = finish_command(node, client, keeps_asking);
+            send_replies(node, client, replies, wants_reply, ctx);
         }
         CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
-            let wanted = finish(node, client, asking);
-            send_reply(node, client, reply, wanted, true, ctx);
+            let wants_reply = finish_command(node, client, keeps_asking);
+            send_reply(node, client, reply, wants_reply, ends_command, ctx);
             node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
         CommandOutcome::Blocked(block) => node.clients.block(client, block),
-        CommandOutcome::Migrating(awaited) => node.clients.pending_migrate = Some(awaited),
+        CommandOutcome::Migrating(pending) => node.clients.pending_migrate = Some(pending),
     }
 }
 
 /// Resets the flags that only apply to one command. Returns false if CLIENT REPLY suppresses the
 /// reply.
-fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
+fn finish_command(node: &mut Node, client: LinkId, keeps_asking: bool) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
 
     // ASKING applies to one command, or to a whole transaction (§11.11).
-    state.asking &= asking || state.transaction.is_some();
+    if !keeps_asking && state.transaction.is_none() {
+        state.asking = false;
+    }
     state.is_acknowledged = false;
 
     // CLIENT CACHING has to outlast the CLIENT command that sets it.
     if let Some(tracking) = &mut state.tracking
         && state.transaction.is_none()
+        && !state.registration.last_command.starts_with("client")
     {
-        tracking.caching &= state.registration.last_command.starts_with("client");
+        tracking.caching = false;
     }
 
-    let (wanted, next) = match state.replies {
+    let (wants_reply, next_mode) = match state.replies {
         ReplyMode::On => (true, ReplyMode::On),
         ReplyMode::Off => (false, ReplyMode::Off),
         ReplyMode::SkipNext => (true, ReplyMode::Skip),
         ReplyMode::Skip => (false, ReplyMode::On),
     };
-    state.replies = next;
-    wanted
+    state.replies = next_mode;
+    wants_reply
 }
 
-/// Sends the replies of one command. `wanted` is false if CLIENT REPLY suppresses them.
+/// Sends the replies of one command. `wants_reply` is false if CLIENT REPLY suppresses them.
 fn send_replies(
     node: &mut Node,
     client: LinkId,
     replies: Vec<Reply>,
-    wanted: bool,
+    wants_reply: bool,
     ctx: &mut Ctx<'_>,
 ) {
     // A reply may be accompanied by push messages. If there is no regular reply, the last push
@@ -116,7 +120,7 @@ fn send_replies(
     for (index, reply) in replies.into_iter().enumerate() {
         let is_forced = forces_pushes && matches!(reply, Reply::Push(_));
         let ends_command = index == completing_index;
-        send_reply(node, client, reply, wanted || is_forced, ends_command, ctx);
+        send_reply(node, client, reply, wants_reply || is_forced, ends_command, ctx);
     }
 }
 
@@ -125,14 +129,14 @@ fn send_reply(
     node: &mut Node,
     client: LinkId,
     reply: Reply,
-    wanted: bool,
+    wants_reply: bool,
     ends_command: bool,
     ctx: &mut Ctx<'_>,
 ) {
     if let Some(error) = reply.error() {
         node.server.stats.count_error(error);
     }
-    if wanted {
+    if wants_reply {
         node.clients.send(ctx, client, reply, ends_command);
     }
 }

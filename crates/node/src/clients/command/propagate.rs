@@ -101,7 +101,7 @@ impl Node {
         spec: &'static Spec,
         write: &Write,
     ) {
-        let selected = self.select_database(write.database());
+        let previous_database = self.select_database(write.database());
         let mut call = CommandCall {
             node: self,
             ctx,
@@ -124,7 +124,7 @@ impl Node {
                 return;
             }
         }
-        self.select_database(selected);
+        self.select_database(previous_database);
 
         // The write may unblock clients that are reading from this replica.
         blocking::serve(self, ctx);

@@ -36,12 +36,12 @@ fn rehearse(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) ->
     let transaction = node.clients.get(client)?.transaction.clone();
     let mut copy = node.clone();
 
-    let first = execute(&mut copy, client, args, ctx)?;
+    let first_run = execute(&mut copy, client, args, ctx)?;
     let mut rehearsal = Rehearsal {
         change: DataChange::Nothing,
-        adds_data: first.after.adds_to(&first.before),
-        difference: first.after.digest.wrapping_sub(first.before.digest),
-        compared: first.before.elements.len() + first.after.elements.len(),
+        adds_data: first_run.after.adds_to(&first_run.before),
+        difference: first_run.after.digest.wrapping_sub(first_run.before.digest),
+        compared: first_run.before.elements.len() + first_run.after.elements.len(),
     };
     if rehearsal.difference == 0 {
         return Some(rehearsal);
@@ -50,10 +50,11 @@ fn rehearse(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) ->
     // The second execution shows whether a retry would change the data again. EXEC has consumed
     // its queued commands, so they are restored first.
     copy.clients.get_mut(client)?.transaction = transaction;
-    let second = execute(&mut copy, client, args, ctx)?;
-    rehearsal.change = if second.before.digest != second.after.digest {
+    let retry = execute(&mut copy, client, args, ctx)?;
+    rehearsal.change = if retry.before.digest != retry.after.digest {
         DataChange::Cumulative
-    } else if second.is_read_only && first.updates_key {
+    } else if retry.is_read_only && first_run.updates_key_among_others {
+        // The retry declined to write, so one of the keys may be a lock or a marker.
         DataChange::Guarded
     } else {
         DataChange::Idempotent
@@ -67,11 +68,12 @@ struct Execution {
     before: Contents,
     after: Contents,
     /// True if an existing key changed, and another key changed too.
-    updates_key: bool,
+    updates_key_among_others: bool,
     is_read_only: bool,
 }
 
-/// Executes a command. Returns `None` if it does not complete at once.
+/// Executes a command and records the affected data before and after it. Returns `None` if the
+/// command writes but does not complete with a single reply.
 fn execute(
     node: &mut Node,
     client: LinkId,
@@ -79,9 +81,9 @@ fn execute(
     ctx: &mut Ctx<'_>,
 ) -> Option<Execution> {
     node.keys.begin_journal();
-    let dirty = node.server.storage.dirty;
+    let dirty_before = node.server.storage.dirty;
     let outcome = dispatch(node, client, args, ctx);
-    let is_read_only = node.server.storage.dirty == dirty;
+    let is_read_only = node.server.storage.dirty == dirty_before;
     if !matches!(outcome, CommandOutcome::Reply(_)) && !is_read_only {
         return None;
     }
@@ -103,7 +105,7 @@ fn execute(
             }
         }
     }
-    execution.updates_key = has_existing_key && key_count > 1;
+    execution.updates_key_among_others = has_existing_key && key_count > 1;
     Some(execution)
 }
 
@@ -119,6 +121,8 @@ struct Contents {
 }
 
 impl Contents {
+    /// Adds each element of a value to the digest, together with its score or a hash of its
+    /// content. Elements that are compared by identity alone pass 0.
     fn add(&mut self, key: &[u8], value: &Value) {
         match value {
             Value::String(bytes) => self.add_element(key, key, hash(bytes)),

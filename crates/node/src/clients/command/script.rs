@@ -165,13 +165,13 @@ fn run_eval(
 ) -> ControlResult {
     const DIGEST_LENGTH: usize = 40;
     if digest.len() != DIGEST_LENGTH {
-        return Err(unknown(call.release()));
+        return Err(no_such_script(call.release()));
     }
     let keys = key_count(call, integer(call.arg(2))?)?;
 
     let cached = call.node.clients.scripts.texts.get(&digest).cloned();
     let is_cached = cached.is_some();
-    let text = cached.or(text).ok_or_else(|| unknown(call.release()))?;
+    let text = cached.or(text).ok_or_else(|| no_such_script(call.release()))?;
     let mut flags = shebang::read(&text, call.release())?;
     if is_cached {
         call.node.clients.scripts.mark_used(&digest);
@@ -190,7 +190,9 @@ fn run_eval(
             "Can not execute a script with write flag using *_ro command.",
         ));
     }
-    flags.no_writes |= is_read_only;
+    if is_read_only {
+        flags.no_writes = true;
+    }
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
 }
 
@@ -230,7 +232,7 @@ pub(super) fn declared_flags(
     flags.are_declared.then_some(flags)
 }
 
-fn unknown(release: Release) -> CommandError {
+fn no_such_script(release: Release) -> CommandError {
     CommandError::fixed(NO_SCRIPT.get(release))
 }
 
@@ -257,7 +259,7 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("show", 3) => {
             let digest = text(call.arg(2)).to_ascii_lowercase();
             let script = call.node.clients.scripts.texts.get(&digest);
-            script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
+            script.map(Reply::bulk).ok_or_else(|| no_such_script(call.release()))
         }
         ("debug", 4) if DEBUG_TAKES_ENGINE.is_in(call.release()) => {
             Err(CommandError::not_modelled("script debug"))

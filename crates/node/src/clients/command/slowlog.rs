@@ -134,6 +134,7 @@ pub(super) fn commandlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
         "slow" if call.is(1, "len") => {
             Ok(Reply::Int(call.node.server.slowlog.entries.len() as i64))
         }
+        // The remaining subcommand is RESET.
         "slow" => {
             call.node.server.slowlog.entries.clear();
             Ok(Reply::ok())

@@ -214,11 +214,11 @@ impl Iterator for Positions {
 
 impl ExactSizeIterator for Positions {}
 
-fn every(step: u8, range: Range<usize>) -> Positions {
+fn positions_by_step(step: u8, range: Range<usize>) -> Positions {
     Positions { keys: range.step_by(usize::from(step)), target: None }
 }
 
-const NONE: Range<usize> = 0..0;
+const NO_KEYS: Range<usize> = 0..0;
 
 impl Spec {
     pub(super) const fn with_options(self, since: Since) -> Spec {
@@ -303,23 +303,25 @@ impl Spec {
         let has_fixed_keys = self.keys.first != 0;
         if !has_fixed_keys {
             let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
-            return every(step, self.movable_keys(args, release));
+            return positions_by_step(step, self.movable_keys(args, release));
         }
 
         // A negative position counts from the end of the arguments.
-        let last = match usize::try_from(self.keys.last) {
-            Ok(last) => last,
+        let last_key = match usize::try_from(self.keys.last) {
+            Ok(last_key) => last_key,
             Err(_) => args.len().saturating_sub(usize::from(self.keys.last.unsigned_abs())),
         };
-        if last >= args.len() {
+        if last_key >= args.len() {
             // Too few arguments. The handler reports the error.
-            return every(1, NONE);
+            return positions_by_step(1, NO_KEYS);
         }
 
-        let fixed_keys = every(self.keys.step, usize::from(self.keys.first)..last + 1);
+        let fixed_keys =
+            positions_by_step(self.keys.step, usize::from(self.keys.first)..last_key + 1);
         match self.key_search {
             KeySearch::DestinationAndCounted => {
-                Positions { target: Some(1), ..every(1, counted_keys(args, 2)) }
+                // The arguments are `destination numkeys key [key …]`.
+                Positions { target: Some(1), ..positions_by_step(1, counted_keys(args, 2)) }
             }
             KeySearch::Destination(first, keywords) => {
                 Positions { target: after_keyword(args, first, keywords), ..fixed_keys }
@@ -334,17 +336,17 @@ impl Spec {
             KeySearch::Counted(at) => counted_keys(args, at),
             KeySearch::CountedPairs => {
                 let end = 1 + 2 * counted_keys(args, 1).len();
-                if (2..=args.len()).contains(&end) { 2..end } else { NONE }
+                if (2..=args.len()).contains(&end) { 2..end } else { NO_KEYS }
             }
             KeySearch::Migrate => migrate_keys(args),
-            KeySearch::Streams => stream::read_keys(args, release).unwrap_or(NONE),
+            KeySearch::Streams => stream::read_keys(args, release).unwrap_or(NO_KEYS),
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
                 2..3
             }
             KeySearch::Stralgo => after_keyword(args, 2, &["keys"])
                 .filter(|at| at + 1 < args.len())
-                .map_or(NONE, |at| at..at + 2),
-            _ => NONE,
+                .map_or(NO_KEYS, |at| at..at + 2),
+            _ => NO_KEYS,
         }
     }
 }
@@ -352,10 +354,10 @@ impl Spec {
 /// Returns the keys that follow the `numkeys` argument at `index`.
 fn counted_keys(args: &[Vec<u8>], index: usize) -> Range<usize> {
     // Redis uses `atoi` here, so it also finds keys for a count that the command will reject.
-    let Some(count) = args.get(index).and_then(|word| leading_number(word)) else { return NONE };
+    let Some(count) = args.get(index).and_then(|word| leading_number(word)) else { return NO_KEYS };
     let first = index + 1;
     if count > args.len() - first {
-        return NONE;
+        return NO_KEYS;
     }
     first..first + count
 }

@@ -235,10 +235,11 @@ fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     false
 }
 
+/// Implements EXEC. The reply is nil if a watched key has changed.
 pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let has_expired = EXEC_SEES_EXPIRY.is_in(call.release()) && has_expired_watch(call);
+    let watched_key_expired = EXEC_SEES_EXPIRY.is_in(call.release()) && has_expired_watch(call);
     let state = state(call.node, call.client, call.ctx);
-    let touched = state.touched || has_expired;
+    let watched_key_changed = state.touched || watched_key_expired;
     let Some(transaction) = state.transaction.take() else {
         return Err(CommandError::fixed("ERR EXEC without MULTI"));
     };
@@ -249,7 +250,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
             "EXECABORT Transaction discarded because of previous errors.",
         ));
     }
-    if touched {
+    if watched_key_changed {
         return Ok(CommandOutcome::Reply(Reply::NilArray));
     }
 
@@ -276,7 +277,9 @@ fn run(
             continue;
         }
 
-        match call(node, client, spec, &args, None, true, ctx) {
+        let slot = None;
+        let in_exec = true;
+        match call(node, client, spec, &args, slot, in_exec, ctx) {
             CommandOutcome::Reply(reply) => execution.push(node, ctx, reply),
             CommandOutcome::ReplyAndClose(reply) => {
                 state(node, client, ctx).closes_after_reply = true;
@@ -289,11 +292,11 @@ fn run(
             }
             // Blocking commands never block inside a transaction.
             CommandOutcome::Blocked(_) => {}
-            CommandOutcome::Migrating(mut awaited) => {
+            CommandOutcome::Migrating(mut pending) => {
                 // Suspend the transaction until the target of MIGRATE has replied.
-                awaited.execution = Some(execution);
+                pending.execution = Some(execution);
                 ctx.out.memory.transaction_replies = 0;
-                return CommandOutcome::Migrating(awaited);
+                return CommandOutcome::Migrating(pending);
             }
         }
     }

@@ -70,6 +70,7 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
     let now = ctx.now.millis();
     for link in std::mem::take(&mut node.clients.waiting) {
         let Some(client) = node.clients.get(link) else {
+            // A replication link has no client state.
             node.resume_replication_link(ctx, link);
             continue;
         };
@@ -121,8 +122,8 @@ fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &m
             let replicas = node.acknowledged_by(offset);
             end_wait(node, link, Reply::Int(replicas), ctx);
         }
-        Block::WaitAof(awaited, is_local) => {
-            let reply = node.aof_wait_reply(&awaited, is_local);
+        Block::WaitAof(awaited, needs_local_fsync) => {
+            let reply = node.aof_wait_reply(&awaited, needs_local_fsync);
             end_wait(node, link, reply, ctx);
         }
         Block::SetSlot(awaited, args) => {

@@ -12,7 +12,7 @@ const NO_AOF: CommandError = CommandError::fixed(
 
 /// Implements `WAITAOF numlocal numreplicas timeout`.
 pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let is_local = match call.integer(1)? {
+    let needs_local_fsync = match call.integer(1)? {
         0 => false,
         1 => true,
         _ => return Err(CommandError::err("value is out of range, value must between 0 and 1")),
@@ -30,11 +30,11 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
     let awaited = Acknowledgements { until, offset, replicas };
-    if call.node.ends_aof_wait(&awaited, is_local) || call.in_exec {
-        return Ok(CommandOutcome::Reply(call.node.aof_wait_reply(&awaited, is_local)));
+    if call.node.ends_aof_wait(&awaited, needs_local_fsync) || call.in_exec {
+        return Ok(CommandOutcome::Reply(call.node.aof_wait_reply(&awaited, needs_local_fsync)));
     }
     call.node.replication.acks_wanted = true;
-    Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, is_local)))
+    Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, needs_local_fsync)))
 }
 
 impl Node {

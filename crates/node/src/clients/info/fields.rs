@@ -217,6 +217,7 @@ fn value(node: &Node, name: &str) -> String {
     }
 }
 
+/// Returns the value of a numeric INFO field. Fields that are not modelled are 0.
 fn numeric_value(node: &Node, name: &str) -> usize {
     let clients = &node.clients;
     match name {

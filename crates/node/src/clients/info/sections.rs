@@ -79,6 +79,7 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
     node.keys.databases().try_for_each(|(number, keys)| key_sizes_of(out, number, keys))
 }
 
+/// Writes one database's lines of INFO KEYSIZES: a power-of-two histogram of sizes for each type.
 fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result {
     const KINDS: [&str; 5] =
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];

@@ -41,7 +41,7 @@ pub(crate) fn broadcast_new_epoch(bus: &mut Bus) {
 pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
     if bus.rules.version.has(Rule::UnclaimedSlotsAreFree) {
         let owned = Arc::clone(&bus.table.peer(claim.claimer).slots);
-        bus.claimed_again(|slot| owned.contains(slot));
+        bus.remove_from_unclaimed(|slot| owned.contains(slot));
         bus.unclaimed.extend(owned.without(claim.slots).iter());
     }
 }

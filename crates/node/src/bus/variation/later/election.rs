@@ -50,7 +50,8 @@ pub(crate) fn adjust_election_delay(bus: &mut Bus, ctx: &mut BusCtx<'_>, master:
     skip_delay_if_best(bus, ctx, master, BusLine::BestReplica);
 }
 
-/// Moves a staggered election if the rank of this replica or its shard has changed.
+/// Reschedules the election if this replica's rank among its siblings, or its shard's rank among
+/// the failed shards, has changed. A better rank makes the added delay negative.
 pub(crate) fn update_staggered_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
     if bus.election.time == ctx.now.millis() {
         return;

@@ -200,6 +200,7 @@ fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
     };
     for modifier in &modifiers {
         apply_modifier(&mut user, modifier, release)?;
+        // A reset user gets the same channel permissions as a new one.
         if modifier.eq_ignore_ascii_case(b"reset") {
             apply_modifier(&mut user, default_channels.as_bytes(), release)?;
         }

@@ -144,7 +144,7 @@ fn description(release: Release, name: &str, fields: &str, subcommands: &Subcomm
     Reply::Array(elements)
 }
 
-/// Parses list elements up to the closing bracket.
+/// Parses list elements up to the closing bracket. `is_nested` is true inside another list.
 fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
     let mut elements = Vec::new();
     while let Some(character) = text.next() {

@@ -49,11 +49,11 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Parses slot ranges up to the first non-numeric argument. Returns the slots and the index of that
 /// argument. This node must own all of the slots.
-fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), CommandError> {
-    let mut all = SlotSet::default();
+fn ranges(call: &CommandCall<'_, '_>, first_arg: usize) -> Result<(SlotSet, usize), CommandError> {
+    let mut slots = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
-    let mut owner = None;
-    let mut index = from;
+    let mut common_owner = None;
+    let mut index = first_arg;
     while index < call.args.len() && number::parse(call.arg(index)).is_some() {
         let (first, last) = parse_range(call, index)?;
 
@@ -62,10 +62,10 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
             if slot_owner.is_none() {
                 return refuse(format_args!("Slot {slot} has no node served."));
             }
-            if owner.is_some() && owner != slot_owner {
+            if common_owner.is_some() && common_owner != slot_owner {
                 return refuse("Requested slots span multiple shards");
             }
-            owner = slot_owner;
+            common_owner = slot_owner;
         }
 
         if let Some((low, high)) = runs.iter().find(|(low, high)| first <= *high && *low <= last) {
@@ -74,16 +74,16 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
             ));
         }
         runs.push((first, last));
-        all.insert_run(first, last);
+        slots.insert_run(first, last);
         index += 2;
     }
 
-    match owner {
+    match common_owner {
         None => refuse("No slot ranges specified"),
-        Some(owner) if owner != call.node.bus.myself => {
+        Some(common_owner) if common_owner != call.node.bus.myself => {
             refuse("Slots are not served by this node.")
         }
-        Some(_) => Ok((all, index)),
+        Some(_) => Ok((slots, index)),
     }
 }
 

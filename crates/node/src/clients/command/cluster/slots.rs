@@ -42,15 +42,15 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 
     let selected = call.node.keys.selected();
-    let databases: Vec<u32> = call.node.keys.databases().map(|(number, _)| number).collect();
-    for number in databases {
-        call.node.select_database(number);
+    let databases: Vec<u32> = call.node.keys.databases().map(|(database, _)| database).collect();
+    for database in databases {
+        call.node.select_database(database);
         let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
         for key in keys {
             call.db().delete(&key);
             // A rewritten command is propagated in the client's database, so deletions from the
             // other databases have to be propagated now.
-            if number == selected {
+            if database == selected {
                 call.db().propagate_instead([b"DEL".as_slice(), &key]);
             } else {
                 call.node.propagate(call.ctx, vec![b"DEL".to_vec(), key]);

@@ -43,10 +43,10 @@ pub(super) fn begin(
     const FOR_EVER: Span = Span::secs(10 * 365 * 86_400);
 
     // The server is unresponsive until the time limit has passed.
-    let limit = busy_threshold(call.node);
-    let stall = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
+    let limit_ms = busy_threshold(call.node);
+    let stall = if limit_ms > 0 { Span::millis(limit_ms as u64) } else { FOR_EVER };
     call.ctx.out.effects.push(Effect::Sleep(stall));
-    log_slow_script(call, request, limit);
+    log_slow_script(call, request, limit_ms);
 
     call.node.clients.scripts.busy = Some(Box::new(BusyScript {
         client: call.client,
@@ -83,8 +83,9 @@ pub(in super::super) fn refusal(
     args: &[Vec<u8>],
 ) -> Option<CommandError> {
     let busy = node.clients.scripts.busy.as_ref()?;
-    let has_subcommand =
-        |word: &str| args.get(1).is_some_and(|second| second.eq_ignore_ascii_case(word.as_bytes()));
+    let has_subcommand = |word: &str| {
+        args.get(1).is_some_and(|argument| argument.eq_ignore_ascii_case(word.as_bytes()))
+    };
     let is_allowed = match spec.name {
         "auth" | "discard" | "hello" | "multi" | "quit" | "replconf" | "reset" | "unwatch"
         | "watch" => true,

@@ -179,6 +179,8 @@ struct NodeHost<'a, 'c> {
 }
 
 impl ScriptHost for NodeHost<'_, '_> {
+    /// Executes a command for the script. Returns `Err` if a check rejects the command. An error
+    /// from the command itself is returned as a reply.
     fn call(&mut self, command: Args) -> Result<Reply, String> {
         let release = self.node.config.version.release();
         let Some(spec) = self.find(&command)? else {
@@ -433,7 +435,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         }
 
         let script = SUBJECT.get(release);
-        let is_exact = DETAILED_SLOT_ERRORS.is_in(release);
+        let is_detailed = DETAILED_SLOT_ERRORS.is_in(release);
         match redirect {
             Redirect::Down => {
                 format!("{script} attempted to execute a command while the cluster is down")
@@ -441,10 +443,10 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             Redirect::DownForWrites => format!(
                 "{script} attempted to execute a write command while the cluster is down and readonly"
             ),
-            Redirect::NotServed if is_exact => {
+            Redirect::NotServed if is_detailed => {
                 "Script attempted to access a slot not served".to_owned()
             }
-            Redirect::CrossSlot if is_exact => format!(
+            Redirect::CrossSlot if is_detailed => format!(
                 "Command '{name}' in script attempted to access keys that don't hash to the same slot"
             ),
             _ => format!("{script} attempted to access a non local key in a cluster node"),

@@ -32,6 +32,7 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
     let request = ScriptRequest {
         text: Arc::clone(&library.code),
+        // A function is identified by its name instead of a digest.
         digest: function.name.clone(),
         is_function: true,
         flags,
@@ -69,7 +70,7 @@ fn name_of(code: &[u8]) -> Result<String, CommandError> {
     let line = text(&code[..newline]);
     let words = split_args(line.as_bytes()).ok_or(INVALID_METADATA)?;
     let words: Vec<String> = words.iter().map(|word| text(word).into_owned()).collect();
-    let engine = words.first().map_or("", |word| &word[2..]);
+    let engine = words.first().map_or("", |word| &word["#!".len()..]);
 
     let mut name = None;
     for word in &words[1..] {
