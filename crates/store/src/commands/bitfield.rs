@@ -192,18 +192,19 @@ fn apply(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, Fiel
 /// Executes the subcommands in order, and replies with the result of each.
 fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
     let key = db.key(1);
-    let last_written =
+    let last_written_bit =
         actions.iter().filter_map(|(field, action)| field.last_written(*action)).max();
 
     // A command that only reads must not create or grow the string.
-    let Some(last_written) = last_written else {
+    let Some(last_written_bit) = last_written_bit else {
         let bytes = string::read(db, key)?.map(Vec::as_slice).unwrap_or_default();
         let values = actions.iter().map(|(field, _)| Reply::Int(field.get(bytes) as i64));
         return Ok(Reply::Array(values.collect()));
     };
 
+    // Older releases count a write as a change even if it leaves the string as it was.
     let counts_every_write = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long_enough) = grow_to_bit(db, key, last_written)?;
+    let (bytes, was_long_enough) = grow_to_bit(db, key, last_written_bit)?;
     let mut replies = Vec::with_capacity(actions.len());
     let mut changes = 0;
     for &(field, action) in actions {

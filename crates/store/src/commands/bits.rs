@@ -109,12 +109,12 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Parses `[start [end [BYTE|BIT]]]`. With `unit_first`, an invalid unit is reported before an
-    /// invalid end.
+    /// Parses `[start [end [BYTE|BIT]]]`. With `checks_unit_first`, an invalid unit is reported
+    /// before an invalid end.
     fn parse(
         words: &[Vec<u8>],
         release: Release,
-        unit_first: bool,
+        checks_unit_first: bool,
     ) -> Result<BitRange, CommandError> {
         let max_words = if HAS_RANGE_UNITS.is_in(release) { 3 } else { 2 };
         if words.len() > max_words {
@@ -122,18 +122,18 @@ impl BitRange {
         }
 
         let start = words.first().map_or(Ok(0), |word| integer(word))?;
-        let in_bits = match words.get(2) {
+        let parsed_unit = match words.get(2) {
             None => Ok(false),
             Some(unit) if unit.eq_ignore_ascii_case(b"byte") => Ok(false),
             Some(unit) if unit.eq_ignore_ascii_case(b"bit") => Ok(true),
             Some(_) => Err(CommandError::SYNTAX),
         };
-        if unit_first && let Err(error) = in_bits {
+        if checks_unit_first && let Err(error) = parsed_unit {
             return Err(error);
         }
 
         let end = words.get(1).map(|word| integer(word)).transpose()?;
-        Ok(BitRange { start, end, in_bits: in_bits? })
+        Ok(BitRange { start, end, in_bits: parsed_unit? })
     }
 
     /// Parses the range of BITCOUNT. Where the end is optional, the unit is checked before it.
@@ -209,7 +209,8 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     let has_unit = range_args.len() == 3 && HAS_RANGE_UNITS.is_in(release);
     let without_unit = if has_unit { &range_args[..2] } else { range_args };
     let bounds = BitRange::for_bitcount(without_unit, release)?;
-    if bounds.start < 0 && bounds.end.is_some_and(|end| end < bounds.start) {
+    let is_reversed = bounds.start < 0 && bounds.end.is_some_and(|end| end < bounds.start);
+    if is_reversed {
         return Ok(Reply::Int(0));
     }
 
@@ -222,7 +223,7 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let range_args = &db.args[3..];
     let release = db.release;
-    let wanted = match db.integer(2)? {
+    let seeks_set_bit = match db.integer(2)? {
         0 => false,
         1 => true,
         _ => return Err(CommandError::fixed("ERR The bit argument must be 1 or 0.")),
@@ -234,17 +235,17 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     }
     let Some(bytes) = read(db, key)? else {
         // A missing key counts as an endless string of zeros.
-        return Ok(Reply::Int(if wanted { -1 } else { 0 }));
+        return Ok(Reply::Int(if seeks_set_bit { -1 } else { 0 }));
     };
 
     let range = BitRange::for_bitpos(range_args, release)?;
     let offsets = range.bit_offsets(bytes.len());
-    if let Some(offset) = find_bit(bytes, offsets.clone(), wanted) {
+    if let Some(offset) = find_bit(bytes, offsets.clone(), seeks_set_bit) {
         return Ok(Reply::Int(offset as i64));
     }
 
     // Without an explicit end, the string is treated as padded with zeros on the right.
-    let is_zero_padded = !wanted && range.end.is_none() && !offsets.is_empty();
+    let is_zero_padded = !seeks_set_bit && range.end.is_none() && !offsets.is_empty();
     Ok(Reply::Int(if is_zero_padded { offsets.end as i64 } else { -1 }))
 }
 
@@ -280,7 +281,7 @@ impl BitOperation {
         })
     }
 
-    /// Computes one byte of the result.
+    /// Computes one byte of BITOP's result from the corresponding byte of each source.
     fn apply(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
         match self {
             BitOperation::And => others.fold(first, |all, byte| all & byte),
@@ -290,6 +291,7 @@ impl BitOperation {
             BitOperation::Diff => first & !others.fold(0, |all, byte| all | byte),
             BitOperation::Diff1 => !first & others.fold(0, |all, byte| all | byte),
             BitOperation::AndOr => first & others.fold(0, |all, byte| all | byte),
+            // Keeps the bits that are set in exactly one source.
             BitOperation::One => {
                 let mut seen = first;
                 let mut repeated = 0;
@@ -312,9 +314,9 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     if operation == BitOperation::Not && keys.len() > 1 {
         return Err(CommandError::fixed("ERR BITOP NOT must be called with a single source key."));
     }
-    let needs_two =
+    let needs_two_sources =
         matches!(operation, BitOperation::Diff | BitOperation::Diff1 | BitOperation::AndOr);
-    if needs_two && keys.len() < 2 {
+    if needs_two_sources && keys.len() < 2 {
         return Err(CommandError::err(format_args!(
             "BITOP {} must be called with at least two source keys.",
             String::from_utf8_lossy(db.arg(1)).to_uppercase()

@@ -150,14 +150,16 @@ impl Db<'_> {
         }
     }
 
-    /// Parses `numkeys key [key …] end [COUNT count]`, starting at `first`.
+    /// Parses `numkeys key [key …] end [COUNT count]` for LMPOP, ZMPOP and their blocking forms.
+    /// Returns the keys, the end to pop from (such as LEFT or MIN) and the count.
     pub(super) fn multi_pop<End>(
         &self,
-        first: usize,
+        numkeys_index: usize,
         parse_end: fn(&[u8]) -> Result<End, CommandError>,
     ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
-        let key_count = error::numkeys(self.arg(first))?;
-        let Some((keys, [end, options @ ..])) = self.args[first + 1..].split_at_checked(key_count)
+        let key_count = error::numkeys(self.arg(numkeys_index))?;
+        let Some((keys, [end, options @ ..])) =
+            self.args[numkeys_index + 1..].split_at_checked(key_count)
         else {
             return Err(CommandError::SYNTAX);
         };

@@ -73,15 +73,15 @@ pub fn clusterscan(db: &mut Db<'_>, range_end: Slot) -> CommandResult {
         return Ok(scan_single_slot(db, &options, cursor, slot));
     }
 
-    // This node may not own the first slot, so only return a cursor that leads there.
+    // A new scan starts at slot 0, which another node may own, so only return a cursor for it.
     let Some(cursor) = cursor else {
         return Ok(page_reply(Slot::new(0).map(start_of), Vec::new()));
     };
 
     let last_slot = range_end.max(cursor.slot);
-    let (next, keys) = scan::scan_keys(db, &options, cursor, last_slot);
-    let next_range = Slot::new(last_slot.number() + 1).map(start_of);
-    Ok(page_reply(next.or(next_range), keys))
+    let (next_in_range, keys) = scan::scan_keys(db, &options, cursor, last_slot);
+    let next_range_start = Slot::new(last_slot.number() + 1).map(start_of);
+    Ok(page_reply(next_in_range.or(next_range_start), keys))
 }
 
 /// Continues a scan that is restricted to `slot`.

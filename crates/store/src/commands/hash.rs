@@ -195,6 +195,7 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let len = read(db, key)?.map_or(0, |hash| hash.fields.len());
     let indices = db.sample_indices(len, options)?;
 
+    // Borrow the hash again without counting a second keyspace hit.
     let hash = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::Hash(hash)) if len > 0 => hash,
         _ => return Ok(options.empty_reply()),
@@ -204,7 +205,7 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     if options.count.is_none() {
         return Ok(entries.next().map_or(Reply::Nil, |(field, _)| Reply::bulk(field)));
     }
-    if options.in_pairs {
+    if options.with_values {
         let pairs = entries
             .map(|(field, value)| Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]));
         return Ok(Reply::Pairs(pairs.collect()));

@@ -109,6 +109,7 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
 
     db.update_string(target, &merged.write());
     db.keys_mut().make_raw(target);
+    // Redis has no separate keyspace event for PFMERGE.
     db.modified(&target, EventClass::STRING, "pfadd");
     Ok(Reply::ok())
 }

@@ -43,6 +43,7 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
 }
 
+/// Implements RANDOMKEY. Picks again if the key turns out to have expired.
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     /// The number of picks after which a server that may not delete expired keys returns one.
     const MAX_ATTEMPTS: u32 = 100;
@@ -64,7 +65,7 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Nil)
 }
 
-/// Picks a random key outside the hidden slots.
+/// Picks a random key, except from the slots that the server hides from KEYS, SCAN and RANDOMKEY.
 fn random_visible_key(db: &mut Db<'_>) -> Option<Vec<u8>> {
     let index = random_index(db, db.keys().len())?;
     let key = db.keys().key_at(index)?;
@@ -72,7 +73,7 @@ fn random_visible_key(db: &mut Db<'_>) -> Option<Vec<u8>> {
         return Some(key.to_vec());
     }
 
-    // Hidden keys are rare, so only now is it worth visiting every slot.
+    // Pick again among the visible keys. This visits every slot, but is rarely needed.
     let mut index = random_index(db, count_visible(db))?;
     let keys = db.keys();
     let hidden = db.server.hidden_slots();
@@ -107,24 +108,25 @@ fn count_visible(db: &Db<'_>) -> usize {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ExpireOptions {
     /// NX: only if there is no TTL.
-    absent: bool,
+    if_no_ttl: bool,
     /// XX: only if there is a TTL.
-    present: bool,
+    if_has_ttl: bool,
     /// GT: only if the new expiry is later. A missing TTL counts as infinite.
-    later: bool,
+    if_later: bool,
     /// LT: only if the new expiry is earlier.
-    earlier: bool,
+    if_earlier: bool,
 }
 
 impl ExpireOptions {
+    /// Parses the NX, XX, GT and LT conditions, and rejects incompatible combinations.
     pub(super) fn parse(words: &[Vec<u8>]) -> Result<ExpireOptions, CommandError> {
         let mut options = ExpireOptions::default();
         for word in words {
             match word.to_ascii_lowercase().as_slice() {
-                b"nx" => options.absent = true,
-                b"xx" => options.present = true,
-                b"gt" => options.later = true,
-                b"lt" => options.earlier = true,
+                b"nx" => options.if_no_ttl = true,
+                b"xx" => options.if_has_ttl = true,
+                b"gt" => options.if_later = true,
+                b"lt" => options.if_earlier = true,
                 _ => {
                     let word = text(word);
                     return Err(CommandError::err(format_args!("Unsupported option {word}")));
@@ -132,12 +134,12 @@ impl ExpireOptions {
             }
         }
 
-        if options.absent && (options.present || options.later || options.earlier) {
+        if options.if_no_ttl && (options.if_has_ttl || options.if_later || options.if_earlier) {
             return Err(CommandError::fixed(
                 "ERR NX and XX, GT or LT options at the same time are not compatible",
             ));
         }
-        if options.later && options.earlier {
+        if options.if_later && options.if_earlier {
             return Err(CommandError::fixed(
                 "ERR GT and LT options at the same time are not compatible",
             ));
@@ -147,10 +149,10 @@ impl ExpireOptions {
 
     /// Returns true if the conditions allow the `old` deadline to be replaced with `new`.
     pub(super) fn allow(self, old: Option<Millis>, new: Millis) -> bool {
-        let Some(old) = old else { return !self.present && !self.later };
-        let fails_gt = self.later && new <= old;
-        let fails_lt = self.earlier && new >= old;
-        !self.absent && !fails_gt && !fails_lt
+        let Some(old) = old else { return !self.if_has_ttl && !self.if_later };
+        let fails_gt = self.if_later && new <= old;
+        let fails_lt = self.if_earlier && new >= old;
+        !self.if_no_ttl && !fails_gt && !fails_lt
     }
 }
 
@@ -282,7 +284,8 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     if source == target && source_db == target_db {
         return Err(CommandError::SAME_OBJECT);
     }
-    if db.source(source.into(), true).is_none() {
+    let stores_result = true;
+    if db.source(source.into(), stores_result).is_none() {
         return Ok(Reply::Int(0));
     }
 
@@ -329,6 +332,7 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
              some time to adjust.",
         )),
         "idletime" => Err(CommandError::not_modelled("object idletime")),
+        // Only REFCOUNT is left.
         _ => Ok(Reply::Int(references(entry))),
     }
 }

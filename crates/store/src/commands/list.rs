@@ -132,7 +132,7 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
     let Some(pivot_index) = list.iter().position(|other| other == pivot) else {
         let visited = list.len();
-        note_search(db, visited, pivot);
+        charge_for_search(db, visited, pivot);
         return Ok(Reply::Int(-1));
     };
 
@@ -140,13 +140,13 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     list.insert(index, element.to_vec());
     let len = list.len();
 
-    note_search(db, pivot_index, pivot);
+    charge_for_search(db, pivot_index, pivot);
     changed(db, key, "linsert", 1);
     Ok(Reply::Int(len as i64))
 }
 
 /// Charges a calling script for comparing `visited` elements with `wanted`.
-fn note_search(db: &mut Db<'_>, visited: usize, wanted: &[u8]) {
+fn charge_for_search(db: &mut Db<'_>, visited: usize, wanted: &[u8]) {
     db.server.note_work(wanted.footprint().saturating_mul(visited as u64));
 }
 
@@ -325,7 +325,7 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
             }
         }
     }
-    note_search(db, visited, element);
+    charge_for_search(db, visited, element);
 
     Ok(match options.count {
         Some(_) => Reply::Array(positions),
@@ -356,7 +356,7 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     indices.sort_unstable();
     list.remove_all(&indices);
 
-    note_search(db, visited, element);
+    charge_for_search(db, visited, element);
     if !indices.is_empty() {
         changed(db, key, "lrem", indices.len());
     }

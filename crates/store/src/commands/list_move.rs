@@ -16,7 +16,8 @@ pub(super) struct MoveBatch {
 }
 
 impl MoveBatch {
-    /// Parses the options starting at `index`.
+    /// Parses `[COUNT|EXACTLY count OBO|BULK]`, starting at `index`. OBO moves the elements one by
+    /// one, while BULK keeps their order.
     fn parse(db: &Db<'_>, index: usize) -> Result<MoveBatch, CommandError> {
         if db.args.len() == index {
             return Ok(MoveBatch { count: 1, is_exact: false, keeps_order: false });

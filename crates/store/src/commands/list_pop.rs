@@ -110,6 +110,7 @@ pub fn serve(
     request: &ListPop,
 ) -> Result<Option<Reply>, CommandError> {
     let Some(Value::List(list)) = db.write(key) else { return Ok(None) };
+    // A move of several elements reports and propagates its own changes.
     if let Some(batch) = request.batch
         && let Some((target, to)) = &request.target
     {
@@ -118,8 +119,8 @@ pub fn serve(
 
     let reply = match &request.target {
         None => {
-            let (reply, words) = pop(list, key, request);
-            db.server.propagate_instead(words);
+            let (reply, command) = pop(list, key, request);
+            db.server.propagate_instead(command);
             reply
         }
         Some((target, to)) => {
@@ -138,6 +139,7 @@ pub fn serve(
 
     db.notify(EventClass::LIST, request.from.pop_event(), key);
     db.remove_if_empty(key.into());
+    // Older releases do not signal a single-element pop to WATCH and client tracking.
     if request.count.is_some() || SERVED_POP_TOUCHES_KEY.is_in(db.release) {
         db.touch(key);
     }

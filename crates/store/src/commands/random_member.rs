@@ -15,28 +15,28 @@ pub(super) struct SampleArgs {
     /// The number of elements to return. If this is `None`, the reply is a single element instead
     /// of an array. A negative count allows duplicates.
     pub(super) count: Option<i64>,
-    pub(super) in_pairs: bool,
+    pub(super) with_values: bool,
 }
 
 impl SampleArgs {
     /// Parses the `[count [keyword]]` arguments after the key.
     pub(super) fn parse(db: &Db<'_>, keyword: &str) -> Result<SampleArgs, CommandError> {
         let Some(count) = db.args.get(2) else {
-            return Ok(SampleArgs { count: None, in_pairs: false });
+            return Ok(SampleArgs { count: None, with_values: false });
         };
         let count = number::parse(count).ok_or(CommandError::NOT_AN_INTEGER)?;
         if count == i64::MIN {
             return Err(CommandError::NOT_NEGATABLE);
         }
 
-        let in_pairs = db.args.len() == 4 && db.is(3, keyword);
-        if db.args.len() > 3 && !in_pairs {
+        let with_values = db.args.len() == 4 && db.is(3, keyword);
+        if db.args.len() > 3 && !with_values {
             return Err(CommandError::SYNTAX);
         }
-        if in_pairs && count.unsigned_abs() > i64::MAX as u64 / 2 {
+        if with_values && count.unsigned_abs() > i64::MAX as u64 / 2 {
             return Err(CommandError::fixed("ERR value is out of range"));
         }
-        Ok(SampleArgs { count: Some(count), in_pairs })
+        Ok(SampleArgs { count: Some(count), with_values })
     }
 
     /// Returns the reply for a missing key.
@@ -61,13 +61,13 @@ fn distinct_indices(rng: &mut Stream, len: usize, count: usize) -> Vec<usize> {
 }
 
 /// Returns the memory that the element at `index` takes in a reply.
-fn element_footprint(collection: &Value, index: usize, in_pairs: bool) -> u64 {
+fn element_footprint(collection: &Value, index: usize, with_values: bool) -> u64 {
     match collection {
         Value::Hash(hash) => hash.fields.get_index(index).map_or(0, |(field, value)| {
-            field.footprint() + if in_pairs { value.footprint() } else { 0 }
+            field.footprint() + if with_values { value.footprint() } else { 0 }
         }),
         Value::SortedSet(set) => set.get(index).map_or(0, |scored| {
-            scored.member.footprint() + if in_pairs { ELEMENT_BYTES } else { 0 }
+            scored.member.footprint() + if with_values { ELEMENT_BYTES } else { 0 }
         }),
         Value::Set(set) => set.get_index(index).map_or(0, |member| member.footprint()),
         _ => 0,
@@ -102,7 +102,7 @@ impl Db<'_> {
         let mut reply_bytes = 0;
         if let Some(entry) = self.keys().get(self.key(1)) {
             for &index in &indices {
-                reply_bytes += element_footprint(&entry.value, index, options.in_pairs);
+                reply_bytes += element_footprint(&entry.value, index, options.with_values);
             }
         }
         self.server.check_buffer(reply_bytes)?;

@@ -70,6 +70,7 @@ pub(super) struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
+    /// Parses the options that follow the cursor. `target` determines which of them are allowed.
     pub(super) fn parse(
         args: &'a [Vec<u8>],
         target: ScanTarget,
@@ -172,10 +173,12 @@ pub(super) fn cursor(mut word: &[u8], release: Release) -> Result<u64, CommandEr
         }
         word = word.trim_ascii_start();
     } else if word.is_empty() {
+        // `strtoul` reads an empty string as 0.
         return Ok(0);
     }
 
     let (digits, is_negative) = match word {
+        // Rust's parser would accept the `+` as a second sign.
         [b'-', b'+', ..] => return Err(INVALID),
         [b'-', digits @ ..] => (digits, true),
         digits => (digits, false),
@@ -230,10 +233,10 @@ struct ScannedKey {
 pub(super) fn scan_keys(
     db: &mut Db<'_>,
     options: &ScanOptions<'_>,
-    from: KeyCursor,
-    last: Slot,
+    cursor: KeyCursor,
+    last_slot: Slot,
 ) -> (Option<KeyCursor>, Vec<Reply>) {
-    let (next, candidates) = collect_candidates(db, options, from, last);
+    let (next, candidates) = collect_candidates(db, options, cursor, last_slot);
 
     // In older releases, the TYPE filter looks up each key, which counts a hit or a miss.
     let counts_lookups = options.type_name.is_some() && !TYPE_FILTER_IS_SILENT.is_in(db.release);
@@ -254,16 +257,16 @@ pub(super) fn scan_keys(
 fn collect_candidates(
     db: &mut Db<'_>,
     options: &ScanOptions<'_>,
-    from: KeyCursor,
-    last: Slot,
+    cursor: KeyCursor,
+    last_slot: Slot,
 ) -> (Option<KeyCursor>, Vec<ScannedKey>) {
     let expiry_rule = EXPIRES.get(db.release);
     let mut candidates = Vec::new();
-    let mut work = 0;
+    let mut visited_bytes = 0;
 
     let is_hidden = |slot| db.server.is_hidden(slot);
-    let next = db.keys().scan(from, last, options.count, &is_hidden, &mut |key, entry| {
-        work += key.footprint();
+    let next = db.keys().scan(cursor, last_slot, options.count, &is_hidden, &mut |key, entry| {
+        visited_bytes += key.footprint();
         let matches_pattern = options.matches(&key);
         let passes_filters = matches_pattern && options.matches_type(entry);
 
@@ -278,7 +281,7 @@ fn collect_candidates(
         }
     });
 
-    db.server.note_work(work);
+    db.server.note_work(visited_bytes);
     (next, candidates)
 }
 

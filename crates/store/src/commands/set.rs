@@ -63,10 +63,10 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
     }
 
     // Both keys are checked for their type, even if there is nothing to move.
-    let found = write(db, source)?.is_some_and(|set| set.contains(member));
+    let is_member = write(db, source)?.is_some_and(|set| set.contains(member));
     write(db, target)?;
-    if *source == *target || !found {
-        return Ok(Reply::Int(i64::from(found)));
+    if *source == *target || !is_member {
+        return Ok(Reply::Int(i64::from(is_member)));
     }
 
     if let Some(set) = write(db, source)? {
@@ -76,6 +76,7 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
 
     let added = write_or_create(db, target)?.insert(member);
     db.edited(target, EventClass::SET, "sadd", usize::from(added));
+    // Older releases signal the destination as modified even if it already had the member.
     if !SMOVE_SKIPS_UNCHANGED_TARGET.is_in(db.release) {
         db.touch(&target);
     }
@@ -129,7 +130,7 @@ fn stored<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
 fn sample(db: &mut Db<'_>, count: i64) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = db.key(1);
     let len = stored(db, key).map_or(0, Set::len);
-    let indices = db.sample_indices(len, SampleArgs { count: Some(count), in_pairs: false })?;
+    let indices = db.sample_indices(len, SampleArgs { count: Some(count), with_values: false })?;
 
     let mut members = Vec::new();
     let mut bytes = 0;
@@ -166,7 +167,8 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     db.edited(key, EventClass::SET, "spop", popped.len());
 
     // A replica would pick other members, so propagate the effect instead of the command.
-    if count.is_some() && db.keys().get(key).is_none() {
+    let popped_whole_set = count.is_some() && db.keys().get(key).is_none();
+    if popped_whole_set {
         db.propagate_instead([b"DEL", key.bytes]);
     } else {
         for member in &popped {
@@ -346,6 +348,7 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
         }
     }
 
+    // Charge a calling script for the lookups.
     db.server.note_work(visited_bytes.saturating_mul(LOOKUP_COST * keys.len() as u64));
     Ok(Reply::Int(cardinality as i64))
 }

@@ -26,6 +26,7 @@ pub fn count(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
         }
     }
 
+    // A union adds every set. A difference starts with the first set and subtracts the others.
     let mut result = BTreeSet::new();
     for (index, key) in keys.iter().enumerate() {
         let Some(set) = read(db, key.into())? else { continue };

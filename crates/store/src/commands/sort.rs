@@ -144,7 +144,8 @@ fn look_up(
     let (suffix, field) = split_hash_field(&pattern[star + 1..]);
     let key = [prefix, element, suffix].concat();
 
-    let value = db.source(Key::from(&key), options.target.is_some())?;
+    let stores_result = options.target.is_some();
+    let value = db.source(Key::from(&key), stores_result)?;
     match (value, field) {
         (Value::String(bytes), None) => Some(bytes.clone()),
         (Value::Hash(hash), Some(field)) => hash.fields.get(field).cloned(),
@@ -242,6 +243,7 @@ fn convert_to_skiplist(db: &mut Db<'_>) {
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut options = SortOptions::parse(db)?;
     let mut elements = elements(db, &options)?;
+    // Redis changes the encoding of a sorted set as a side effect of sorting it.
     convert_to_skiplist(db);
 
     // Set order is unspecified, so force a sort to make stored lists and scripts deterministic.

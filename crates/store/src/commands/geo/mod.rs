@@ -54,7 +54,7 @@ fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
 }
 
 /// Returns the sorted set at a key that the command has already looked up.
-fn searched<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
+fn visible_set<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
     let entry = db.keys().get(key)?;
 
     // A replica keeps an expired key, but does not show it to its clients.

@@ -1,7 +1,7 @@
 //! Argument parsing for GEOSEARCH and GEORADIUS.
 
 use crate::commands::float_syntax::FloatSyntax;
-use crate::commands::geo::{point, position_of, searched, unit};
+use crate::commands::geo::{point, position_of, unit, visible_set};
 use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
 use crate::keys::geo_polygon::GeoPolygon;
@@ -105,10 +105,10 @@ fn polygon(count: &[u8], words: &[Vec<u8>], release: Release) -> Result<GeoPolyg
 /// Returns a member's position, or `None` if the key does not exist.
 fn member_position(
     db: &Db<'_>,
-    source: usize,
+    source_index: usize,
     member: &[u8],
 ) -> Result<Option<GeoPoint>, CommandError> {
-    let Some(set) = searched(db, db.key(source)) else { return Ok(None) };
+    let Some(set) = visible_set(db, db.key(source_index)) else { return Ok(None) };
     if let Some(position) = position_of(Some(set), member) {
         return Ok(Some(position));
     }
@@ -136,18 +136,18 @@ fn store_conflict(form: GeoForm, release: Release) -> CommandError {
 }
 
 impl<'a> GeoQuery<'a> {
-    /// Parses the whole command. `source` is the index of the source key.
+    /// Parses the whole command. `source_index` is the position of the key to search.
     pub(super) fn parse(
         db: &mut Db<'a>,
         form: GeoForm,
-        source: usize,
+        source_index: usize,
     ) -> Result<GeoQuery<'a>, CommandError> {
         // A key of the wrong type is reported before any invalid argument.
-        read(db, db.key(source))?;
+        read(db, db.key(source_index))?;
 
         // The positional arguments depend on the command.
         let mut query = GeoQuery::default();
-        let mut next_arg = source + 1;
+        let mut next_arg = source_index + 1;
         match form {
             GeoForm::Radius => {
                 // key longitude latitude radius unit
@@ -157,7 +157,7 @@ impl<'a> GeoQuery<'a> {
             }
             GeoForm::RadiusByMember => {
                 // key member radius unit
-                query.centre = member_position(db, source, db.arg(2))?;
+                query.centre = member_position(db, source_index, db.arg(2))?;
                 // The radius is not even parsed if the key does not exist.
                 if query.centre.is_some() {
                     query.shape = Some(circle(db.arg(3), db.arg(4), db.release)?);
@@ -169,7 +169,7 @@ impl<'a> GeoQuery<'a> {
         }
 
         while next_arg < db.args.len() {
-            let value_count = query.parse_option(db, form, source, next_arg)?;
+            let value_count = query.parse_option(db, form, source_index, next_arg)?;
             next_arg += 1 + value_count;
         }
 
@@ -182,7 +182,7 @@ impl<'a> GeoQuery<'a> {
         &mut self,
         db: &Db<'a>,
         form: GeoForm,
-        source: usize,
+        source_index: usize,
         index: usize,
     ) -> Result<usize, CommandError> {
         let name = db.arg(index).to_ascii_lowercase();
@@ -209,7 +209,9 @@ impl<'a> GeoQuery<'a> {
                 self.stores_distances = name == b"storedist";
                 return Ok(1);
             }
-            _ if form.is_geosearch() => return self.parse_area_option(db, source, name, values),
+            _ if form.is_geosearch() => {
+                return self.parse_area_option(db, source_index, name, values);
+            }
             _ => return Err(CommandError::SYNTAX),
         }
         Ok(0)
@@ -220,7 +222,7 @@ impl<'a> GeoQuery<'a> {
     fn parse_area_option(
         &mut self,
         db: &Db<'_>,
-        source: usize,
+        source_index: usize,
         name: Vec<u8>,
         values: &[Vec<u8>],
     ) -> Result<usize, CommandError> {
@@ -231,7 +233,7 @@ impl<'a> GeoQuery<'a> {
 
         match (name.as_slice(), values) {
             (b"frommember", [member, ..]) if may_set_centre => {
-                self.centre = member_position(db, source, member)?;
+                self.centre = member_position(db, source_index, member)?;
                 self.centre_option = Some(name);
                 Ok(1)
             }

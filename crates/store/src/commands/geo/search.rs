@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::commands::Db;
 use crate::commands::error::CommandResult;
 use crate::commands::geo::query::{GeoForm, GeoQuery};
-use crate::commands::geo::{coordinates, searched};
+use crate::commands::geo::{coordinates, visible_set};
 use crate::commands::sorted_set::store;
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::Key;
@@ -51,12 +51,12 @@ fn find_matches(set: &SortedSet, query: &GeoQuery<'_>) -> Vec<GeoMatch> {
     if let Some(centre) = query.centre
         && let Some((shape, _)) = query.shape
     {
-        let distance = |point| centre.distance_within(shape, point);
-        find(set, centre.scores_around(shape), &distance, limit)
+        let distance_if_inside = |point| centre.distance_within(shape, point);
+        find(set, centre.scores_around(shape), &distance_if_inside, limit)
     } else if let Some(polygon) = &query.polygon {
         let centre = polygon.centre();
-        let distance = |point| polygon.contains(point).then(|| centre.distance(point));
-        find(set, polygon.scores(), &distance, limit)
+        let distance_if_inside = |point| polygon.contains(point).then(|| centre.distance(point));
+        find(set, polygon.scores(), &distance_if_inside, limit)
     } else {
         Vec::new()
     }
@@ -82,7 +82,7 @@ fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, unit_metres: f64, release: 
 pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
     let source_index = if form == GeoForm::SearchStore { 2 } else { 1 };
     let query = GeoQuery::parse(db, form, source_index)?;
-    let mut matches = match searched(db, db.key(source_index)) {
+    let mut matches = match visible_set(db, db.key(source_index)) {
         Some(set) => find_matches(set, &query),
         None => Vec::new(),
     };

@@ -95,7 +95,8 @@ fn set_lifetime(
     }
 
     if is_expired {
-        report_deletion(db, &changed, PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release));
+        let counts_as_expiry = PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release);
+        report_deletion(db, &changed, counts_as_expiry);
     } else if !changed.is_empty() {
         db.keys_mut().note_field_deadline(key);
         report_ttl_change(db, &changed, new_deadline);
@@ -148,7 +149,8 @@ fn has_field(hash: Option<&Hash>, field: &[u8]) -> bool {
 /// Implements `HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME key FIELDS count field …`.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
-    let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
+    let replies_in_millis = unit.millis == 1;
+    let rounding = if replies_in_millis { 0 } else { ROUNDING.get(db.release) };
 
     let fields = match parse::fields(db, CommandError::SYNTAX) {
         Ok(fields) => fields,
@@ -230,7 +232,8 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     Ok(values)
 }
 
-/// Implements HSETEX.
+/// Implements `HSETEX key [option …] FIELDS count field value …`. Replies with 0 if a condition
+/// fails, and with 1 otherwise.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     let (options, pairs) = parse::set(db)?;
     let key = db.key(1);
@@ -252,6 +255,7 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     }
 
     if is_expired {
+        // Valkey does not store new fields whose deadline has passed, but publishes their events.
         let overwrites = fields.clone().any(|field| has_field(hash, field));
         if !overwrites && PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
             return report_unstored(db);

@@ -224,7 +224,7 @@ pub(super) fn expire<'a>(
     if VALKEY_SYNTAX.is_in(db.release) {
         let (options, fields) = split_at_fields(db, 3)?;
         let options = ExpireOptions::parse(options)?;
-        let fields = counted_fields(fields, 1, BAD_COUNT)?;
+        let fields = counted_fields(fields, FieldCommand::Expire.args_per_field(), BAD_COUNT)?;
         return Ok((deadline(db, unit, db.arg(2))?, options, fields));
     }
     let deadline = deadline(db, unit, db.arg(2))?;
@@ -275,7 +275,7 @@ impl RedisFieldOptions {
             return Ok(consumed);
         }
 
-        let condition = match words[0].to_ascii_lowercase().as_slice() {
+        let field_condition = match words[0].to_ascii_lowercase().as_slice() {
             b"fnx" if command == FieldCommand::SetEx => Existence::None,
             b"fxx" if command == FieldCommand::SetEx => Existence::All,
             _ => return Err(unknown(&words[0])),
@@ -285,7 +285,7 @@ impl RedisFieldOptions {
                 "ERR Only one of FXX or FNX arguments can be specified",
             ));
         }
-        self.field_condition = Some(condition);
+        self.field_condition = Some(field_condition);
         Ok(1)
     }
 
@@ -347,17 +347,23 @@ impl<'a> ValkeyFieldOptions<'a> {
         while let Some(word) = words.next() {
             let name = word.to_ascii_lowercase();
             match name.as_slice() {
-                b"nx" if has_key_conditions => choose(&mut options.key_condition, Existence::None)?,
-                b"xx" if has_key_conditions => choose(&mut options.key_condition, Existence::All)?,
-                b"fnx" if is_hsetex => choose(&mut options.field_condition, Existence::None)?,
-                b"fxx" if is_hsetex => choose(&mut options.field_condition, Existence::All)?,
-                b"keepttl" if is_hsetex => choose(&mut options.ttl_option, name)?,
-                b"persist" if !is_hsetex => choose(&mut options.ttl_option, name)?,
+                b"nx" if has_key_conditions => {
+                    set_exclusive(&mut options.key_condition, Existence::None)?
+                }
+                b"xx" if has_key_conditions => {
+                    set_exclusive(&mut options.key_condition, Existence::All)?
+                }
+                b"fnx" if is_hsetex => {
+                    set_exclusive(&mut options.field_condition, Existence::None)?
+                }
+                b"fxx" if is_hsetex => set_exclusive(&mut options.field_condition, Existence::All)?,
+                b"keepttl" if is_hsetex => set_exclusive(&mut options.ttl_option, name)?,
+                b"persist" if !is_hsetex => set_exclusive(&mut options.ttl_option, name)?,
                 _ => {
                     let unit = TimeUnit::named(word).ok_or(CommandError::SYNTAX)?;
                     let time = words.next().ok_or(CommandError::SYNTAX)?;
                     options.time = Some((unit, time));
-                    choose(&mut options.ttl_option, name)?;
+                    set_exclusive(&mut options.ttl_option, name)?;
                 }
             }
         }
@@ -368,7 +374,7 @@ impl<'a> ValkeyFieldOptions<'a> {
 }
 
 /// Selects one of several mutually exclusive options. Fails if another one is already selected.
-fn choose<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
+fn set_exclusive<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
     if chosen.as_ref().is_some_and(|earlier| *earlier != value) {
         return Err(CommandError::SYNTAX);
     }

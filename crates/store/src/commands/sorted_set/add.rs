@@ -9,13 +9,13 @@ use crate::resp3::Reply;
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {
     /// NX: only add new members.
-    absent: bool,
+    only_new: bool,
     /// XX: only update existing members.
-    present: bool,
+    only_existing: bool,
     /// GT: only update a member if its score increases.
-    greater: bool,
+    if_greater: bool,
     /// LT: only update a member if its score decreases.
-    less: bool,
+    if_less: bool,
     /// CH: count updated members in the reply as well as added ones.
     counts_changed: bool,
     /// INCR: add to the existing score.
@@ -29,10 +29,10 @@ impl ZaddOptions {
         let mut index = 2;
         while index < db.args.len() {
             match db.arg(index).to_ascii_lowercase().as_slice() {
-                b"nx" => options.absent = true,
-                b"xx" => options.present = true,
-                b"gt" => options.greater = true,
-                b"lt" => options.less = true,
+                b"nx" => options.only_new = true,
+                b"xx" => options.only_existing = true,
+                b"gt" => options.if_greater = true,
+                b"lt" => options.if_less = true,
                 b"ch" => options.counts_changed = true,
                 b"incr" => options.increments = true,
                 _ => break,
@@ -51,12 +51,13 @@ impl ZaddOptions {
     }
 
     fn check_conflicts(&self, pair_count: usize) -> Result<(), CommandError> {
-        if self.absent && self.present {
+        if self.only_new && self.only_existing {
             return Err(CommandError::fixed(
                 "ERR XX and NX options at the same time are not compatible",
             ));
         }
-        if (self.absent && (self.greater || self.less)) || (self.greater && self.less) {
+        if (self.only_new && (self.if_greater || self.if_less)) || (self.if_greater && self.if_less)
+        {
             return Err(CommandError::fixed(
                 "ERR GT, LT, and/or NX options at the same time are not compatible",
             ));
@@ -73,9 +74,9 @@ impl ZaddOptions {
     /// result is NaN.
     fn new_score(&self, old: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
         let old = match old {
-            None if self.present => return Ok(None),
+            None if self.only_existing => return Ok(None),
             None => return Ok(Some(given)),
-            Some(_) if self.absent => return Ok(None),
+            Some(_) if self.only_new => return Ok(None),
             Some(old) => old,
         };
 
@@ -84,27 +85,27 @@ impl ZaddOptions {
             return Err(CommandError::fixed("ERR resulting score is not a number (NaN)"));
         }
 
-        let passes_gt = !self.greater || new > old;
-        let passes_lt = !self.less || new < old;
+        let passes_gt = !self.if_greater || new > old;
+        let passes_lt = !self.if_less || new < old;
         Ok(if passes_gt && passes_lt { Some(new) } else { None })
     }
 }
 
-/// Adds or updates the score-member pairs that start at argument `first`.
-fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
+/// Adds or updates the score-member pairs that start at argument `first_score`.
+fn add(db: &mut Db<'_>, options: ZaddOptions, first_score: usize) -> CommandResult {
     let key = db.key(1);
     let release = db.release;
 
     // Parse every score first, so that an invalid one leaves the set unchanged.
     let syntax = FloatSyntax::number(release);
     let mut pairs = Vec::new();
-    for pair in db.args[first..].chunks_exact(2) {
+    for pair in db.args[first_score..].chunks_exact(2) {
         let score = syntax.parse(&pair[0]).ok_or(CommandError::NOT_A_FLOAT)?;
         pairs.push((score, &pair[1]));
     }
 
     // XX never creates the key.
-    if options.present && write(db, key)?.is_none() {
+    if options.only_existing && write(db, key)?.is_none() {
         return Ok(if options.increments { Reply::Nil } else { Reply::Int(0) });
     }
 
@@ -112,9 +113,9 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     let mut added = 0;
     let mut updated = 0;
     let mut last_score = None;
-    for (given, member) in pairs {
+    for (given_score, member) in pairs {
         let old_score = set.score(member);
-        let Some(score) = options.new_score(old_score, given)? else { continue };
+        let Some(score) = options.new_score(old_score, given_score)? else { continue };
         set.insert(member, stored_score(set, score, release));
         last_score = Some(score);
         if old_score.is_none() {

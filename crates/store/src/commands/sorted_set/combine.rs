@@ -123,19 +123,23 @@ impl<'a> CombineArgs<'a> {
         db: &mut Db<'_>,
         operation: SetOperation,
     ) -> Result<SortedSet, CommandError> {
+        /// The number of copies of a member that exist at once.
+        const COPIES: u64 = 2;
+
         // Floating-point addition is not associative, so process the inputs smallest first, like
         // Redis.
         let mut sources: Vec<_> = self.sources.iter().copied().zip(&self.weights).collect();
         if operation != SetOperation::Difference {
             sources.sort_by_key(|(key, _)| CombineInput::look_up(db, *key).len());
         }
+        // Each member of the visited inputs is looked up in the probed inputs.
         let visited_count = if operation == SetOperation::Union { sources.len() } else { 1 };
         let (visited, probed) = sources.split_at(visited_count);
 
         // Charge for the memory and the lookups before doing the work.
         let mut bytes = 0;
         for &(key, _) in visited {
-            bytes += 2 * CombineInput::look_up(db, key).footprint();
+            bytes += COPIES * CombineInput::look_up(db, key).footprint();
         }
         db.server.check_buffer(bytes)?;
         db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));

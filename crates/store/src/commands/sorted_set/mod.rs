@@ -146,6 +146,6 @@ pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let mut members = indices.into_iter().filter_map(|index| set.get(index));
     Ok(match options.count {
         None => members.next().map_or(Reply::Nil, |entry| Reply::bulk(&entry.member)),
-        Some(_) => members_reply(members, options.in_pairs.then_some(release)),
+        Some(_) => members_reply(members, options.with_values.then_some(release)),
     })
 }

@@ -98,7 +98,8 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     db.edited(key, EventClass::SORTED_SET, end.event(), members.len());
 
     if count.is_some() {
-        return Ok(members_reply(members.iter(), Some(db.release)));
+        let score_format = Some(db.release);
+        return Ok(members_reply(members.iter(), score_format));
     }
     // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
     let pair = members.first().map(|entry| scored(entry, db.release));

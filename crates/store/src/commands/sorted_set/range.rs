@@ -101,7 +101,7 @@ impl ZrangeOptions {
         db: &Db<'_>,
         mut index: usize,
         implied: Option<(RangeKind, Direction)>,
-        stores: bool,
+        stores_result: bool,
     ) -> Result<ZrangeOptions, CommandError> {
         let mut options = ZrangeOptions {
             kind: None,
@@ -116,7 +116,7 @@ impl ZrangeOptions {
         }
 
         while index < db.args.len() {
-            if db.is(index, "withscores") && !stores {
+            if db.is(index, "withscores") && !stores_result {
                 options.with_scores = true;
             } else if db.is(index, "limit") && index + 2 < db.args.len() {
                 options.offset = db.integer(index + 1)?;
@@ -150,15 +150,15 @@ struct RangeArgs<'a> {
 }
 
 impl RangeArgs<'_> {
-    /// Parses the arguments, starting with the range bounds at index `first`. `implied` holds the
+    /// Parses the range bounds at `bounds_index` and the options after them. `implied` holds the
     /// options implied by the command name, which cannot also be given explicitly.
     fn parse<'a>(
         db: &Db<'a>,
-        first: usize,
+        bounds_index: usize,
         implied: Option<(RangeKind, Direction)>,
-        stores: bool,
+        stores_result: bool,
     ) -> Result<RangeArgs<'a>, CommandError> {
-        let options = ZrangeOptions::parse(db, first + 2, implied, stores)?;
+        let options = ZrangeOptions::parse(db, bounds_index + 2, implied, stores_result)?;
         let kind = options.kind.unwrap_or(RangeKind::Ranks);
 
         if options.count != NO_LIMIT && kind == RangeKind::Ranks {
@@ -174,8 +174,8 @@ impl RangeArgs<'_> {
         }
 
         // A reversed range of scores or members is written as `max min`.
-        let mut start = db.arg(first);
-        let mut end = db.arg(first + 1);
+        let mut start = db.arg(bounds_index);
+        let mut end = db.arg(bounds_index + 1);
         if options.reverse && kind != RangeKind::Ranks {
             std::mem::swap(&mut start, &mut end);
         }

@@ -1,7 +1,7 @@
 //! XADD and XTRIM.
 
 use crate::commands::stream::idempotent::IdempotentId;
-use crate::commands::stream::{id, id_reply, open_or_create, reference_policy, write};
+use crate::commands::stream::{id_reply, open_or_create, parse_id, reference_policy, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::stream::{
     ReferencePolicy, Stream, StreamEntry, StreamId, StreamLimit, TrimRequest,
@@ -48,7 +48,7 @@ impl TrimThreshold {
                 .map_err(|_| CommandError::fixed("ERR The MAXLEN argument must be >= 0."))?;
             StreamLimit::Length(length)
         } else {
-            StreamLimit::Id(id(db.arg(value_index), 0)?)
+            StreamLimit::Id(parse_id(db.arg(value_index))?)
         };
         Ok(TrimThreshold { limit, is_approximate, value_index })
     }
@@ -226,9 +226,9 @@ impl NewId {
             && !millis.contains(&b'-')
             && HAS_AUTO_SEQUENCE.is_in(db.release)
         {
-            return Ok(NewId::NextOf(id(millis, 0)?.ms));
+            return Ok(NewId::NextOf(parse_id(millis)?.ms));
         }
-        Ok(NewId::Given(id(word, 0)?))
+        Ok(NewId::Given(parse_id(word)?))
     }
 
     /// Generates the missing parts of the ID for a new entry of `stream`.
@@ -286,7 +286,8 @@ impl Trimming {
 pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     let Db { args, now, release, .. } = *db;
     let key = db.key(1);
-    let (options, first_field) = AddOptions::parse(db, true)?;
+    let is_xadd = true;
+    let (options, first_field) = AddOptions::parse(db, is_xadd)?;
     let pairs = field_pairs(db, first_field)?;
     let requested_id = options.new_id.unwrap_or(NewId::Next);
     if requested_id == NewId::Given(StreamId::default()) {
@@ -302,8 +303,8 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
 
     // An idempotent producer that retries gets the ID of its earlier entry.
     let idempotent = options.idempotent.map(|option| (option.producer, option.name(pairs)));
-    if let Some((producer, name)) = &idempotent
-        && let Some(id) = stream.idempotency.find(producer, name, now)
+    if let Some((producer, idempotent_id)) = &idempotent
+        && let Some(id) = stream.idempotency.find(producer, idempotent_id, now)
         && requested_id == NewId::Next
     {
         stream.idempotency.duplicates += 1;
@@ -319,14 +320,15 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     if !is_appended {
         return Err(ID_TOO_SMALL);
     }
-    if let Some((producer, name)) = idempotent {
-        stream.idempotency.record(producer, name, id);
+    if let Some((producer, idempotent_id)) = idempotent {
+        stream.idempotency.record(producer, idempotent_id, id);
     }
 
     // Replicas must use the same ID and trim the same entries, so the command is rewritten.
     let mut propagated = args.to_vec();
     if requested_id != NewId::Given(id) || !PROPAGATES_GIVEN_ID.is_in(release) {
-        propagated[first_field - 1] = id.to_string().into_bytes();
+        let id_index = first_field - 1;
+        propagated[id_index] = id.to_string().into_bytes();
     }
     let trimmed = match trimming {
         Some(trimming) => trimming.apply(stream, &mut propagated),

@@ -3,7 +3,7 @@
 use crate::commands::error::{CommandResult, integer, is_keyword, positive_count, text};
 use crate::commands::stream::deliver::{propagate_all, setid_command, xclaim_command};
 use crate::commands::stream::group::{group_mut, no_key_or_group, report_new_consumer};
-use crate::commands::stream::{entry_reply, id, id_reply, read, start_bound, write};
+use crate::commands::stream::{entry_reply, id_reply, parse_id, read, start_bound, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{PendingItem, StreamGroup};
@@ -63,7 +63,8 @@ impl ItemClaim<'_> {
         propagate_all(db, propagated);
     }
 
-    /// Claims an entry if it is eligible, and records the commands to propagate.
+    /// Claims an entry, and records the commands to propagate. Returns `None` if the entry is not
+    /// eligible, for example because it has not been idle for long enough.
     fn apply(
         &self,
         stream: &mut Stream,
@@ -73,7 +74,7 @@ impl ItemClaim<'_> {
         let entry = stream.get(id).map(entry_reply);
         let group = stream.groups.get_mut(self.group)?;
 
-        let deliveries = match group.pending.get(&id) {
+        let old_deliveries = match group.pending.get(&id) {
             // The entry was deleted from the stream while it was pending.
             Some(pending) if entry.is_none() && self.forgets_deleted => {
                 propagated.push(self.removal_command(id, pending, group.last_id));
@@ -86,7 +87,7 @@ impl ItemClaim<'_> {
             _ => return None,
         };
 
-        let command = self.transfer(group, id, deliveries);
+        let command = self.transfer(group, id, old_deliveries);
         propagated.push(command);
 
         let reply = if self.only_ids { id_reply(id) } else { entry.unwrap_or(Reply::Nil) };
@@ -167,9 +168,10 @@ fn parse_xclaim_options(
             }
             (b"TIME", Some(value)) => claim.delivered = Millis(option_integer(&name, value)?),
             (b"RETRYCOUNT", Some(value)) => {
+                // A negative count is treated as if the option were absent.
                 claim.deliveries = u64::try_from(option_integer(&name, value)?).ok();
             }
-            (b"LASTID", Some(value)) => last_id = id(value, 0)?,
+            (b"LASTID", Some(value)) => last_id = parse_id(value)?,
             _ => {
                 let name = text(word);
                 return Err(CommandError::err(format_args!("Unrecognized XCLAIM option '{name}'")));
@@ -193,6 +195,7 @@ fn option_integer(name: &[u8], value: &[u8]) -> Result<i64, CommandError> {
 /// Parses the options of XAUTOCLAIM, and returns the COUNT value.
 fn parse_xautoclaim_options(db: &Db<'_>, claim: &mut ItemClaim<'_>) -> Result<usize, CommandError> {
     const DEFAULT_COUNT: usize = 100;
+    /// Redis's limit, which keeps the size of an array of 16-byte IDs from overflowing.
     const MAX_COUNT: u64 = i64::MAX as u64 / 16;
 
     let mut count = DEFAULT_COUNT;
@@ -270,11 +273,11 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
 
     // The lookup counts as a hit or a miss even if the arguments are invalid, but its error is
     // reported last.
-    let lookup = check_group(db);
+    let group_check = check_group(db);
     let mut claim = parse_claim(db)?;
     let start = start_bound(db.arg(5))?;
     let count = parse_xautoclaim_options(db, &mut claim)?;
-    lookup?;
+    group_check?;
 
     let key = db.key(1);
     let had_consumer = claim.has_consumer(db);
@@ -307,6 +310,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     claim.finish(db, had_consumer, propagated);
 
     let mut reply = vec![id_reply(cursor), Reply::Array(claimed)];
+    // Redis 6.2 keeps deleted entries pending, so its reply does not list them.
     if claim.forgets_deleted {
         reply.push(Reply::Array(deleted));
     }

@@ -20,11 +20,11 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     for id in ids(words)? {
         deleted += usize::from(stream.delete(id));
     }
-    report(db, deleted);
+    report_deletions(db, deleted);
     Ok(Reply::Int(deleted as i64))
 }
 
-fn report(db: &mut Db<'_>, deleted: usize) {
+fn report_deletions(db: &mut Db<'_>, deleted: usize) {
     if deleted > 0 {
         db.changed(db.arg(1), deleted);
         db.notify(EventClass::STREAM, "xdel", db.arg(1));
@@ -78,7 +78,8 @@ pub fn xdelex(db: &mut Db<'_>) -> CommandResult {
     let old_len = stream.len();
     let mut results = Vec::with_capacity(id_args.len());
     for id in ids(id_args)? {
-        let may_delete = stream.release(id, policy);
+        // The policy decides whether references from consumer groups prevent the deletion.
+        let may_delete = stream.apply_reference_policy(id, policy);
         if may_delete {
             let existed = stream.delete(id);
             results.push(if existed { DELETED } else { NOT_FOUND });
@@ -88,7 +89,7 @@ pub fn xdelex(db: &mut Db<'_>) -> CommandResult {
     }
 
     let deleted = old_len - stream.len();
-    report(db, deleted);
+    report_deletions(db, deleted);
     Ok(Reply::Array(results))
 }
 
@@ -119,7 +120,8 @@ pub fn xackdel(db: &mut Db<'_>) -> CommandResult {
         }
         acknowledged += 1;
 
-        let may_delete = stream.release(id, policy);
+        // The policy decides whether references from other groups prevent the deletion.
+        let may_delete = stream.apply_reference_policy(id, policy);
         if may_delete {
             stream.delete(id);
             results.push(DELETED);
@@ -130,6 +132,6 @@ pub fn xackdel(db: &mut Db<'_>) -> CommandResult {
 
     let deleted = old_len - stream.len();
     db.server.count_changes(acknowledged);
-    report(db, deleted);
+    report_deletions(db, deleted);
     Ok(Reply::Array(results))
 }

@@ -2,7 +2,7 @@
 
 use crate::commands::Db;
 use crate::commands::blocking::GroupReader;
-use crate::commands::stream::quota::ReadQuota;
+use crate::commands::stream::quota::ReadReplyBuilder;
 use crate::commands::stream::{entry_reply, id_reply};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{PendingItem, StreamGroup};
@@ -56,16 +56,16 @@ impl GroupRead<'_> {
         self.after != StreamId::MAX
     }
 
-    /// Performs the read, and records the commands to propagate. Returns true if it has created the
-    /// consumer.
+    /// Executes XREADGROUP on one stream. Adds the entries to `reply`, and the commands for
+    /// replicas to `propagated`. Returns true if the read has created the consumer.
     pub(super) fn execute(
         &self,
         stream: &mut Stream,
-        quota: &mut ReadQuota<'_>,
+        reply: &mut ReadReplyBuilder<'_>,
         propagated: &mut Vec<Args>,
     ) -> bool {
         let GroupReader { group: group_name, consumer, no_ack, .. } = self.reader;
-        let has_reply = quota.has_room() && self.is_ready(stream);
+        let has_reply = reply.has_room() && self.is_ready(stream);
         if !has_reply && !EMPTY_READ_CREATES_CONSUMER.is_in(self.release) {
             return false;
         }
@@ -73,26 +73,26 @@ impl GroupRead<'_> {
         let Some(group) = stream.groups.get_mut(group_name) else { return false };
         let is_new_consumer = group.touch_consumer(consumer, self.now);
 
-        let first_command = propagated.len();
+        let old_command_count = propagated.len();
         if has_reply {
-            quota.open(self.key);
+            reply.open(self.key);
             if self.reads_history() {
-                self.history(stream, quota);
+                self.read_history(stream, reply);
             } else {
-                self.claim(stream, quota, propagated);
-                self.deliver(stream, quota, propagated);
+                self.claim(stream, reply, propagated);
+                self.deliver(stream, reply, propagated);
             }
-            quota.close();
+            reply.close();
         }
 
         // A replica normally creates the consumer when it executes the XCLAIM for a delivery. There
         // is no such command with NOACK, or if nothing was delivered.
-        let propagated_nothing = propagated.len() == first_command;
-        let needs_creation =
+        let propagated_nothing = propagated.len() == old_command_count;
+        let replica_needs_creation =
             *no_ack || (propagated_nothing && ALWAYS_PROPAGATES_CONSUMER.is_in(self.release));
-        if is_new_consumer && needs_creation {
+        if is_new_consumer && replica_needs_creation {
             let command = args([b"XGROUP", &b"CREATECONSUMER"[..], self.key, group_name, consumer]);
-            propagated.insert(first_command, command);
+            propagated.insert(old_command_count, command);
         }
         is_new_consumer
     }
@@ -115,7 +115,7 @@ impl GroupRead<'_> {
     }
 
     /// Adds the idle time and the delivery count to an entry if the read has the CLAIM option.
-    fn annotate(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
+    fn with_claim_details(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
         if self.claims_after.is_some()
             && let Reply::Array(parts) = &mut entry
         {
@@ -125,13 +125,18 @@ impl GroupRead<'_> {
     }
 
     /// Takes over the pending entries that the CLAIM option selects.
-    fn claim(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
+    fn claim(
+        &self,
+        stream: &mut Stream,
+        reply: &mut ReadReplyBuilder<'_>,
+        propagated: &mut Vec<Args>,
+    ) {
         let Some(min_idle) = self.claims_after else { return };
         let Some(group) = stream.groups.get(&self.reader.group) else { return };
         let idle_ids = group.claim_order(&|item| item.is_idle_for(min_idle, self.now));
 
         for id in idle_ids {
-            if !quota.has_room() {
+            if !reply.has_room() {
                 break;
             }
             // A pending entry may have been deleted from the stream.
@@ -141,7 +146,7 @@ impl GroupRead<'_> {
 
             let idle = (self.now - pending.delivered).0.max(0);
             let deliveries = pending.deliveries;
-            quota.push(self.annotate(entry, idle, deliveries));
+            reply.push(self.with_claim_details(entry, idle, deliveries));
 
             let command = self.assign(group, id, deliveries + 1, group.last_id);
             propagated.push(command);
@@ -149,29 +154,36 @@ impl GroupRead<'_> {
     }
 
     /// Delivers the entries that have never been delivered to the group.
-    fn deliver(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
+    fn deliver(
+        &self,
+        stream: &mut Stream,
+        reply: &mut ReadReplyBuilder<'_>,
+        propagated: &mut Vec<Args>,
+    ) {
         let group_name = &self.reader.group;
         let release = self.release;
         let Some(group) = stream.groups.get(group_name) else { return };
         let old_last_id = group.last_id;
 
-        while quota.has_room() {
+        while reply.has_room() {
             let Some(group) = stream.groups.get(group_name) else { return };
             let Some(entry) = stream.entries_after(group.last_id).next() else { break };
             let id = entry.id;
             // A new entry has no idle time and no earlier deliveries.
-            quota.push(self.annotate(entry_reply(entry), 0, 0));
+            reply.push(self.with_claim_details(entry_reply(entry), 0, 0));
 
-            // Advance the group past the entry.
-            let entries_read = stream.count_up_to_in(id, group, 1, release);
+            // Advance the group's position and its `entries-read` counter by this one entry.
+            let entries_read = stream.entries_read_after(id, group, 1, release);
             let Some(group) = stream.groups.get_mut(group_name) else { return };
             group.last_id = id;
             group.read = if COUNTS_ENTRIES_READ.is_in(release) { entries_read } else { None };
 
             // Without NOACK, the entry stays pending until it is acknowledged.
             if !self.reader.no_ack {
+                // Newer releases leave it to the final SETID to advance the group on replicas.
                 let last_id = if PROPAGATES_LAST_ID_ONCE.is_in(release) { old_last_id } else { id };
-                let command = self.assign(group, id, 1, last_id);
+                let deliveries = 1;
+                let command = self.assign(group, id, deliveries, last_id);
                 propagated.push(command);
             }
         }
@@ -185,17 +197,17 @@ impl GroupRead<'_> {
     }
 
     /// Reads the consumer's pending entries. Deleted entries appear as an ID with no fields.
-    fn history(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>) {
+    fn read_history(&self, stream: &mut Stream, reply: &mut ReadReplyBuilder<'_>) {
         let mut after = self.after;
-        while quota.has_room() {
+        while reply.has_room() {
             let Some(id) = self.next_pending(stream, after) else { break };
             after = id;
 
             let Some(entry) = stream.get(id) else {
-                quota.push(Reply::Array(vec![id_reply(id), Reply::NilArray]));
+                reply.push(Reply::Array(vec![id_reply(id), Reply::NilArray]));
                 continue;
             };
-            quota.push(entry_reply(entry));
+            reply.push(entry_reply(entry));
 
             // Reading an entry again counts as another delivery.
             if let Some(group) = stream.groups.get_mut(&self.reader.group)
@@ -244,7 +256,8 @@ pub(super) fn xclaim_command(
     let time = item.delivered.to_string();
     let count = item.deliveries.to_string();
 
-    let mut words = args([b"XCLAIM", key, group, &item.consumer, b"0", id.as_bytes()]);
+    let min_idle = b"0";
+    let mut words = args([b"XCLAIM", key, group, &item.consumer, min_idle, id.as_bytes()]);
     words.extend(args([
         "TIME",
         &time,

@@ -1,7 +1,7 @@
 //! XGROUP and XACK, which manage consumer groups.
 
 use crate::commands::error::{CommandResult, text};
-use crate::commands::stream::{LIMITS_ENTRIES_READ, id, ids, open_or_create, write};
+use crate::commands::stream::{LIMITS_ENTRIES_READ, ids, open_or_create, parse_id, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Key;
 use crate::keys::stream::{Stream, StreamId};
@@ -80,6 +80,7 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     let mut options = GroupOptions::parse(db, &subcommand)?;
     let stream = look_up_stream(db, &subcommand, &options)?;
     let entries_added = stream.map_or(0, |stream| stream.added);
+    // Newer releases cap ENTRIESREAD at the number of entries ever added to the stream.
     if LIMITS_ENTRIES_READ.is_in(db.release) {
         options.read = options.read.map(|read| read.min(entries_added));
     }
@@ -170,7 +171,7 @@ impl GroupOptions {
 fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
     match db.arg(4) {
         b"$" => Ok(write(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
-        word => id(word, 0),
+        word => parse_id(word),
     }
 }
 

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::commands::error::{CommandResult, integer, is_keyword};
-use crate::commands::stream::{id, write};
+use crate::commands::stream::{parse_id, write};
 use crate::commands::{CommandError, Db};
 use crate::resp3::Reply;
 
@@ -129,13 +129,13 @@ pub fn xcfgset(db: &mut Db<'_>) -> CommandResult {
 pub fn xidmprecord(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let producer = db.arg(2);
-    let name = db.arg(3);
+    let idempotent_id = db.arg(3);
     let now = db.now;
-    let id = id(db.arg(4), 0)?;
+    let id = parse_id(db.arg(4))?;
     if producer.is_empty() {
         return Err(CommandError::fixed("ERR producer ID must be non-empty"));
     }
-    if name.is_empty() {
+    if idempotent_id.is_empty() {
         return Err(CommandError::fixed("ERR idempotent ID must be non-empty"));
     }
 
@@ -144,15 +144,15 @@ pub fn xidmprecord(db: &mut Db<'_>) -> CommandResult {
         return Err(CommandError::fixed("ERR No such message in stream"));
     }
 
-    match stream.idempotency.find(producer, name, now) {
-        Some(known) if known == id => {}
+    match stream.idempotency.find(producer, idempotent_id, now) {
+        Some(recorded_id) if recorded_id == id => {}
         Some(_) => {
             return Err(CommandError::fixed(
                 "ERR IID already exists for this producer with a different stream ID",
             ));
         }
         None => {
-            stream.idempotency.record(producer, name.to_vec(), id);
+            stream.idempotency.record(producer, idempotent_id.to_vec(), id);
             db.server.count_changes(1);
         }
     }

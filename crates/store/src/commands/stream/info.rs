@@ -105,11 +105,11 @@ fn common_fields(stream: &Stream, now: Millis, release: Release) -> InfoFields {
     ];
 
     if REPORTS_LAG.is_in(release) {
-        let first = stream.iter().next().map_or(StreamId::default(), |item| item.id);
+        let first_id = stream.iter().next().map_or(StreamId::default(), |item| item.id);
         fields.extend([
             ("max-deleted-entry-id", id_reply(stream.last_deleted)),
             ("entries-added", Reply::Int(stream.added as i64)),
-            ("recorded-first-entry-id", id_reply(first)),
+            ("recorded-first-entry-id", id_reply(first_id)),
         ]);
     }
 

@@ -40,12 +40,17 @@ const XSETID_CHECKS_DELETED_ID: Since = Since::redis(7, 2);
 const BAD_ID: CommandError =
     CommandError::fixed("ERR Invalid stream ID specified as stream command argument");
 
-fn id(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
+/// Parses an entry ID, whose sequence number defaults to 0.
+fn parse_id(text: &[u8]) -> Result<StreamId, CommandError> {
+    parse_id_with_default_seq(text, 0)
+}
+
+fn parse_id_with_default_seq(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
     StreamId::parse(text, missing_seq).ok_or(BAD_ID)
 }
 
 fn ids(words: &[Vec<u8>]) -> Result<Vec<StreamId>, CommandError> {
-    words.iter().map(|word| id(word, 0)).collect()
+    words.iter().map(|word| parse_id(word)).collect()
 }
 
 /// Parses KEEPREF, DELREF or ACKED.
@@ -92,13 +97,13 @@ pub fn xlen(db: &mut Db<'_>) -> CommandResult {
 /// Parses the start of a range. A leading `(` makes it exclusive.
 fn start_bound(text: &[u8]) -> Result<StreamId, CommandError> {
     let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, 0) };
-    id(excluded, 0)?.next().ok_or(CommandError::fixed("ERR invalid start ID for the interval"))
+    parse_id(excluded)?.next().ok_or(CommandError::fixed("ERR invalid start ID for the interval"))
 }
 
 /// Parses the end of a range. A leading `(` makes it exclusive.
 fn end_bound(text: &[u8]) -> Result<StreamId, CommandError> {
     let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, u64::MAX) };
-    id(excluded, u64::MAX)?
+    parse_id_with_default_seq(excluded, u64::MAX)?
         .previous()
         .ok_or(CommandError::fixed("ERR invalid end ID for the interval"))
 }
@@ -107,7 +112,7 @@ fn inclusive_bound(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandErr
     match text {
         b"-" => Ok(StreamId::default()),
         b"+" => Ok(StreamId::MAX),
-        _ => id(text, missing_seq),
+        _ => parse_id_with_default_seq(text, missing_seq),
     }
 }
 
@@ -149,8 +154,9 @@ struct XsetidArgs {
 }
 
 impl XsetidArgs {
+    /// Parses the arguments that follow `XSETID key`.
     fn parse(db: &Db<'_>) -> Result<XsetidArgs, CommandError> {
-        let last_id = id(db.arg(2), 0)?;
+        let last_id = parse_id(db.arg(2))?;
         let mut added = None;
         let mut last_deleted = None;
 
@@ -161,7 +167,7 @@ impl XsetidArgs {
                     .map_err(|_| CommandError::fixed("ERR entries_added must be positive"))?;
                 added = Some(count);
             } else if is_keyword(name, "maxdeletedid") {
-                let deleted = id(value, 0)?;
+                let deleted = parse_id(value)?;
                 if deleted > last_id {
                     return Err(CommandError::fixed(
                         "ERR The ID specified in XSETID is smaller than the provided \

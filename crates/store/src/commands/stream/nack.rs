@@ -88,6 +88,7 @@ fn counted_ids<'a>(numids: &[u8], rest: &'a [Vec<u8>]) -> Result<&'a [Vec<u8>], 
 }
 
 /// Implements `XNACK key group SILENT|FAIL|FATAL IDS numids id … [RETRYCOUNT count] [FORCE]`.
+/// Releases pending entries from their consumers, and replies with their number.
 pub fn xnack(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let group_name = db.arg(2);

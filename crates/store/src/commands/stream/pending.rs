@@ -19,7 +19,8 @@ struct PendingFilter<'a> {
 }
 
 impl PendingFilter<'_> {
-    /// Parses `[[IDLE min-idle-time] start end count [consumer]]`.
+    /// Parses `[[IDLE min-idle-time] start end count [consumer]]`. Returns `None` if there are no
+    /// arguments, which requests the summary form of XPENDING.
     fn parse(mut words: &[Vec<u8>]) -> Result<Option<PendingFilter<'_>>, CommandError> {
         if words.is_empty() {
             return Ok(None);

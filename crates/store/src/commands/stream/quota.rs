@@ -4,7 +4,7 @@ use crate::commands::blocking::StreamReadRequest;
 use crate::resp3::Reply;
 
 /// Collects the entries of a reply, stream by stream, until a limit is reached.
-pub(super) struct ReadQuota<'a> {
+pub(super) struct ReadReplyBuilder<'a> {
     request: &'a StreamReadRequest,
     is_resp3: bool,
     /// The alternating keys and entry lists of the finished streams.
@@ -14,9 +14,9 @@ pub(super) struct ReadQuota<'a> {
     bytes: usize,
 }
 
-impl<'a> ReadQuota<'a> {
-    pub(super) fn new(request: &'a StreamReadRequest, is_resp3: bool) -> ReadQuota<'a> {
-        ReadQuota {
+impl<'a> ReadReplyBuilder<'a> {
+    pub(super) fn new(request: &'a StreamReadRequest, is_resp3: bool) -> ReadReplyBuilder<'a> {
+        ReadReplyBuilder {
             request,
             is_resp3,
             streams: Vec::new(),

@@ -4,7 +4,7 @@ use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, Stream
 use crate::commands::stream::deliver::{GroupRead, propagate_all};
 use crate::commands::stream::entry_reply;
 use crate::commands::stream::group::report_new_consumer;
-use crate::commands::stream::quota::ReadQuota;
+use crate::commands::stream::quota::ReadReplyBuilder;
 use crate::commands::stream::read_options::{before_latest, look_up, parse};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::{Keyspace, Value};
@@ -39,18 +39,19 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     Ok(db.block(KeyWait::Stream(request), Reply::NilArray))
 }
 
-/// Reads the streams at the given positions. Returns `None` if there is nothing to report.
+/// Reads the streams at `key_indices` in the request's keys. Returns `None` if there is nothing to
+/// report.
 fn execute(
     db: &mut Db<'_>,
     request: &StreamReadRequest,
-    positions: std::ops::Range<usize>,
+    key_indices: std::ops::Range<usize>,
 ) -> Option<Reply> {
     let Db { now, release, .. } = *db;
-    let mut quota = ReadQuota::new(request, db.server.speaks_resp3());
+    let mut builder = ReadReplyBuilder::new(request, db.server.speaks_resp3());
     let mut propagated = Vec::new();
 
-    for index in positions {
-        if !quota.has_room() {
+    for index in key_indices {
+        if !builder.has_room() {
             break;
         }
         let key = request.keys[index].as_slice();
@@ -59,36 +60,36 @@ fn execute(
         if let Some(read) = group_read(request, index, now, release) {
             // XREADGROUP modifies the consumer group, so it needs write access.
             let Some(Value::Stream(stream)) = db.write(key) else { continue };
-            let created_consumer = read.execute(stream, &mut quota, &mut propagated);
+            let created_consumer = read.execute(stream, &mut builder, &mut propagated);
             if created_consumer {
                 report_new_consumer(db, key);
             }
         } else {
             let after = start(request, index, stream, release);
-            read_entries(stream, key, after, &mut quota);
+            read_entries(stream, key, after, &mut builder);
         }
     }
 
     db.server.count_changes(propagated.len());
     propagate_all(db, propagated);
-    quota.finish()
+    builder.finish()
 }
 
 /// Adds the entries that follow `after` to the reply. A stream without any is left out.
-fn read_entries(stream: &Stream, key: &[u8], after: StreamId, quota: &mut ReadQuota<'_>) {
+fn read_entries(stream: &Stream, key: &[u8], after: StreamId, builder: &mut ReadReplyBuilder<'_>) {
     let mut entries = stream.entries_after(after).peekable();
     if entries.peek().is_none() {
         return;
     }
 
-    quota.open(key);
+    builder.open(key);
     for entry in entries {
-        if !quota.has_room() {
+        if !builder.has_room() {
             break;
         }
-        quota.push(entry_reply(entry));
+        builder.push(entry_reply(entry));
     }
-    quota.close();
+    builder.close();
 }
 
 /// Returns the ID after which XREAD starts in the stream at `index`.
@@ -106,6 +107,7 @@ pub fn serve(db: &mut Db<'_>, key: &[u8], request: &StreamReadRequest) -> Option
     let stream = stream_at(db.keys(), key);
     let group = request.group.as_deref().map(|reader| reader.group.as_slice());
 
+    // Deleting the stream only unblocks XREADGROUP, and only in newer releases.
     let unblocks_on_deletion = group.is_some() && DELETION_UNBLOCKS_GROUPS.is_in(db.release);
     if stream.is_none() && !unblocks_on_deletion {
         return None;

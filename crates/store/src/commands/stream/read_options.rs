@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::commands::blocking::{GroupReader, StreamReadRequest, deadline_in_millis};
 use crate::commands::error::{is_keyword, text};
-use crate::commands::stream::{id, read};
+use crate::commands::stream::{parse_id, read};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::rules::Since;
@@ -43,13 +43,13 @@ impl<'a> XreadOptions<'a> {
             match &db.args[index + 1..] {
                 streams @ [_, ..] if db.is(index, "streams") => return Ok((options, streams)),
                 [group, consumer, ..] if db.is(index, "group") => {
-                    only_for_groups(db, "GROUP")?;
+                    require_xreadgroup(db, "GROUP")?;
                     options.group = Some(group);
                     options.consumer = consumer;
                     index += 3;
                 }
                 _ if db.is(index, "noack") => {
-                    only_for_groups(db, "NOACK")?;
+                    require_xreadgroup(db, "NOACK")?;
                     options.no_ack = true;
                     index += 1;
                 }
@@ -83,7 +83,7 @@ impl<'a> XreadOptions<'a> {
             let invalid = CommandError::fixed("ERR MAXSIZE must be a positive integer");
             self.max_size = Some(positive(db, value_index)?.ok_or(invalid)?);
         } else if db.is(index, "claim") && HAS_CLAIM.is_in(db.release) {
-            only_for_groups(db, "CLAIM")?;
+            require_xreadgroup(db, "CLAIM")?;
             self.claims_after = Some(min_idle_time(db, value_index)?);
         } else {
             return Err(CommandError::SYNTAX);
@@ -160,7 +160,7 @@ fn min_idle_time(db: &Db<'_>, index: usize) -> Result<i64, CommandError> {
     }
 }
 
-fn only_for_groups(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
+fn require_xreadgroup(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
     if db.name != "xreadgroup" {
         return Err(CommandError::err(format_args!(
             "The {option} option is only supported by XREADGROUP. You called XREAD instead."
@@ -201,7 +201,8 @@ pub(super) fn look_up<'d>(
     Ok(stream)
 }
 
-/// Parses the exclusive start ID. `>` is represented as `StreamId::MAX`.
+/// Parses the ID after which to read: an explicit ID, `$` (the stream's last ID), `+` (read its
+/// last entry) or `>` (entries new to the group, represented as `StreamId::MAX`).
 fn start(
     db: &mut Db<'_>,
     key: &[u8],
@@ -209,29 +210,29 @@ fn start(
     group: Option<&[u8]>,
 ) -> Result<StreamId, CommandError> {
     let release = db.release;
-    let has_plus = PLUS_IS_LAST_ENTRY.is_in(release) || PLUS_IS_LAST_ID.is_in(release);
-    let last = look_up(db, key, group)?.map(|stream| stream.last_id);
+    let supports_plus = PLUS_IS_LAST_ENTRY.is_in(release) || PLUS_IS_LAST_ID.is_in(release);
+    let last_id = look_up(db, key, group)?.map(|stream| stream.last_id);
 
     match word {
         // A release without `+` rejects it like any other invalid ID.
-        b"+" if !has_plus => id(word, 0),
+        b"+" if !supports_plus => parse_id(word),
         b"$" | b"+" if group.is_some() => Err(CommandError::err(format_args!(
             "The {0} ID is meaningless in the context of XREADGROUP: you want to read the history \
              of this consumer by specifying a proper ID, or use the > ID to get new messages. The \
              {0} ID would just return an empty result set.",
             text(word)
         ))),
-        b"+" if last == Some(StreamId::default()) && !PLUS_ACCEPTS_NEW_STREAM.is_in(release) => {
+        b"+" if last_id == Some(StreamId::default()) && !PLUS_ACCEPTS_NEW_STREAM.is_in(release) => {
             Err(CommandError::fixed("ERR the stream last element ID is 0-0"))
         }
         // The ID for `+` is a placeholder: `before_latest` resolves it when the stream is read.
-        b"$" | b"+" => Ok(last.unwrap_or_default()),
+        b"$" | b"+" => Ok(last_id.unwrap_or_default()),
         b">" if group.is_some() => Ok(StreamId::MAX),
         b">" => Err(CommandError::fixed(
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> \
              <consumer> option.",
         )),
-        _ => id(word, 0),
+        _ => parse_id(word),
     }
 }
 

@@ -80,13 +80,14 @@ impl<'a> IncrexOptions<'a> {
         let mut index = 2;
         while index < db.args.len() {
             let has_expiry = options.expiry != Expiry::Unspecified;
-            let has_persist = options.expiry == Expiry::Keyword;
+            let has_persist = options.expiry == Expiry::Persist;
 
             match db.arg(index).to_ascii_lowercase().as_slice() {
                 b"saturate" if !options.saturates => options.saturates = true,
                 b"enx" if !options.keeps_ttl && !has_persist => options.keeps_ttl = true,
-                b"persist" if !options.keeps_ttl && !has_expiry => options.expiry = Expiry::Keyword,
+                b"persist" if !options.keeps_ttl && !has_expiry => options.expiry = Expiry::Persist,
                 name => {
+                    // Every other option takes the next argument as its value.
                     index += 1;
                     options.parse_value(db, name, index)?;
                 }
@@ -112,7 +113,7 @@ impl<'a> IncrexOptions<'a> {
             b"ubound" if self.upper.is_none() => self.upper = Some(value),
             _ if self.expiry == Expiry::Unspecified => {
                 let unit = TimeUnit::named(name).ok_or(CommandError::SYNTAX)?;
-                self.expiry = Expiry::At { word: index, unit };
+                self.expiry = Expiry::At { time_index: index, unit };
             }
             _ => return Err(CommandError::SYNTAX),
         }
@@ -181,6 +182,7 @@ impl<'a> IncrexOptions<'a> {
             None if step.compare(LongDouble::ZERO).is_lt() => (lower, true),
             None => (upper, true),
         };
+        // Without SATURATE, an out-of-bounds result leaves the value unchanged.
         if is_clamped && !self.saturates {
             let reply = [before, LongDouble::ZERO].map(double_reply);
             return Ok(Incremented { stored: None, reply });
@@ -212,8 +214,7 @@ impl<'a> IncrexOptions<'a> {
             db.expire_at(key, deadline);
             let deadline = deadline.to_string();
             db.propagate_instead([b"SET", key.bytes, value, b"PXAT", deadline.as_bytes()]);
-        } else if self.expiry == Expiry::Keyword {
-            // For INCREX, the keyword is PERSIST.
+        } else if self.expiry == Expiry::Persist {
             let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
             if had_ttl {
                 db.notify(EventClass::GENERIC, "persist", &key);

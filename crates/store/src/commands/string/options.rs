@@ -22,17 +22,19 @@ pub(super) enum Expiry {
     /// No TTL option. SET clears the TTL and GETEX keeps it.
     #[default]
     Unspecified,
-    /// The KEEPTTL option of SET, or the PERSIST option of GETEX.
-    Keyword,
-    /// The EX, PX, EXAT or PXAT option. `word` is the index of the argument that holds the time.
-    At { word: usize, unit: TimeUnit },
+    /// The KEEPTTL option of SET and MSETEX.
+    KeepTtl,
+    /// The PERSIST option of GETEX and INCREX.
+    Persist,
+    /// The EX, PX, EXAT or PXAT option. `time_index` is the position of its argument.
+    At { time_index: usize, unit: TimeUnit },
 }
 
 impl Expiry {
     /// Returns the time at which the key expires. The TTL argument must be positive.
     pub(super) fn deadline(self, db: &Db<'_>) -> Result<Option<Millis>, CommandError> {
-        let Expiry::At { word, unit } = self else { return Ok(None) };
-        let number = db.integer(word)?;
+        let Expiry::At { time_index, unit } = self else { return Ok(None) };
+        let number = db.integer(time_index)?;
         match unit.deadline(number, db.now) {
             Some(deadline) if number > 0 => Ok(Some(deadline)),
             _ => Err(db.invalid_expire_time()),
@@ -72,7 +74,6 @@ impl<'a> SetOptions<'a> {
     ) -> Result<SetOptions<'a>, CommandError> {
         let is_set = command == StringCommand::Set;
         let is_getex = command == StringCommand::GetEx;
-        let ttl_keyword = if is_getex { "persist" } else { "keepttl" };
 
         let mut options = SetOptions::default();
         while index < db.args.len() {
@@ -83,11 +84,13 @@ impl<'a> SetOptions<'a> {
                 options.set_condition(SetCondition::Present)?;
             } else if is_set && db.is(index, "get") {
                 options.get = true;
-            } else if db.is(index, ttl_keyword) {
-                options.set_expiry(Expiry::Keyword)?;
+            } else if is_getex && db.is(index, "persist") {
+                options.set_expiry(Expiry::Persist)?;
+            } else if !is_getex && db.is(index, "keepttl") {
+                options.set_expiry(Expiry::KeepTtl)?;
             } else if has_value && let Some(unit) = TimeUnit::named(db.arg(index)) {
                 index += 1;
-                options.set_expiry(Expiry::At { word: index, unit })?;
+                options.set_expiry(Expiry::At { time_index: index, unit })?;
             } else if is_set
                 && has_value
                 && let Some(comparison) = Comparison::named(db, index)
@@ -123,7 +126,9 @@ impl<'a> SetOptions<'a> {
     /// Sets the TTL option. Fails if a different one was given before.
     fn set_expiry(&mut self, expiry: Expiry) -> Result<(), CommandError> {
         match (self.expiry, expiry) {
-            (Expiry::Unspecified, _) | (Expiry::Keyword, Expiry::Keyword) => {}
+            (Expiry::Unspecified, _)
+            | (Expiry::KeepTtl, Expiry::KeepTtl)
+            | (Expiry::Persist, Expiry::Persist) => {}
             (Expiry::At { unit: old, .. }, Expiry::At { unit: new, .. }) if old == new => {}
             _ => return Err(CommandError::SYNTAX),
         }

@@ -37,7 +37,7 @@ fn may_set(db: &mut Db<'_>, key: Key<'_>, options: &SetOptions<'_>) -> Result<bo
 
 /// Sets a key to a string, and keeps its TTL if `expiry` is KEEPTTL.
 fn replace(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
-    let kept = if expiry == Expiry::Keyword && db.exists(key) { db.deadline_of(key) } else { None };
+    let kept = if expiry == Expiry::KeepTtl && db.exists(key) { db.deadline_of(key) } else { None };
     db.replace_string(key, value);
     if kept.is_some() {
         db.keys_mut().set_expiry(key, kept);
@@ -84,7 +84,7 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
 fn rewrite_for_replicas(db: &mut Db<'_>, options: &SetOptions<'_>) {
     if let Some(SetCondition::Value(_)) = options.condition {
         // The operand could be mistaken for GET, and a replica does not need the condition.
-        if options.expiry == Expiry::Keyword {
+        if options.expiry == Expiry::KeepTtl {
             db.propagate_instead([b"SET", db.arg(1), db.arg(2), b"KEEPTTL"]);
         } else {
             db.propagate_instead([b"SET", db.arg(1), db.arg(2)]);
@@ -127,7 +127,7 @@ pub fn setnx(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `SETEX|PSETEX key time value`.
 pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let expiry = Expiry::At { word: 2, unit };
+    let expiry = Expiry::At { time_index: 2, unit };
     if let Some(deadline) = expiry.deadline(db)? {
         set_until(db, db.key(1), db.arg(3), expiry, deadline);
     }
@@ -165,8 +165,7 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
                 if is_absolute { ("PEXPIREAT", deadline) } else { ("PEXPIRE", deadline - db.now) };
             db.propagate_instead([command.as_bytes(), key.bytes, number.to_string().as_bytes()]);
         }
-        // For GETEX, the keyword is PERSIST.
-        None if expiry == Expiry::Keyword => {
+        None if expiry == Expiry::Persist => {
             let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
             if had_ttl {
                 db.modified(&key, EventClass::GENERIC, "persist");
@@ -238,6 +237,7 @@ pub fn msetex(db: &mut Db<'_>) -> CommandResult {
     }
 
     if let Some(deadline) = deadline {
+        // Replicas receive the absolute deadline, so that replication lag does not extend the TTL.
         let ttl = [b"PXAT".to_vec(), deadline.to_string().into_bytes()];
         db.propagate_instead(db.args[..first_option].iter().chain(&ttl));
     }
