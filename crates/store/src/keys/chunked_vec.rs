@@ -104,6 +104,7 @@ impl<T: Clone> ChunkedVec<T> {
         reserve_one(items);
         items.insert(offset, item);
 
+        // Split a full chunk in two.
         if items.len() >= CHUNK_LEN {
             let upper_half = items.split_off(CHUNK_LEN / 2);
             items.shrink_to_fit();

@@ -33,8 +33,8 @@ impl Digest {
         self.xor(&pair.0);
     }
 
-    /// Adds a key's type, its value and the presence of a TTL. The order of the elements only
-    /// matters for lists and streams.
+    /// Adds a key's type, its value and the presence of a TTL. Lists and streams use `mix`, which
+    /// depends on the order of the elements. Other collections use `xor`, which does not.
     fn add_entry(&mut self, entry: &StoredValue) {
         self.mix(&type_number(&entry.value).to_be_bytes());
 

@@ -120,6 +120,7 @@ impl Footprint for StoredValue {
 
 impl Footprint for Value {
     fn tally(&self, tally: &mut MemoryTally) {
+        // The value itself has a fixed overhead and no payload, as does each integer in a set.
         tally.object(0);
         match self {
             Value::String(bytes) => bytes.tally(tally),

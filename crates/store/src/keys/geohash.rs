@@ -115,25 +115,25 @@ impl GeoPoint {
         let (cell_min, cell_max) = cell.corners();
         let (box_min, box_max) = bounds;
         let is_coarse = cell.steps < 2;
-        let west = is_coarse || cell_min.longitude >= box_min.longitude;
-        let east = is_coarse || cell_max.longitude <= box_max.longitude;
-        let south = is_coarse || cell_min.latitude >= box_min.latitude;
-        let north = is_coarse || cell_max.latitude <= box_max.latitude;
+        let needs_west = is_coarse || cell_min.longitude >= box_min.longitude;
+        let needs_east = is_coarse || cell_max.longitude <= box_max.longitude;
+        let needs_south = is_coarse || cell_min.latitude >= box_min.latitude;
+        let needs_north = is_coarse || cell_max.latitude <= box_max.latitude;
 
         let mut cells = Vec::new();
-        for (is_needed, columns, rows) in [
+        for (is_needed, column_offset, row_offset) in [
             (true, 0, 0),
-            (north, 0, 1),
-            (south, 0, -1),
-            (east, 1, 0),
-            (west, -1, 0),
-            (north && east, 1, 1),
-            (north && west, -1, 1),
-            (south && east, 1, -1),
-            (south && west, -1, -1),
+            (needs_north, 0, 1),
+            (needs_south, 0, -1),
+            (needs_east, 1, 0),
+            (needs_west, -1, 0),
+            (needs_north && needs_east, 1, 1),
+            (needs_north && needs_west, -1, 1),
+            (needs_south && needs_east, 1, -1),
+            (needs_south && needs_west, -1, -1),
         ] {
             if is_needed {
-                cells.push(cell.neighbour(columns, rows));
+                cells.push(cell.neighbour(column_offset, row_offset));
             }
         }
 
@@ -159,7 +159,8 @@ impl GeoPoint {
     }
 }
 
-/// Estimates the precision at which a cell and its neighbours cover `radius`.
+/// Estimates the precision, in bits per coordinate, at which a cell and its neighbours cover
+/// `radius` metres (`geohashEstimateStepsByRadius`).
 fn steps(mut radius: f64, latitude: f64) -> u32 {
     if radius == 0.0 {
         return STEPS;

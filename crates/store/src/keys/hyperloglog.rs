@@ -188,7 +188,8 @@ impl HyperLogLog {
         self.cache = count.to_le_bytes();
     }
 
-    /// Estimates the number of distinct elements.
+    /// Estimates the number of distinct elements with Ertl's improved estimator ("New cardinality
+    /// estimation algorithms for HyperLogLog sketches"), which defines `tau` and `sigma`.
     #[must_use]
     pub fn count(&self) -> u64 {
         /// The constant `1 / (2 ln 2)`.

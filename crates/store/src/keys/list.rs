@@ -135,8 +135,9 @@ impl List {
         });
     }
 
-    /// Takes out the elements between the nearer end of the list and the far side of `indices`, and
-    /// puts them back after `edit` has changed them. `edit` also gets the index of the first one.
+    /// Edits the middle of the list using only pushes and pops. Pops elements from the nearer end
+    /// until they include `indices`, passes them to `edit` along with the list index of the first
+    /// one, and pushes the result back.
     fn edit_near(&mut self, indices: Range<usize>, edit: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
         let count_from_head = indices.end;
         let count_from_tail = self.len().saturating_sub(indices.start);

@@ -145,7 +145,11 @@ impl SortedSet {
 
         let rank = self.rank_of(score, member);
         self.index.by_score.insert(rank, ScoredMember { score, member: shared_member });
-        self.is_large |= self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES;
+
+        // A set that outgrows the compact encoding does not return to it when it shrinks.
+        if self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES {
+            self.is_large = true;
+        }
         old_score
     }
 

@@ -221,7 +221,8 @@ impl Stream {
     }
 
     /// Appends an entry, starting a new node if the last one is full. A node counts as full if it
-    /// has no room for `headroom` more bytes.
+    /// has no room for `headroom` more bytes. Returns false, and adds nothing, if the entry's ID is
+    /// not greater than the last ID.
     pub(crate) fn append(
         &mut self,
         item: StreamEntry,

@@ -12,6 +12,7 @@ impl Keyspace {
         }
     }
 
+    /// Panics if the counters and indexes of the selected database do not match its keys.
     fn audit_selected(&self) {
         let mut len = 0;
         let mut expiring = 0;

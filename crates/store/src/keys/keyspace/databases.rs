@@ -46,7 +46,8 @@ impl Keyspace {
         previous
     }
 
-    /// Selects database `number`, and parks the database that was selected.
+    /// Selects database `number` by moving its contents into this keyspace's own fields. The
+    /// previous database moves to `parked`, the sorted list of unselected databases.
     #[cold]
     fn swap_in(&mut self, number: u32) {
         let OtherDatabases { selected: previous, mut parked } = std::mem::take(&mut self.others);

@@ -66,19 +66,19 @@ impl Keyspace {
         self.table.slot(slot)?.key_at(index)
     }
 
-    /// Visits about `count` keys from `cursor` on, up to the end of slot `last`. Returns the cursor
+    /// Visits about `count` keys from `cursor` on, up to the end of `last_slot`. Returns the cursor
     /// for the next call, or `None` if no keys are left.
     pub(crate) fn scan(
         &self,
         cursor: KeyCursor,
-        last: Slot,
+        last_slot: Slot,
         count: usize,
         is_hidden: &dyn Fn(Slot) -> bool,
         visit: &mut dyn FnMut(Key<'_>, &StoredValue),
     ) -> Option<KeyCursor> {
         let mut remaining = count;
         for (slot, keys) in self.table.occupied_from(cursor.slot.index()) {
-            if slot > last {
+            if slot > last_slot {
                 break;
             }
             if is_hidden(slot) {

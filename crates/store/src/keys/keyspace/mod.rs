@@ -167,6 +167,7 @@ impl Keyspace {
         let key = key.into();
         self.record_in_journal(key);
 
+        // A hash with field TTLs is indexed by the earliest of them.
         if let Value::Hash(hash) = &value
             && let Some(deadline) = hash.first_deadline()
         {
@@ -307,6 +308,7 @@ impl Keyspace {
     /// Deletes the keys of the selected database, and returns how many there were.
     pub fn clear_selected(&mut self) -> usize {
         let deleted = self.len;
+        // Observers use this counter to detect a flush of database 0.
         if self.selected() == 0 {
             self.flushes += 1;
         }

@@ -56,6 +56,7 @@ fn write_aux(out: &mut Vec<u8>, name: &str, value: &str) {
     string(out, value.as_bytes());
 }
 
+/// Writes one database of an RDB file: its number, its table sizes and all its keys.
 fn write_database(out: &mut Vec<u8>, number: u32, keys: &Keyspace, format: RdbFormat) {
     out.push(opcode::DATABASE);
     length(out, number as usize);

@@ -3,7 +3,7 @@
 /// The maximum compression ratio. A three-byte back reference expands to at most 264 bytes.
 pub(super) const RATIO_MAX: usize = 88;
 
-/// Decompresses `packed`. Returns `None` unless the output is exactly `length` bytes.
+/// Decompresses LZF data. Returns `None` unless the output is exactly `length` bytes.
 pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut input = packed.iter().copied();

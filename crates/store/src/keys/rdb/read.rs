@@ -14,12 +14,12 @@ pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Optio
     match kind {
         kind::STRING => reader.string().map(Value::String),
 
-        kind::LIST => list(reader.strings(1)?),
+        kind::LIST => list(reader.strings()?),
         kind::LIST_ZIPLIST => list(reader.ziplist()?),
         kind::LIST_QUICKLIST => read_ziplist_nodes(reader),
         kind::LIST_QUICKLIST_2 => read_listpack_nodes(reader),
 
-        kind::SET => set(reader.strings(1)?),
+        kind::SET => set(reader.strings()?),
         kind::SET_LISTPACK => set(reader.listpack()?),
         kind::SET_INTSET => read_intset(reader),
 
@@ -27,7 +27,7 @@ pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Optio
         kind::SORTED_SET_ZIPLIST => packed_sorted_set(&reader.ziplist()?),
         kind::SORTED_SET_LISTPACK => packed_sorted_set(&reader.listpack()?),
 
-        kind::HASH => hash(&reader.strings(2)?),
+        kind::HASH => hash(&reader.string_pairs()?),
         kind::HASH_ZIPLIST => hash(&reader.ziplist()?),
         kind::HASH_LISTPACK => hash(&reader.listpack()?),
         kind::HASH_2 if version >= FIRST_OF_VALKEY => read_valkey_hash_with_deadlines(reader),
@@ -361,8 +361,18 @@ impl<'a> RdbReader<'a> {
         }
     }
 
+    /// Reads a count, then that many strings.
+    fn strings(&mut self) -> Option<Vec<Vec<u8>>> {
+        self.string_groups(1)
+    }
+
+    /// Reads a count, then that many pairs of strings.
+    fn string_pairs(&mut self) -> Option<Vec<Vec<u8>>> {
+        self.string_groups(2)
+    }
+
     /// Reads a count `n`, then `n * group` strings.
-    fn strings(&mut self, group: usize) -> Option<Vec<Vec<u8>>> {
+    fn string_groups(&mut self, group: usize) -> Option<Vec<Vec<u8>>> {
         let count = self.plain_length()?.checked_mul(group)?;
         (0..count).map(|_| self.string()).collect()
     }

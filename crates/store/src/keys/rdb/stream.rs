@@ -152,6 +152,7 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
     }
 
     if kind >= kind::STREAM_LISTPACKS_5 {
+        // Entries that XNACK has released belong to no consumer, so they are listed separately.
         let released = group.claim_order(&|item| item.is_released);
         length(out, released.len());
         for id in released {
@@ -294,6 +295,7 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
     }
 
     if kind >= kind::STREAM_LISTPACKS_5 {
+        // Entries that XNACK has released belong to no consumer, so they are listed separately.
         let released_count = reader.plain_length()?;
         for _ in 0..released_count {
             let record = find_record(&records, read_raw_id(reader)?)?;
@@ -335,6 +337,7 @@ fn read_consumer(
         let time = i64::from_le_bytes(reader.array()?);
         (time >= 0).then_some(Millis(time))
     } else {
+        // Older formats do not store the active time.
         Some(seen)
     };
     let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };

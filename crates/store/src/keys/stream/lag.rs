@@ -27,6 +27,7 @@ impl Stream {
     /// Returns the total number of entries added up to `id`, or `None` if deletions make it
     /// impossible to tell.
     pub(crate) fn entries_added_up_to(&self, id: StreamId, release: Release) -> Option<u64> {
+        // Like Redis, count all former entries of an empty stream as preceding `id`.
         if self.added == 0 || (self.is_empty() && id <= self.last_id) {
             return Some(self.added);
         }
@@ -45,12 +46,12 @@ impl Stream {
 
         // Otherwise the count is only known up to the first entry, and only if all removed entries
         // precede that entry.
-        let first = self.first_id();
-        if id > first || self.last_deleted >= first {
+        let first_id = self.first_id();
+        if id > first_id || self.last_deleted >= first_id {
             return None;
         }
         let removed = self.added.saturating_sub(self.len() as u64);
-        if id == first { Some(removed + 1) } else { Some(removed) }
+        if id == first_id { Some(removed + 1) } else { Some(removed) }
     }
 
     /// Returns true if XDEL has removed an entry at or after `id`.
@@ -68,12 +69,12 @@ impl Stream {
     /// `id`.
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
-        self.count_up_to_in(id, group, count, REFERENCE)
+        self.entries_read_after(id, group, count, REFERENCE)
     }
 
     /// Returns the group's `entries-read` value in `release` after reading `count` more entries,
     /// ending at `id`.
-    pub(crate) fn count_up_to_in(
+    pub(crate) fn entries_read_after(
         &self,
         id: StreamId,
         group: &StreamGroup,
@@ -81,15 +82,17 @@ impl Stream {
         release: Release,
     ) -> Option<u64> {
         // A known counter can simply advance, unless the group may have missed removed entries.
-        let from = if DETECTS_EARLIER_DELETIONS.is_in(release) { group.last_id } else { id };
+        let deletions_from =
+            if DETECTS_EARLIER_DELETIONS.is_in(release) { group.last_id } else { id };
         let missed_trimmed = group.last_id < self.first_id() && DETECTS_TRIMMING.is_in(release);
         if let Some(read) = group.read
             && !missed_trimmed
-            && !self.has_tombstone_from(from, release)
+            && !self.has_tombstone_from(deletions_from, release)
         {
             return Some(read.saturating_add(count));
         }
 
+        // Otherwise derive the counter from the stream, unless it has never had any entries.
         if self.added == 0 {
             return group.read;
         }

@@ -47,7 +47,8 @@ impl Stream {
 
         while let Some(node) = self.nodes.get(node_index) {
             let node_len = node.items;
-            if request.max_removed > 0 && removed + node_len > request.max_removed {
+            let has_removal_limit = request.max_removed > 0;
+            if has_removal_limit && removed + node_len > request.max_removed {
                 break;
             }
 
@@ -55,6 +56,8 @@ impl Stream {
                 StreamLimit::Length(length) => self.len() - node_len >= length,
                 StreamLimit::Id(min_id) => node.last < min_id,
             };
+            // A node cannot be dropped as a whole if the policy has to check each entry for
+            // references from consumer groups.
             let can_drop_node = is_all_excess && request.policy == ReferencePolicy::Keep;
             if request.only_nodes && !can_drop_node {
                 break;
@@ -93,7 +96,7 @@ impl Stream {
             }
 
             // The policy may protect an entry that a consumer group still needs.
-            let may_delete = self.release(id, request.policy);
+            let may_delete = self.apply_reference_policy(id, request.policy);
             if may_delete {
                 self.items.remove(index);
                 kept -= 1;
@@ -105,7 +108,7 @@ impl Stream {
     }
 
     /// Applies `policy` to the references to an entry. Returns true if the entry may be deleted.
-    pub(crate) fn release(&mut self, id: StreamId, policy: ReferencePolicy) -> bool {
+    pub(crate) fn apply_reference_policy(&mut self, id: StreamId, policy: ReferencePolicy) -> bool {
         match policy {
             ReferencePolicy::Keep => true,
             ReferencePolicy::Delete => {
