@@ -107,10 +107,12 @@ impl<'a> HostJournal<'a> {
         response
     }
 
-    fn execute(&mut self, request: HostRequest, heap: u64) -> HostResponse {
+    /// Executes a script's request on the server. The response also has the work to charge to the
+    /// script, and its new heap limit.
+    fn execute(&mut self, request: HostRequest, heap_bytes: u64) -> HostResponse {
         let host = &mut *self.host;
         // Report the heap size first, so that it counts against the command's memory budget.
-        host.heap_allowance(heap);
+        host.heap_allowance(heap_bytes);
 
         let reply = match request {
             HostRequest::Command(command) => host.call(command),
@@ -126,7 +128,7 @@ impl<'a> HostJournal<'a> {
         };
 
         let heap_allowance =
-            if host.is_out_of_memory() { None } else { Some(host.heap_allowance(heap)) };
+            if host.is_out_of_memory() { None } else { Some(host.heap_allowance(heap_bytes)) };
         HostResponse { reply, processed_bytes: host.take_processed_bytes(), heap_allowance }
     }
 }
@@ -142,18 +144,20 @@ pub(super) struct HostBridge {
 }
 
 impl HostBridge {
-    /// Runs `body` with the host attached.
+    /// Runs `body`, during which the script can send requests to the server through `journal`.
     pub(super) fn connect<R>(
         &self,
         lua: &Lua,
         journal: &mut HostJournal<'_>,
         body: impl FnOnce() -> mlua::Result<R>,
     ) -> mlua::Result<R> {
+        // API functions such as `redis.call` outlive the journal, so they cannot borrow it. They
+        // store a request, call this scoped relay, and then take the response.
         lua.scope(|scope| {
             let relay = scope.create_function_mut(|lua, ()| {
-                let heap = lua.used_memory().saturating_sub(SMALL_HEAP) as u64;
+                let heap_bytes = lua.used_memory().saturating_sub(SMALL_HEAP) as u64;
                 let response = match self.request.take() {
-                    Some(request) => journal.respond(request, heap),
+                    Some(request) => journal.respond(request, heap_bytes),
                     None => None,
                 };
                 self.response.set(response);

@@ -222,22 +222,27 @@ pub(super) struct InstrumentedChunk {
 /// functions as arguments and returns the instrumented function. Returns `None` if a function would
 /// exceed Lua's limits on registers or jump distances.
 pub(super) fn instrument(chunk: &[u8]) -> Option<InstrumentedChunk> {
+    /// RETURN encodes the number of results plus one.
+    const ONE_RESULT: u32 = 2;
+
     let (header, body) = chunk.split_at_checked(HEADER_BYTES)?;
     let mut main = ChunkReader(body).prototype()?;
 
+    // Each meter makes every closure larger, so the last one is omitted unless it is needed.
     let has_empty_loop = main.has_empty_loop();
     let last_meter = if has_empty_loop { OperandMeter::EmptyLoop } else { OperandMeter::Vararg };
-    let meters = last_meter as u32 + 1;
-    main.instrument(meters)?;
+    let meter_count = last_meter as u32 + 1;
+    main.instrument(meter_count)?;
 
     // The outer function receives the meters in its first registers. It creates the closure of
     // `main` in the next register, captures each meter with a MOVE, and returns the closure.
-    let mut code = vec![LuaInstruction::new(op::CLOSURE, meters, 0, 0)];
-    code.extend((0..meters).map(|meter| LuaInstruction::new(op::MOVE, 0, meter, 0)));
-    code.push(LuaInstruction::new(op::RETURN, meters, 2, 0));
+    let closure_register = meter_count;
+    let mut code = vec![LuaInstruction::new(op::CLOSURE, closure_register, 0, 0)];
+    code.extend((0..meter_count).map(|meter| LuaInstruction::new(op::MOVE, 0, meter, 0)));
+    code.push(LuaInstruction::new(op::RETURN, closure_register, ONE_RESULT, 0));
     let outer = LuaPrototype {
-        parameters: meters as u8,
-        registers: meters as u8 + 1,
+        parameters: meter_count as u8,
+        registers: meter_count as u8 + 1,
         code,
         children: vec![main],
         ..LuaPrototype::default()
@@ -256,8 +261,8 @@ impl LuaPrototype<'_> {
 
     /// Adds metering calls to this function and those nested in it. Returns `None` if the result
     /// would exceed one of Lua's limits.
-    fn instrument(&mut self, meters: u32) -> Option<()> {
-        let mut metered = self.metered_code(meters)?;
+    fn instrument(&mut self, meter_count: u32) -> Option<()> {
+        let mut metered = self.metered_code(meter_count)?;
         metered.retarget_jumps()?;
         for local in &mut self.locals {
             local.start_pc = *metered.new_pcs.get(local.start_pc)?;
@@ -271,20 +276,23 @@ impl LuaPrototype<'_> {
         if self.registers > REGISTERS_MAX {
             return None;
         }
-        for _ in 0..meters {
+        for _ in 0..meter_count {
             self.upvalues += 1;
             self.upvalue_names.push(b"?\0");
         }
 
         for child in &mut self.children {
-            child.instrument(meters)?;
+            child.instrument(meter_count)?;
         }
         Some(())
     }
 
-    /// Copies the code, inserting metering calls. Jumps still have their original offsets.
-    fn metered_code(&self, meters: u32) -> Option<MeteredCode> {
+    /// Copies the code, inserting metering calls. Jumps still have their original offsets. The
+    /// result's `new_pcs` maps each old position, including the end of the code, to its new one.
+    fn metered_code(&self, meter_count: u32) -> Option<MeteredCode> {
         let mut out = MeteredCode::default();
+        // For each register, whether it holds a library function that the sandbox wraps. Tail calls
+        // to those become ordinary calls.
         let mut holds_wrapper = [false; 256];
 
         let mut pc = 0;
@@ -307,7 +315,7 @@ impl LuaPrototype<'_> {
 
             // A nested function captures the meters after its own upvalues.
             if instruction.op() == op::CLOSURE {
-                out.code.extend((0..meters).map(|meter| self.load_meter(0, meter)));
+                out.code.extend((0..meter_count).map(|meter| self.load_meter(0, meter)));
             }
 
             // All of the emitted code belongs to the source line of the original instruction.
@@ -342,7 +350,8 @@ impl LuaPrototype<'_> {
         holds_wrapper[instruction.a() as usize] = loads_wrapper;
     }
 
-    /// Emits any metering calls needed before `instruction`.
+    /// Emits the calls that charge the script's budget before `instruction`, if its cost depends on
+    /// the size of its operands or it loops forever.
     fn call_meters(&self, instruction: LuaInstruction, code: &mut Vec<LuaInstruction>) {
         let b = instruction.b();
         let c = instruction.c();
@@ -353,6 +362,7 @@ impl LuaPrototype<'_> {
                     self.call_meter(OperandMeter::Concat, &[register], code);
                 }
             }
+            // A comparison ends with the shorter string, so one with a short constant is cheap.
             op::LT | op::LE if !self.is_short_constant(b) && !self.is_short_constant(c) => {
                 self.call_meter(OperandMeter::Compare, &[b, c], code);
             }
@@ -367,6 +377,9 @@ impl LuaPrototype<'_> {
 
     /// Emits a call to `meter`. Each operand is a register or a constant.
     fn call_meter(&self, meter: OperandMeter, operands: &[u32], code: &mut Vec<LuaInstruction>) {
+        /// CALL encodes the number of results plus one.
+        const NO_RESULTS: u32 = 1;
+
         // The meter and its arguments go into the registers above the function's own.
         let base = u32::from(self.registers);
         code.push(self.load_meter(base, meter as u32));
@@ -380,12 +393,12 @@ impl LuaPrototype<'_> {
 
         // CALL expects the number of arguments plus one. Zero means that the arguments extend to
         // the top of the stack.
-        let mut count = operands.len() as u32 + 1;
+        let mut encoded_arg_count = operands.len() as u32 + 1;
         if matches!(meter, OperandMeter::Vararg) {
             code.push(LuaInstruction::new(op::VARARG, base + 1, 0, 0));
-            count = 0;
+            encoded_arg_count = 0;
         }
-        code.push(LuaInstruction::new(op::CALL, base, count, 1));
+        code.push(LuaInstruction::new(op::CALL, base, encoded_arg_count, NO_RESULTS));
     }
 
     fn load_meter(&self, register: u32, meter: u32) -> LuaInstruction {

@@ -29,8 +29,9 @@ pub(super) fn check_syntax(text: &[u8], name: &str) -> std::result::Result<(), S
     Ok(())
 }
 
-/// Compiles and instruments Lua source code. If the source has a syntax error, the inner `Result`
-/// holds the error message.
+/// Compiles Lua source code, and inserts calls to `meters` that charge for expensive operations.
+/// The inner error is the message for source that does not compile. The outer error is a failure of
+/// the interpreter, such as an exceeded limit.
 pub(super) fn metered(
     lua: &Lua,
     text: &[u8],
@@ -42,21 +43,23 @@ pub(super) fn metered(
 
     let budget = ScriptBudget::of(lua);
     budget.spend(text.len().saturating_mul(SOURCE_BYTE_COST).saturating_add(name.len()))?;
+    let strip_debug_info = false;
     let chunk = match parse(lua, text, name) {
         Err(error @ Error::SyntaxError { .. }) => return Ok(Err(message(error))),
-        parsed => parsed?.dump(false),
+        parsed => parsed?.dump(strip_debug_info),
     };
 
     budget.spend(chunk.len() * SOURCE_BYTE_COST)?;
     budget.check_buffer(lua, chunk.len() * EXPANSION)?;
     let is_isolated = bytecode::is_isolated(&chunk);
-    let Some(chunk) = bytecode::instrument(&chunk) else {
+    let Some(instrumented) = bytecode::instrument(&chunk) else {
         return Ok(Err("function or expression too complex".to_owned()));
     };
 
     let mut meters = meters.into_lua_multi(lua)?;
-    if chunk.has_empty_loop {
-        // The count hook raises the error, as it does for any other loop.
+    if instrumented.has_empty_loop {
+        // An empty infinite loop spends the whole budget at once. The instruction count hook then
+        // raises the error, as it does for any other loop.
         let exhaust = lua.create_function(move |_, ()| {
             budget.exhaust();
             Ok(())
@@ -65,7 +68,8 @@ pub(super) fn metered(
     }
 
     // Calling the instrumented chunk with the meters returns the script's main function.
-    let function = lua.load(chunk.bytes).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
+    let function =
+        lua.load(instrumented.bytes).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
     Ok(Ok(CompiledScript { function, is_isolated }))
 }
 

@@ -44,11 +44,12 @@ pub(super) struct LuaInterpreter {
     /// Resets the sandbox for a call, and returns the function to run.
     prepare: Function,
     /// The error handler.
-    describe: Function,
+    error_handler: Function,
     pub(super) lua: Lua,
 }
 
 impl LuaInterpreter {
+    /// Creates a sandboxed Lua state with the script API of `release`.
     pub(super) fn new(release: Release) -> mlua::Result<LuaInterpreter> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
@@ -58,11 +59,11 @@ impl LuaInterpreter {
 
         // `native` passes everything that is implemented in Rust to the sandbox's Lua code.
         let native = lua.create_table()?;
-        let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
+        let mut removed_globals = vec!["dofile", "loadfile", "require", "module", "package"];
         if STRICT_SANDBOX.is_in(release) {
-            removed.extend(["getfenv", "setfenv", "newproxy", "print"]);
+            removed_globals.extend(["getfenv", "setfenv", "newproxy", "print"]);
         }
-        native.raw_set("removed", removed)?;
+        native.raw_set("removed", removed_globals)?;
         native.raw_set("null", Value::NULL)?;
 
         install_replacements(&run, &lua, &native)?;
@@ -73,8 +74,9 @@ impl LuaInterpreter {
 
         // Running the sandbox's code sets up the environment, and returns its two entry points.
         let (protected_call, prepare) = SANDBOX.load(&lua)?.call(native)?;
-        let describe = bind(&run, &lua, |run, lua, error: Value| Ok(run.describe(lua, &error)))?;
-        Ok(LuaInterpreter { run, meters, protected_call, prepare, describe, lua })
+        let error_handler =
+            bind(&run, &lua, |run, lua, error: Value| Ok(run.describe(lua, &error)))?;
+        Ok(LuaInterpreter { run, meters, protected_call, prepare, error_handler, lua })
     }
 
     /// Compiles the source of a call. The inner `Result` holds the message of a syntax error.
@@ -144,8 +146,9 @@ impl LuaInterpreter {
         let function_name = if call.mode == ScriptMode::Script { None } else { Some(call.digest) };
         let main: Function = self.prepare.call((script, keys, arguments, function_name))?;
 
-        let (succeeded, result): (bool, Value) =
-            run.host.connect(lua, journal, || self.protected_call.call((main, &self.describe)))?;
+        let (succeeded, result): (bool, Value) = run
+            .host
+            .connect(lua, journal, || self.protected_call.call((main, &self.error_handler)))?;
         if succeeded {
             return values::reply(lua, &result, call.release, run.uses_resp3.get());
         }
@@ -181,6 +184,8 @@ impl LuaInterpreter {
             }
         };
 
+        // Reaching Lua's fixed heap limit is an ordinary script error. Only a lower limit, imposed
+        // by the simulation's memory budget, counts as running out of memory.
         let is_heap_over_budget = budget.is_out_of_memory() && budget.is_heap_reduced();
         let ending = if is_heap_over_budget || journal.is_out_of_memory() {
             ScriptEnding::OutOfMemory
@@ -190,6 +195,7 @@ impl LuaInterpreter {
             ScriptEnding::Finished
         };
 
+        // A library yields its registered functions, or the first deferred registration error.
         let functions = match run.refusal.take() {
             Some(refusal) => Err(refusal),
             None => Ok(run.registered.take()),

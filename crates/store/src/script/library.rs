@@ -65,6 +65,7 @@ impl ScriptRun {
     fn register(&self, args: MultiValue, callbacks: &Table) -> Result<()> {
         let (function, callback) = self.registration(args)?;
         let mut registered = self.registered.borrow_mut();
+        // The cost grows with the number of functions, because each is checked for the same name.
         let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
         self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
 

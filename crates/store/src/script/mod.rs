@@ -165,7 +165,8 @@ fn run_in_new_interpreter(
         },
     });
 
-    // A script that ends without repeating every recorded request has taken another path.
+    // The journal holds the requests of an abandoned earlier attempt, if any. A script that ends
+    // without repeating all of them has taken another path.
     if outcome.ending == ScriptEnding::Finished && !journal.is_replayed() {
         outcome.reply = Reply::err(bridge::DIVERGED);
     }

@@ -10,7 +10,8 @@ pub(super) fn general(number: f64, digits: usize) -> String {
     }
 
     let digits = digits.max(1);
-    // Most numbers in scripts are small integers, which are much faster to format.
+    // Most numbers in scripts are small integers, which are much faster to format. Ten digits fit
+    // any `i32`. Zero is excluded because the cast would lose the sign of -0.
     if digits >= 10 && number != 0.0 && f64::from(number as i32) == number {
         return (number as i32).to_string();
     }

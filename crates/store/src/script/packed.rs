@@ -41,7 +41,7 @@ impl<'a> PackedFormat<'a> {
     }
 
     /// Parses the optional number after a format letter.
-    fn count(&mut self, default: usize) -> Result<usize> {
+    fn size_or(&mut self, default: usize) -> Result<usize> {
         if !self.rest.first().is_some_and(u8::is_ascii_digit) {
             return Ok(default);
         }
@@ -63,7 +63,7 @@ impl<'a> PackedFormat<'a> {
             match letter {
                 b'<' => self.is_little = true,
                 b'>' => self.is_little = false,
-                b'!' => self.alignment = self.count(8)?,
+                b'!' => self.alignment = self.size_or(8)?,
                 b' ' => {}
                 _ => return self.part(letter).map(Some),
             }
@@ -71,7 +71,7 @@ impl<'a> PackedFormat<'a> {
         Ok(None)
     }
 
-    /// Parses the item that starts with `letter`.
+    /// Parses the item of a `struct` format string that starts with `letter`.
     fn part(&mut self, letter: u8) -> Result<PackedPart> {
         let is_signed = letter.is_ascii_lowercase();
         match letter {
@@ -79,7 +79,7 @@ impl<'a> PackedFormat<'a> {
             b'h' | b'H' => Ok(PackedPart::Integer { size: 2, is_signed }),
             b'l' | b'L' | b'T' => Ok(PackedPart::Integer { size: 8, is_signed }),
             b'i' | b'I' => {
-                let size = self.count(4)?;
+                let size = self.size_or(4)?;
                 if !(1..=32).contains(&size) {
                     let text = format!("integral size {size} is larger than limit of 32");
                     return Err(ScriptError::located(self.lua, &text));
@@ -90,7 +90,7 @@ impl<'a> PackedFormat<'a> {
             b'd' => Ok(PackedPart::Double),
             b'x' => Ok(PackedPart::Padding),
             b's' => Ok(PackedPart::Terminated),
-            b'c' => Ok(PackedPart::Text(self.count(1)?)),
+            b'c' => Ok(PackedPart::Text(self.size_or(1)?)),
             _ => {
                 let text = format!("invalid format option '{}'", char::from(letter));
                 Err(error::argument(self.lua, 1, self.function, &text))
@@ -99,7 +99,7 @@ impl<'a> PackedFormat<'a> {
     }
 
     /// Returns the padding needed to align `part` at `offset`.
-    fn gap(&self, part: PackedPart, offset: usize) -> usize {
+    fn alignment_padding(&self, part: PackedPart, offset: usize) -> usize {
         let size = match part {
             PackedPart::Integer { size, .. } => size,
             PackedPart::Float => 4,
@@ -111,7 +111,7 @@ impl<'a> PackedFormat<'a> {
     }
 
     /// Converts between little-endian and the format's byte order.
-    fn ordered(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+    fn convert_byte_order(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         if !self.is_little {
             bytes.reverse();
         }
@@ -134,15 +134,15 @@ impl<'a> PackedFormat<'a> {
                 let number = args.number(lua, position)? as i64;
                 let mut bytes = number.to_le_bytes().to_vec();
                 bytes.resize(size, if number < 0 { 0xFF } else { 0 });
-                out.extend(self.ordered(bytes));
+                out.extend(self.convert_byte_order(bytes));
             }
             PackedPart::Float => {
                 let number = args.number(lua, position)? as f32;
-                out.extend(self.ordered(number.to_le_bytes().to_vec()));
+                out.extend(self.convert_byte_order(number.to_le_bytes().to_vec()));
             }
             PackedPart::Double => {
                 let number = args.number(lua, position)?;
-                out.extend(self.ordered(number.to_le_bytes().to_vec()));
+                out.extend(self.convert_byte_order(number.to_le_bytes().to_vec()));
             }
             PackedPart::Terminated => {
                 let text = charged_string(lua, args, position, out.len())?;
@@ -207,7 +207,7 @@ impl<'a> PackedFormat<'a> {
     /// Returns the first `size` bytes of `data` in little-endian order.
     fn little_endian(&self, data: &[u8], size: usize) -> Result<Vec<u8>> {
         let bytes = data.get(..size).ok_or_else(|| data_too_short(self.lua))?;
-        Ok(self.ordered(bytes.to_vec()))
+        Ok(self.convert_byte_order(bytes.to_vec()))
     }
 }
 
@@ -230,8 +230,8 @@ fn pack(lua: &Lua, mut args: NativeArgs) -> Result<LuaString> {
     let mut out = Vec::new();
     let mut next_arg = 2;
     while let Some(part) = format.next()? {
-        let gap = format.gap(part, out.len());
-        out.resize(out.len() + gap, 0);
+        let alignment_padding = format.alignment_padding(part, out.len());
+        out.resize(out.len() + alignment_padding, 0);
         format.write(part, &args, next_arg, &mut out)?;
         if part != PackedPart::Padding {
             next_arg += 1;
@@ -276,7 +276,7 @@ fn unpack(lua: &Lua, args: NativeArgs) -> Result<MultiValue> {
         if values.len() == RESULTS_MAX {
             return Err(ScriptError::located(lua, "stack overflow (too many results)"));
         }
-        offset += format.gap(part, offset);
+        offset += format.alignment_padding(part, offset);
         let rest = data.get(offset..).ok_or_else(|| data_too_short(lua))?;
         offset += format.read(part, rest, &mut values)?;
     }
@@ -316,7 +316,7 @@ fn size(lua: &Lua, args: NativeArgs) -> Result<usize> {
 
     let mut size = 0;
     while let Some(part) = format.next()? {
-        size += format.gap(part, size);
+        size += format.alignment_padding(part, size);
         size += match part {
             PackedPart::Integer { size, .. } => size,
             PackedPart::Float => 4,

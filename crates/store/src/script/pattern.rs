@@ -22,7 +22,8 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
     native.raw_set("charge_gsub", budget::function(lua, charge_gsub)?)
 }
 
-/// Charges the cost of `string.find` or `string.match` to the script.
+/// Charges the cost of `string.find` or `string.match` to the script. The search only runs here to
+/// count its steps; Lua's own matcher computes the result.
 fn charge_find(
     lua: &Lua,
     (text, pattern, init, plain): (LuaString, LuaString, f64, Option<bool>),
@@ -38,9 +39,9 @@ fn charge_find(
             None => false,
         };
         if is_plain {
-            return search.plain(&pattern, from);
+            return search.find_plain(&pattern, from);
         }
-        search.first(from, search.is_anchored())?;
+        search.find_first(from, search.is_anchored())?;
         Ok(())
     })
 }
@@ -60,7 +61,7 @@ fn charge_gmatch(
     (text, pattern, mut from): (LuaString, LuaString, usize),
 ) -> Result<usize> {
     charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
-        if let Some((start, end)) = search.first(from, false)? {
+        if let Some((start, end)) = search.find_first(from, false)? {
             from = end.max(start + 1);
         }
         Ok(())
@@ -81,7 +82,7 @@ fn charge_gsub(
         let is_anchored = search.is_anchored();
         let mut from = 0;
         while matches < max_matches {
-            let Some((start, end)) = search.first(from, is_anchored)? else { break };
+            let Some((start, end)) = search.find_first(from, is_anchored)? else { break };
             matches += 1;
             matched_bytes += end - start;
             if is_anchored {
@@ -164,7 +165,7 @@ impl PatternSearch<'_> {
 
     /// Searches for plain text. Like the C function, this compares the rest of the needle at every
     /// position where the first byte matches.
-    fn plain(&mut self, needle: &[u8], mut from: usize) -> SearchResult<()> {
+    fn find_plain(&mut self, needle: &[u8], mut from: usize) -> SearchResult<()> {
         let Some(&first) = needle.first() else { return Ok(()) };
         let end = (self.text.len() + 1).saturating_sub(needle.len());
         while from < end {
@@ -195,7 +196,11 @@ impl PatternSearch<'_> {
     }
 
     /// Returns the start and end of the first match at or after `from`.
-    fn first(&mut self, from: usize, is_anchored: bool) -> SearchResult<Option<(usize, usize)>> {
+    fn find_first(
+        &mut self,
+        from: usize,
+        is_anchored: bool,
+    ) -> SearchResult<Option<(usize, usize)>> {
         for start in from..=self.text.len() {
             self.captures.clear();
             if let Some(end) = self.match_at(start, usize::from(is_anchored), 0)? {
@@ -208,12 +213,12 @@ impl PatternSearch<'_> {
         Ok(None)
     }
 
-    /// Matches the pattern from index `item` against the text from `offset`, and returns the end of
-    /// the match.
+    /// Matches the Lua pattern from `pattern_pos` against the text from `text_pos`, like `match` in
+    /// `lstrlib.c`. Returns the end of the match, or `None` if there is no match.
     fn match_at(
         &mut self,
-        mut offset: usize,
-        mut item: usize,
+        mut text_pos: usize,
+        mut pattern_pos: usize,
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         if depth > DEPTH_MAX {
@@ -221,64 +226,75 @@ impl PatternSearch<'_> {
         }
 
         // Items that may have to backtrack match the rest of the pattern recursively. The others
-        // advance `offset` and `item`.
+        // advance `text_pos` and `pattern_pos`.
         loop {
             self.spend(STEP_COST)?;
-            match self.pattern[item..] {
-                [] => return Ok(Some(offset)),
-                [b'$'] if offset == self.text.len() => return Ok(Some(offset)),
+            match self.pattern[pattern_pos..] {
+                [] => return Ok(Some(text_pos)),
+                [b'$'] if text_pos == self.text.len() => return Ok(Some(text_pos)),
                 [b'$'] => return Ok(None),
 
                 // Captures.
                 [b'(', b')', ..] => {
-                    return self.open(PatternCapture::Position, offset, item + 2, depth);
+                    return self.open(PatternCapture::Position, text_pos, pattern_pos + 2, depth);
                 }
                 [b'(', ..] => {
-                    return self.open(PatternCapture::Open(offset), offset, item + 1, depth);
+                    return self.open(
+                        PatternCapture::Open(text_pos),
+                        text_pos,
+                        pattern_pos + 1,
+                        depth,
+                    );
                 }
-                [b')', ..] => return self.close(offset, item + 1, depth),
+                [b')', ..] => return self.close(text_pos, pattern_pos + 1, depth),
 
                 // Balanced pairs, frontiers and back references.
                 [b'%', b'b', open, close, ..] => {
-                    let Some(end) = self.balanced(offset, open, close)? else { return Ok(None) };
-                    offset = end;
-                    item += 4;
+                    let Some(end) = self.balanced(text_pos, open, close)? else { return Ok(None) };
+                    text_pos = end;
+                    pattern_pos += 4;
                 }
                 [b'%', b'f', b'[', ..] => {
-                    let set_end = self.class_end(item + 2)?;
-                    if !self.is_frontier(offset, &self.pattern[item + 2..set_end]) {
+                    let set_end = self.class_end(pattern_pos + 2)?;
+                    if !self.is_frontier(text_pos, &self.pattern[pattern_pos + 2..set_end]) {
                         return Ok(None);
                     }
-                    item = set_end;
+                    pattern_pos = set_end;
                 }
                 [b'%', b'b' | b'f', ..] => return Err(SearchStop::Malformed),
                 [b'%', digit @ b'0'..=b'9', ..] => {
-                    let Some(end) = self.back_reference(offset, digit)? else { return Ok(None) };
-                    offset = end;
-                    item += 2;
+                    let Some(end) = self.back_reference(text_pos, digit)? else { return Ok(None) };
+                    text_pos = end;
+                    pattern_pos += 2;
                 }
 
                 // A character class, with an optional quantifier.
                 _ => {
-                    let class_end = self.class_end(item)?;
-                    let matches = self.accepts(offset, item, class_end)?;
+                    let class_end = self.class_end(pattern_pos)?;
+                    let matches = self.accepts(text_pos, pattern_pos, class_end)?;
                     match self.pattern.get(class_end) {
                         Some(b'?') => {
                             // Try with the character first, then continue without it.
-                            item = class_end + 1;
+                            pattern_pos = class_end + 1;
                             if matches
-                                && let Some(end) = self.match_at(offset + 1, item, depth + 1)?
+                                && let Some(end) =
+                                    self.match_at(text_pos + 1, pattern_pos, depth + 1)?
                             {
                                 return Ok(Some(end));
                             }
                         }
-                        Some(b'*') => return self.longest(offset, item, class_end, depth),
-                        Some(b'-') => return self.shortest(offset, item, class_end, depth),
+                        Some(b'*') => return self.longest(text_pos, pattern_pos, class_end, depth),
+                        Some(b'-') => {
+                            return self.shortest(text_pos, pattern_pos, class_end, depth);
+                        }
+                        // The remaining cases need at least one matching character.
                         _ if !matches => return Ok(None),
-                        Some(b'+') => return self.longest(offset + 1, item, class_end, depth),
+                        Some(b'+') => {
+                            return self.longest(text_pos + 1, pattern_pos, class_end, depth);
+                        }
                         _ => {
-                            offset += 1;
-                            item = class_end;
+                            text_pos += 1;
+                            pattern_pos = class_end;
                         }
                     }
                 }
@@ -516,7 +532,7 @@ mod tests {
                 cost: 0,
                 limit: usize::MAX,
             };
-            let ours = search.first(0, search.is_anchored());
+            let ours = search.find_first(0, search.is_anchored());
             let lua = Lua::new();
             let find = lua.load("return string.find(...)");
             match find.call::<(Option<usize>, Option<usize>)>((text.as_str(), pattern.as_str())) {

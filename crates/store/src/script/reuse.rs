@@ -73,7 +73,8 @@ pub(super) fn attempt(
     })
 }
 
-/// Runs a script in the pool's interpreter for its release, which is created if necessary.
+/// Runs a script in the pool's interpreter for its release, which is created if necessary. Returns
+/// `None` if the caller has to run the script in a new interpreter instead.
 fn attempt_in_pool(
     pool: &RefCell<Vec<KeptInterpreter>>,
     call: ScriptCall<'_>,
@@ -109,7 +110,8 @@ impl KeptInterpreter {
         Ok(kept)
     }
 
-    /// Runs a script within the limits of an attempt. Returns `None` if the attempt is abandoned.
+    /// Tries to run a script in this reused interpreter, with reduced work and heap limits. Returns
+    /// `None` if the result might differ from a new interpreter's, where the script must then run.
     fn run(
         &mut self,
         call: ScriptCall<'_>,
@@ -154,6 +156,7 @@ impl KeptInterpreter {
 
         run.begin(call, ATTEMPT_WORK, random);
         run.budget.limit_attempt(lua, ATTEMPT_HEAP).ok()?;
+        // Only an isolated script, which cannot change globals or libraries, may share a Lua state.
         let function = match self.interpreter.compile(call) {
             Ok(Ok(script)) if script.is_isolated => Some(script.function),
             _ => None,

@@ -189,7 +189,7 @@ impl ScriptRun {
     }
 
     /// Implements `redis.call` and `redis.pcall`.
-    fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
+    fn call(&self, lua: &Lua, args: MultiValue, raises_errors: bool) -> Result<Value> {
         self.charge_copy(lua, &args)?;
         let command = self.command_args(&args);
         // mlua can only hold references to 8,000 values at once, so release the arguments before
@@ -215,7 +215,7 @@ impl ScriptRun {
         };
 
         // `redis.call` raises the error, while `redis.pcall` returns it as a table.
-        if raises {
+        if raises_errors {
             Err(mlua::Error::external(error))
         } else {
             values::field(lua, "err", error.text)
@@ -315,6 +315,7 @@ impl ScriptRun {
             }
         }
 
+        // The server's reply to a log request is always nil.
         let _ = self.request(lua, HostRequest::Log(level, words.join(&b' ')))?;
         Ok(Value::Nil)
     }

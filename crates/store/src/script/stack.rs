@@ -55,7 +55,9 @@ pub(super) fn error_location(lua: &Lua) -> String {
     let mut has_skipped_native = false;
     let mut has_seen_sandbox = false;
     for frame in frames(lua) {
-        has_seen_sandbox |= frame.is_sandbox();
+        if frame.is_sandbox() {
+            has_seen_sandbox = true;
+        }
 
         // An error from a native function, such as `error`, is attributed to its caller.
         if frame.kind == "C" && !has_skipped_native {

@@ -144,6 +144,7 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
         Value::Integer(number) => Reply::Int(*number),
         Value::Number(number) => Reply::Int(numbers::truncated(*number)),
         Value::Boolean(value) if is_resp3 => Reply::Boolean(*value),
+        // RESP2 has no booleans: true becomes 1, and false becomes nil.
         Value::Boolean(true) => Reply::Int(1),
         Value::Table(_) if depth == DEPTH_MAX => {
             Reply::Error("ERR reached lua stack limit".to_owned())
@@ -165,12 +166,12 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
     })
 }
 
-/// Converts a table to a reply. For arrays, maps and sets, this passes each element to `each` and
-/// returns an empty collection.
+/// Converts a table to a reply. For arrays, maps and sets, this passes each element to
+/// `visit_element` and returns an empty collection.
 fn visit(
     table: &Table,
     release: Release,
-    each: &mut dyn FnMut(&Value) -> Result<()>,
+    visit_element: &mut dyn FnMut(&Value) -> Result<()>,
 ) -> Result<Reply> {
     if let Some(reply) = scalar_reply(table, release)? {
         return Ok(reply);
@@ -180,8 +181,8 @@ fn visit(
         // Unlike `for_each`, `pairs` does not count against Lua's limit of nested C calls.
         for field in map.pairs::<Value, Value>() {
             let (name, value) = field?;
-            each(&name)?;
-            each(&value)?;
+            visit_element(&name)?;
+            visit_element(&value)?;
         }
         return Ok(Reply::Map(Vec::new()));
     }
@@ -189,7 +190,7 @@ fn visit(
     if let Value::Table(set) = table.raw_get("set")? {
         for field in set.pairs::<Value, Value>() {
             let (member, _) = field?;
-            each(&member)?;
+            visit_element(&member)?;
         }
         return Ok(Reply::Set(Vec::new()));
     }
@@ -198,7 +199,7 @@ fn visit(
     for index in 1_i64.. {
         match table.raw_get(index)? {
             Value::Nil => break,
-            element => each(&element)?,
+            element => visit_element(&element)?,
         }
     }
     Ok(Reply::Array(Vec::new()))

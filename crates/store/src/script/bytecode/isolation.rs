@@ -63,8 +63,8 @@ impl LuaPrototype<'_> {
         }
     }
 
-    /// Returns the member's name if the table loaded by instruction `pc` is immediately overwritten
-    /// with one of its members.
+    /// Recognises the bytecode for `table.member`, where instruction `pc` loads the table. Returns
+    /// the member's name, provided that its value overwrites the table in the same register.
     fn member_read(&self, pc: usize) -> Option<&str> {
         let table_register = self.code.get(pc)?.a();
         let next = *self.code.get(pc + 1)?;

@@ -5,7 +5,9 @@ use mlua::{Lua, Result, Value};
 use super::{ARRAY_MARK, JsonSettings, refuse};
 use crate::script::budget::{DEPTH_MAX, ScriptBudget, TABLE_COST, VALUE_COST};
 
+/// Implements `cjson.decode`.
 pub(super) fn decode(lua: &Lua, text: &[u8], settings: &JsonSettings) -> Result<Value> {
+    // JSON starts with an ASCII character, which has a zero byte in the wider encodings.
     if text.len() >= 2 && (text[0] == 0 || text[1] == 0) {
         return Err(refuse(lua, "JSON parser does not support UTF-16 or UTF-32".to_owned()));
     }
@@ -16,12 +18,12 @@ pub(super) fn decode(lua: &Lua, text: &[u8], settings: &JsonSettings) -> Result<
     let marks_arrays = settings.marks_arrays;
     let mut decoder =
         JsonDecoder { lua, budget: &budget, text, offset: 0, depth: 0, depth_max, marks_arrays };
-    let first = decoder.token();
-    let value = decoder.value(first)?;
+    let first_token = decoder.next_token();
+    let value = decoder.value(first_token)?;
 
-    let last = decoder.token();
-    if last.kind != JsonToken::End {
-        return Err(decoder.unexpected("the end", &last));
+    let trailing_token = decoder.next_token();
+    if trailing_token.kind != JsonToken::End {
+        return Err(decoder.unexpected("the end", &trailing_token));
     }
     Ok(value)
 }
@@ -111,25 +113,25 @@ impl JsonDecoder<'_> {
         self.enter_container()?;
         let table = self.lua.create_table()?;
 
-        let mut token = self.token();
+        let mut token = self.next_token();
         let is_empty = token.kind == JsonToken::Punct(b'}');
         if !is_empty {
             loop {
                 let JsonToken::Text(name) = token.kind else {
                     return Err(self.unexpected("object key string", &token));
                 };
-                let colon = self.token();
+                let colon = self.next_token();
                 if colon.kind != JsonToken::Punct(b':') {
                     return Err(self.unexpected("colon", &colon));
                 }
 
-                token = self.token();
+                token = self.next_token();
                 table.raw_set(self.lua.create_string(name)?, self.value(token)?)?;
 
-                token = self.token();
+                token = self.next_token();
                 match token.kind {
                     JsonToken::Punct(b'}') => break,
-                    JsonToken::Punct(b',') => token = self.token(),
+                    JsonToken::Punct(b',') => token = self.next_token(),
                     _ => return Err(self.unexpected("comma or object end", &token)),
                 }
             }
@@ -146,16 +148,16 @@ impl JsonDecoder<'_> {
             table.set_metatable(Some(self.lua.create_table_from([(ARRAY_MARK, true)])?))?;
         }
 
-        let mut token = self.token();
+        let mut token = self.next_token();
         let is_empty = token.kind == JsonToken::Punct(b']');
         if !is_empty {
             for index in 1.. {
                 table.raw_set(index, self.value(token)?)?;
 
-                token = self.token();
+                token = self.next_token();
                 match token.kind {
                     JsonToken::Punct(b']') => break,
-                    JsonToken::Punct(b',') => token = self.token(),
+                    JsonToken::Punct(b',') => token = self.next_token(),
                     _ => return Err(self.unexpected("comma or array end", &token)),
                 }
             }
@@ -165,7 +167,7 @@ impl JsonDecoder<'_> {
     }
 
     /// Skips whitespace and reads the next token.
-    fn token(&mut self) -> SpannedToken {
+    fn next_token(&mut self) -> SpannedToken {
         while matches!(self.text.get(self.offset), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.offset += 1;
         }

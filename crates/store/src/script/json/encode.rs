@@ -157,6 +157,7 @@ impl JsonEncoder<'_> {
             return Ok(None);
         }
 
+        // An array with too many holes becomes an object or an error (`cjson.encode_sparse_array`).
         let JsonSettings { sparse_ratio, sparse_safe, converts_sparse, .. } = *self.settings;
         let is_sparse = sparse_ratio > 0
             && max_index > count.saturating_mul(sparse_ratio)
