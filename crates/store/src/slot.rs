@@ -177,8 +177,8 @@ impl SlotSet {
     /// zeros finds the next slot in the set, and a pattern of ones finds the next gap.
     fn next_boundary(&self, from: u16, pattern: u64) -> Option<u16> {
         // In the first word, ignore the bits before `from`.
-        let (first, mut unread) = self.words.get(usize::from(from) / 64..)?.split_first()?;
-        let mut differing = (first ^ pattern) & (u64::MAX << (from % 64));
+        let (first_word, mut unread) = self.words.get(usize::from(from) / 64..)?.split_first()?;
+        let mut differing = (first_word ^ pattern) & (u64::MAX << (from % 64));
 
         if differing == 0 {
             // Most ranges are long, so skip 16 words at a time.

@@ -178,29 +178,29 @@ fn parse(text: &str) -> Result<ParsedRelease, UnknownVersion> {
     let Some(VersionParts { product, major, minor, patch }) = split_version(&lowercase) else {
         return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
     };
-    let valkey = match product {
+    let is_valkey = match product {
         "redis" => false,
         "valkey" => true,
         "" => implies_valkey(major, minor),
         _ => return Err(UnknownVersion::NoSuchRelease(text.to_owned())),
     };
-    if !valkey && (1..FIRST_REDIS).contains(&major) {
+    if !is_valkey && (1..FIRST_REDIS).contains(&major) {
         return Err(UnknownVersion::BeforeCluster(text.to_owned()));
     }
 
     // A bare major version means its newest modelled series.
-    let minor = minor.or_else(|| modelled_minors(valkey, major).last()).unwrap_or(0);
+    let minor = minor.or_else(|| modelled_minors(is_valkey, major).last()).unwrap_or(0);
 
     // Also accept the next major version, which may have been released since this binary was built.
-    let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
-    let last_major = newest_major(valkey) + 1;
+    let first_major = if is_valkey { FIRST_VALKEY } else { FIRST_REDIS };
+    let last_major = newest_major(is_valkey) + 1;
     if !(first_major..=last_major).contains(&major) || minor > MINOR_MAX {
         return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
     }
 
     let has_patch = patch.is_some();
     let patch = patch.unwrap_or(0);
-    let release = if valkey { Valkey(major, minor, patch) } else { Redis(major, minor, patch) };
+    let release = if is_valkey { Valkey(major, minor, patch) } else { Redis(major, minor, patch) };
     Ok(ParsedRelease { release, has_patch })
 }
 

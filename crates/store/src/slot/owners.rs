@@ -71,7 +71,7 @@ impl<T: Copy + Eq> Owners<T> {
     pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
         debug_assert!(first.0 <= last.0, "the slot range is reversed");
 
-        // Most maps are built in ascending order.
+        // Fast path for a range after all existing runs: most maps are built in ascending order.
         if self.runs.last().is_none_or(|run| run.last < first) {
             if let Some(owner) = to {
                 self.append(OwnedRun { first, last, owner });

@@ -79,7 +79,8 @@ pub fn shortest(number: f64) -> String {
     if !number.is_finite() || number == 0.0 {
         return number.to_string();
     }
-    if number.abs() <= WHOLE && number.trunc() == number {
+    let prints_as_integer = number.abs() <= WHOLE && number.trunc() == number;
+    if prints_as_integer {
         return (number as i64).to_string();
     }
 

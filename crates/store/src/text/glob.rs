@@ -51,21 +51,21 @@ fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
         Some(rest) => (true, rest),
         None => (false, pattern),
     };
-    let mut hit = false;
+    let mut is_listed = false;
     loop {
         rest = match rest {
-            [] => return (hit != negated, rest),
-            [b']', after @ ..] => return (hit != negated, after),
+            [] => return (is_listed != negated, rest),
+            [b']', after @ ..] => return (is_listed != negated, after),
             [b'\\', escaped, after @ ..] => {
-                hit |= *escaped == byte;
+                is_listed |= *escaped == byte;
                 after
             }
             [low, b'-', high, after @ ..] => {
-                hit |= (*low.min(high)..=*low.max(high)).contains(&byte);
+                is_listed |= (*low.min(high)..=*low.max(high)).contains(&byte);
                 after
             }
             [single, after @ ..] => {
-                hit |= *single == byte;
+                is_listed |= *single == byte;
                 after
             }
         };

@@ -44,7 +44,7 @@ fn cached_power(exponent: i32) -> ((u64, i32), i32) {
     }
 }
 
-/// Converts the magnitude of a finite, nonzero number to `digits * 10^exponent`.
+/// Converts the magnitude of a finite, nonzero number to `digits * 10^exponent` with Grisu2.
 pub(super) fn decimal(number: f64) -> (u64, i32) {
     let (mantissa, exponent) = decompose(number);
 
@@ -86,7 +86,8 @@ fn multiply_high(left: u64, right: u64) -> u128 {
 }
 
 /// Finds a short decimal `digits * 10^place` between `lower` and `upper` that is close to `value`.
-/// All three are fixed-point numbers with `fraction_bits` bits after the point.
+/// All three are fixed-point numbers with `fraction_bits` bits after the point. This is the digit
+/// generation and rounding step of Grisu2.
 fn generate_digits(lower: u128, value: u128, upper: u128, fraction_bits: i32) -> (u64, i32) {
     // The distances from `upper` down to the lower bound, to the value and to the digits so far.
     let mut to_lower = upper - lower;
@@ -111,7 +112,10 @@ fn generate_digits(lower: u128, value: u128, upper: u128, fraction_bits: i32) ->
         place -= 1;
         digits = 10 * digits + (remainder / unit) as u64;
         remainder %= unit;
-        if remainder < to_lower || (remainder == to_lower && place >= 0) {
+
+        // The lower bound itself only counts while still in the integer part.
+        let is_within_interval = remainder < to_lower || (remainder == to_lower && place >= 0);
+        if is_within_interval {
             break;
         }
     }

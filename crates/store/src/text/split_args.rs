@@ -35,6 +35,9 @@ fn read_word<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     }
 }
 
+/// Unescapes a string into `word`, starting after its opening quote, and returns the remaining
+/// input. Returns `None` if the closing quote is missing or does not end the argument. As in C, a
+/// zero byte ends the input.
 fn read_double_quoted<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         rest = match rest {
