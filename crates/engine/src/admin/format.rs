@@ -59,6 +59,8 @@ struct Formatter {
 }
 
 impl Formatter {
+    /// Appends a reply in the human-readable format, with a final newline. `prefix` indents the
+    /// elements of a nested aggregate.
     fn push(&self, reply: &Reply, prefix: &str, text: &mut Vec<u8>) {
         match reply {
             Reply::Array(items) | Reply::Pairs(items) => {

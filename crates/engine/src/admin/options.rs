@@ -322,9 +322,9 @@ impl<'a> Parser<'a> {
     fn read_option_with_value(
         &mut self,
         word: &str,
-        after: &'a [String],
+        following_words: &'a [String],
     ) -> Result<Option<usize>, OptionError> {
-        let Some(value) = after.first() else {
+        let Some(value) = following_words.first() else {
             return match word {
                 "-h" if self.release.has(HELP_SUCCEEDS) => {
                     Err(OptionError::Help(self.release.usage()))
@@ -335,8 +335,8 @@ impl<'a> Parser<'a> {
         };
 
         match word {
-            "--cluster" => self.read_cluster_command(value, after).map(Some),
-            "--cluster-weight" => self.read_weights(after).map(Some),
+            "--cluster" => self.read_cluster_command(value, following_words).map(Some),
+            "--cluster-weight" => self.read_weights(following_words).map(Some),
             _ => {
                 // All other options take exactly one value.
                 let is_known =
@@ -346,6 +346,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Parses a general option that takes one value. Returns false if `word` is not such an option.
     fn read_client_value(&mut self, word: &str, value: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
         match word {
@@ -371,6 +372,8 @@ impl<'a> Parser<'a> {
         Ok(true)
     }
 
+    /// Parses a `--cluster-*` option that takes one value. Returns false if `word` is not such an
+    /// option.
     fn read_cluster_value(&mut self, word: &str, value: &str) -> bool {
         let options = &mut self.cluster;
         match word {

@@ -1,5 +1,6 @@
 //! The `add-node` subcommand, which adds a master or, with `--cluster-slave`, a replica (cli §6).
 
+use super::check::NodeList;
 use super::join::JOIN_DELAY;
 use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
@@ -14,7 +15,7 @@ impl<H: Host> Manager<'_, H> {
         let new = self.address_argument(&arguments[..1])?;
         self.info(format_args!(">>> Adding node {new} to cluster {existing}\n"));
         self.load(existing).await?;
-        self.check_cluster(true).await?;
+        self.check_cluster(NodeList::Shown).await?;
         let master = if self.options.slave { Some(self.master_of_new_replica()?) } else { None };
 
         let node = MemberIx(self.nodes.len());
@@ -30,8 +31,8 @@ impl<H: Host> Manager<'_, H> {
         self.info(format_args!(
             ">>> Send CLUSTER MEET to node {new} to make it join the cluster.\n"
         ));
-        let first = self[ENTRY_NODE].address.clone();
-        let meet = args(["CLUSTER", "MEET", &first.host, &first.port.to_string()]);
+        let entry_address = self[ENTRY_NODE].address.clone();
+        let meet = args(["CLUSTER", "MEET", &entry_address.host, &entry_address.port.to_string()]);
         self.send_checked(node, meet).await?;
         if let Some(master) = master {
             self.make_replica(node, master).await?;

@@ -1,5 +1,6 @@
 //! The `backup` subcommand, which saves the cluster topology and one RDB file per master (cli §16).
 
+use super::check::NodeList;
 use super::model::{ClusterMember, OpenSlotEntry};
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::host::Address;
@@ -12,7 +13,7 @@ impl<H: Host> Manager<'_, H> {
     /// Runs `backup host:port backup_directory`.
     pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(&arguments[..1]).await?;
-        let healthy = match self.check_cluster(true).await {
+        let healthy = match self.check_cluster(NodeList::Shown).await {
             Ok(()) => true,
             // redis-cli dereferences its error list here, which is NULL if no errors were recorded.
             Err(Stop::Failed) if self.errors == 0 => return Err(Stop::exit(CRASHED)),
@@ -36,6 +37,7 @@ impl<H: Host> Manager<'_, H> {
         let text = format!("[\n{}\n]", descriptions.join(",\n"));
         if self.host.write_file(&file, text.as_bytes()).is_err() {
             self.error(format_args!("Could not save nodes to: {file}\n"));
+            // redis-cli logs this error at the success level.
             self.success("[ERR] Failed to back cluster!\n");
             return Err(Stop::Failed);
         }

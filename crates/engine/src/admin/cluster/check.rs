@@ -11,29 +11,48 @@ use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
+/// Whether the cluster check begins by printing the nodes.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum NodeList {
+    Shown,
+    Hidden,
+}
+
+/// The result of one part of the cluster check.
+#[derive(Clone, Copy, PartialEq)]
+enum CheckOutcome {
+    NoProblem,
+    Repaired,
+    Unrepaired,
+}
+
 impl<H: Host> Manager<'_, H> {
     /// Checks the loaded cluster, and fails if a problem remains unrepaired.
-    pub(super) async fn check_cluster(&mut self, list_nodes: bool) -> Result<(), Stop> {
+    pub(super) async fn check_cluster(&mut self, node_list: NodeList) -> Result<(), Stop> {
         let address = self[ENTRY_NODE].address.clone();
         self.info(format_args!(">>> Performing Cluster Check (using node {address})\n"));
-        if list_nodes {
+        if node_list == NodeList::Shown {
             self.show_nodes();
         }
 
+        let mut is_healthy = self.check_agreement().await;
+        let open_slots = self.check_open_slots().await?;
+        let coverage = self.check_coverage().await?;
+        let owners = if self.options.search_multiple_owners {
+            self.check_owners().await?
+        } else {
+            CheckOutcome::NoProblem
+        };
+
         // A check that finds a problem overwrites the result, so a repair hides earlier failures.
-        let mut result = self.check_agreement().await;
-        if let Some(outcome) = self.check_open_slots().await? {
-            result = outcome;
+        for outcome in [open_slots, coverage, owners] {
+            match outcome {
+                CheckOutcome::NoProblem => {}
+                CheckOutcome::Repaired => is_healthy = true,
+                CheckOutcome::Unrepaired => is_healthy = false,
+            }
         }
-        if let Some(outcome) = self.check_coverage().await? {
-            result = outcome;
-        }
-        if self.options.search_multiple_owners
-            && let Some(outcome) = self.check_owners().await?
-        {
-            result = outcome;
-        }
-        if result { Ok(()) } else { Err(Stop::Failed) }
+        if is_healthy { Ok(()) } else { Err(Stop::Failed) }
     }
 
     pub(super) fn show_nodes(&mut self) {
@@ -81,12 +100,12 @@ impl<H: Host> Manager<'_, H> {
         (!owners.is_empty()).then(|| owners.join("|"))
     }
 
-    /// Reports open slots, and repairs them if `fixing` is set. Returns `None` if no slot is open.
-    async fn check_open_slots(&mut self) -> Result<Option<bool>, Stop> {
+    /// Reports the slots that are migrating or importing, and repairs them if `fixing` is set.
+    async fn check_open_slots(&mut self) -> Result<CheckOutcome, Stop> {
         self.info(">>> Check for open slots...\n");
         let open = self.report_open_slots();
         if open.len() == 0 {
-            return Ok(None);
+            return Ok(CheckOutcome::NoProblem);
         }
 
         let numbers: Vec<&str> = open.iter().map(|(number, _)| number).collect();
@@ -95,16 +114,16 @@ impl<H: Host> Manager<'_, H> {
             numbers.join(",")
         ));
         if !self.fixing {
-            return Ok(Some(false));
+            return Ok(CheckOutcome::Unrepaired);
         }
 
         for (_, &slot) in open.iter() {
             let is_fixed = succeeded(self.fix_open_slot(slot).await)?;
             if !is_fixed {
-                return Ok(Some(false));
+                return Ok(CheckOutcome::Unrepaired);
             }
         }
-        Ok(Some(true))
+        Ok(CheckOutcome::Repaired)
     }
 
     /// Warns about each node's open slots, and returns all of them in redis-cli's order.
@@ -131,9 +150,8 @@ impl<H: Host> Manager<'_, H> {
         open
     }
 
-    /// Reports uncovered slots, and repairs them if `fixing` is set. Returns `None` if all slots
-    /// are covered.
-    async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
+    /// Reports uncovered slots, and repairs them if `fixing` is set.
+    async fn check_coverage(&mut self) -> Result<CheckOutcome, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
         for node in &self.nodes {
@@ -141,19 +159,20 @@ impl<H: Host> Manager<'_, H> {
         }
         if covered.len() == SLOTS {
             self.success(format_args!("[OK] All {SLOTS} slots covered.\n"));
-            return Ok(None);
+            return Ok(CheckOutcome::NoProblem);
         }
 
         self.count_error(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes.\n"));
         if !self.fixing {
-            return Ok(Some(false));
+            return Ok(CheckOutcome::Unrepaired);
         }
-        self.fix_coverage(&covered).await.map(Some)
+        let is_fixed = self.fix_coverage(&covered).await?;
+        Ok(if is_fixed { CheckOutcome::Repaired } else { CheckOutcome::Unrepaired })
     }
 
-    /// Checks for slots with multiple owners. Any master that holds keys in a slot counts as an
-    /// owner. Returns whether all such slots were repaired, or `None` if there are none.
-    async fn check_owners(&mut self) -> Result<Option<bool>, Stop> {
+    /// Reports slots with multiple owners, and repairs them if `fixing` is set. Any master that
+    /// holds keys in a slot counts as an owner.
+    async fn check_owners(&mut self) -> Result<CheckOutcome, Stop> {
         self.info(">>> Check for multiple slot owners...\n");
         let mut has_conflicts = false;
         for slot in Slot::all() {
@@ -168,16 +187,16 @@ impl<H: Host> Manager<'_, H> {
                 let is_fixed = succeeded(self.fix_owners(slot, &owners).await)?;
                 if !is_fixed {
                     self.error(format_args!("Failed to fix multiple owners for slot {slot}\n"));
-                    return Ok(Some(false));
+                    return Ok(CheckOutcome::Unrepaired);
                 }
             }
         }
 
         if has_conflicts && !self.fixing {
-            return Ok(Some(false));
+            return Ok(CheckOutcome::Unrepaired);
         }
         self.success("[OK] No multiple owners found.\n");
-        Ok(if has_conflicts { Some(true) } else { None })
+        Ok(if has_conflicts { CheckOutcome::Repaired } else { CheckOutcome::NoProblem })
     }
 
     async fn owners(&mut self, slot: Slot) -> Vec<MemberIx> {

@@ -4,7 +4,7 @@
 use super::join::JOIN_DELAY;
 use super::model::slot_number;
 use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
-use crate::admin::cluster::check::succeeded;
+use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::host::Address;
 use crate::admin::release::USES_PRIMARY;
 use sim_store::resp::args;
@@ -21,18 +21,18 @@ impl<H: Host> Manager<'_, H> {
         for argument in arguments {
             self.add_candidate(argument).await?;
         }
-        let replicas = self.options.replicas;
-        let master_count = self.count_masters(replicas).await?;
+        let replicas_per_master = self.options.replicas;
+        let master_count = self.count_masters(replicas_per_master).await?;
 
-        let nodes = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
+        let noun = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
         self.info(format_args!(
-            ">>> Performing hash slots allocation on {} {nodes}...\n",
+            ">>> Performing hash slots allocation on {} {noun}...\n",
             self.nodes.len()
         ));
-        let sequence = self.interleave_by_host();
-        let (masters, pool) = sequence.split_at(master_count.min(sequence.len()));
+        let interleaved = self.interleave_by_host();
+        let (masters, replica_pool) = interleaved.split_at(master_count.min(interleaved.len()));
         self.assign_slots(masters);
-        self.assign_replicas(masters, pool, replicas);
+        self.assign_replicas(masters, replica_pool, replicas_per_master);
         self.optimize_anti_affinity();
 
         self.show_nodes();
@@ -164,7 +164,7 @@ impl<H: Host> Manager<'_, H> {
     /// of the check is ignored (cli §5.6).
     async fn apply(&mut self) -> Result<(), Stop> {
         for node in self.all() {
-            self.flush(node).await;
+            self.send_planned_config(node).await;
         }
         self.info(">>> Nodes configuration updated\n");
 
@@ -182,17 +182,17 @@ impl<H: Host> Manager<'_, H> {
 
         // The replicas now know their masters, so CLUSTER REPLICATE can succeed.
         for node in self.all() {
-            self.flush(node).await;
+            self.send_planned_config(node).await;
         }
 
         self.reload().await?;
-        succeeded(self.check_cluster(true).await).map(drop)
+        succeeded(self.check_cluster(NodeList::Shown).await).map(drop)
     }
 
     /// Sends the planned configuration to a node. `CLUSTER REPLICATE` fails if the replica does not
     /// know its master yet, in which case the replica stays dirty. The reply to `CLUSTER ADDSLOTS`
     /// is ignored.
-    async fn flush(&mut self, node: MemberIx) {
+    async fn send_planned_config(&mut self, node: MemberIx) {
         let member = &self[node];
         if !member.dirty {
             return;

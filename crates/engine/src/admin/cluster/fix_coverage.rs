@@ -17,9 +17,9 @@ struct Uncovered {
 /// confirmation prompt, which `--cluster-yes` does not skip.
 #[derive(Default)]
 struct UncoveredSlots {
-    none: Vec<Uncovered>,
-    single: Vec<Uncovered>,
-    several: Vec<Uncovered>,
+    without_keys: Vec<Uncovered>,
+    on_one_node: Vec<Uncovered>,
+    on_several_nodes: Vec<Uncovered>,
 }
 
 impl<H: Host> Manager<'_, H> {
@@ -54,12 +54,12 @@ impl<H: Host> Manager<'_, H> {
 
     /// Assigns the slots that are missing from `covered`, and returns the number of slots fixed.
     async fn cover(&mut self, covered: &SlotSet) -> Result<usize, Stop> {
-        let kinds = self.find_uncovered(covered).await?;
+        let groups = self.find_uncovered(covered).await?;
         let mut fixed = 0;
 
         let question = "Fix these slots by covering with a random node?";
-        if self.confirm_fix(&kinds.none, "no keys across the cluster", question).await {
-            for uncovered in &kinds.none {
+        if self.confirm_fix(&groups.without_keys, "no keys across the cluster", question).await {
+            for uncovered in &groups.without_keys {
                 let node = self.random_master().ok_or(Stop::Failed)?;
                 self.cover_with(node, uncovered.slot).await?;
                 fixed += 1;
@@ -67,16 +67,16 @@ impl<H: Host> Manager<'_, H> {
         }
 
         let question = "Fix these slots by covering with those nodes?";
-        if self.confirm_fix(&kinds.single, "keys in just one node", question).await {
-            for uncovered in &kinds.single {
+        if self.confirm_fix(&groups.on_one_node, "keys in just one node", question).await {
+            for uncovered in &groups.on_one_node {
                 self.cover_with(uncovered.holders[0], uncovered.slot).await?;
                 fixed += 1;
             }
         }
 
         let question = "Fix these slots by moving keys into a single node?";
-        if self.confirm_fix(&kinds.several, "keys in multiple nodes", question).await {
-            for uncovered in &kinds.several {
+        if self.confirm_fix(&groups.on_several_nodes, "keys in multiple nodes", question).await {
+            for uncovered in &groups.on_several_nodes {
                 self.consolidate(uncovered).await?;
                 fixed += 1;
             }
@@ -92,7 +92,8 @@ impl<H: Host> Manager<'_, H> {
         for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
             let mut holders = Vec::new();
             for &node in &masters {
-                if self.has_keys(node, slot, "1").await? {
+                let key_limit = "1";
+                if self.has_keys(node, slot, key_limit).await? {
                     holders.push(node);
                 }
             }
@@ -100,24 +101,24 @@ impl<H: Host> Manager<'_, H> {
         }
 
         // redis-cli fixes the slots in the order of its hash table.
-        let mut kinds = UncoveredSlots::default();
+        let mut groups = UncoveredSlots::default();
         for (_, uncovered) in found.iter() {
-            let kind = match uncovered.holders.len() {
-                0 => &mut kinds.none,
-                1 => &mut kinds.single,
-                _ => &mut kinds.several,
+            let group = match uncovered.holders.len() {
+                0 => &mut groups.without_keys,
+                1 => &mut groups.on_one_node,
+                _ => &mut groups.on_several_nodes,
             };
-            kind.push(uncovered.clone());
+            group.push(uncovered.clone());
         }
-        Ok(kinds)
+        Ok(groups)
     }
 
     /// Lists a group of slots and prompts for confirmation. Returns false if the group is empty.
-    async fn confirm_fix(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
-        if kind.is_empty() {
+    async fn confirm_fix(&mut self, group: &[Uncovered], have: &str, question: &str) -> bool {
+        if group.is_empty() {
             return false;
         }
-        let slots: SlotSet = kind.iter().map(|uncovered| uncovered.slot).collect();
+        let slots: SlotSet = group.iter().map(|uncovered| uncovered.slot).collect();
         self.print(format!(
             "The following uncovered slots have {have}:\n{}\n",
             ranges_text(&slots)

@@ -24,13 +24,15 @@ struct OpenState {
 }
 
 impl<H: Host> Manager<'_, H> {
+    /// Repairs a slot that was left migrating or importing: settles on one owner, and then
+    /// completes or cancels the migration.
     pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), Stop> {
         self.require_reachable_masters("open slots")?;
         self.info(format_args!(">>> Fixing open slot {slot}\n"));
 
         let owners = self.potential_owners(slot).await?;
-        let clear_owner = if let [owner] = owners.as_slice() { Some(*owner) } else { None };
-        let mut state = self.inspect_open_slot(slot, owners, clear_owner).await?;
+        let sole_owner = if let [owner] = owners.as_slice() { Some(*owner) } else { None };
+        let mut state = self.inspect_open_slot(slot, owners, sole_owner).await?;
         if !state.migrating_text.is_empty() {
             self.print(format!("Set as migrating in: {}\n", state.migrating_text));
         }
@@ -38,7 +40,7 @@ impl<H: Host> Manager<'_, H> {
             self.print(format!("Set as importing in: {}\n", state.importing_text));
         }
 
-        let owner = match clear_owner {
+        let owner = match sole_owner {
             Some(owner) => owner,
             None => self.choose_owner(&mut state).await?,
         };
@@ -67,7 +69,7 @@ impl<H: Host> Manager<'_, H> {
         &mut self,
         slot: Slot,
         owners: Vec<MemberIx>,
-        clear_owner: Option<MemberIx>,
+        sole_owner: Option<MemberIx>,
     ) -> Result<OpenState, Stop> {
         let mut migrating = Vec::new();
         let mut migrating_names = Vec::new();
@@ -82,7 +84,7 @@ impl<H: Host> Manager<'_, H> {
             } else if find(&self[node].importing, slot).is_some() {
                 importing.push(node);
                 importing_names.push(name);
-            } else if Some(node) != clear_owner && self.expect_count(node, slot).await? > 0 {
+            } else if Some(node) != sole_owner && self.expect_count(node, slot).await? > 0 {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
                 // redis-cli 6.2.3 reads the entry node's hostname from the wrong location, so the
@@ -209,13 +211,13 @@ impl<H: Host> Manager<'_, H> {
         source: MemberIx,
     ) -> Result<(), Stop> {
         let slot = state.slot;
-        let destination = find(&self[source].migrating, slot).map(|open| open.other.clone());
+        let target_name = find(&self[source].migrating, slot).map(|open| open.other.clone());
         let mut target = None;
         for &node in &state.importing {
             if self.count_keys(node, slot).await.unwrap_or(0) > 0 {
                 return self.cannot_fix(state, owner);
             }
-            if Some(&self[node].name) == destination.as_ref() {
+            if Some(&self[node].name) == target_name.as_ref() {
                 target = Some(node);
             }
         }

@@ -6,7 +6,7 @@ use sim_store::resp::{Reply, args};
 use sim_store::slot::Slot;
 
 /// The index of `ADDSLOTS` in the transaction. Errors from the other commands are ignored.
-const ADDSLOTS: usize = 1;
+const ADDSLOTS_INDEX: usize = 1;
 
 impl<H: Host> Manager<'_, H> {
     /// Reduces a slot with multiple owners to a single owner. This fails if any other owner holds
@@ -16,7 +16,8 @@ impl<H: Host> Manager<'_, H> {
         let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
         let address = self[owner].address.clone();
         self.info(format_args!(">>> Setting slot {slot} owner: {address}\n"));
-        self.take_ownership(owner, slot, false).await?;
+        let set_stable = false;
+        self.take_ownership(owner, slot, set_stable).await?;
 
         let mut others = self.masters();
         others.retain(|&node| node != owner);
@@ -25,11 +26,11 @@ impl<H: Host> Manager<'_, H> {
         }
 
         for node in others {
-            let count = self.count_keys(node, slot).await?;
+            let key_count = self.count_keys(node, slot).await?;
             // An error here is printed but otherwise ignored.
             let _ = self.delete_slot(node, slot).await;
             self.expect_set_slot(node, slot, "node", owner).await?;
-            if count > 0 {
+            if key_count > 0 {
                 let mode = MoveMode::FixKeysOnly;
                 self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
             }
@@ -56,19 +57,20 @@ impl<H: Host> Manager<'_, H> {
         best.map(|(_, node)| node)
     }
 
-    /// Assigns a slot to a node in a single transaction.
+    /// Assigns a slot to a node in a single transaction. `set_stable` also clears the slot's
+    /// migrating or importing state.
     pub(super) async fn take_ownership(
         &mut self,
         owner: MemberIx,
         slot: Slot,
-        close: bool,
+        set_stable: bool,
     ) -> Result<(), Stop> {
         self.send_checked(owner, args(["MULTI"])).await?;
 
         // Errors while queueing commands are printed but otherwise ignored.
         let _ = self.delete_slot(owner, slot).await;
         let _ = self.send_checked(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
-        if close {
+        if set_stable {
             let _ = self.set_stable(owner, slot).await;
         }
         let _ = self.bump_epoch(owner).await;
@@ -77,7 +79,7 @@ impl<H: Host> Manager<'_, H> {
         let Reply::Array(replies) = self.send_checked(owner, args(["EXEC"])).await? else {
             return Err(Stop::Failed);
         };
-        match replies.into_iter().nth(ADDSLOTS) {
+        match replies.into_iter().nth(ADDSLOTS_INDEX) {
             None => Ok(()),
             reply => self.check_reply(owner, reply).map(drop),
         }

@@ -99,7 +99,7 @@ impl HashOrder {
 
     /// Moves one bucket to the new table if a rehash is in progress.
     fn rehash_step(&mut self) {
-        let Some((bigger, bucket)) = &mut self.rehashing else { return };
+        let Some((new_table, bucket)) = &mut self.rehashing else { return };
 
         // Find the next bucket that has keys.
         let mut empty_visits = 0;
@@ -115,14 +115,14 @@ impl HashOrder {
         let mut key = std::mem::replace(&mut self.table.heads[*bucket], END);
         while key != END {
             let next = self.next[key as usize];
-            bigger.push(&mut self.next, self.hashes[key as usize], key);
+            new_table.push(&mut self.next, self.hashes[key as usize], key);
             self.table.used -= 1;
             key = next;
         }
         *bucket += 1;
 
         if self.table.used == 0 {
-            self.table = std::mem::take(bigger);
+            self.table = std::mem::take(new_table);
             self.rehashing = None;
         }
     }

@@ -4,6 +4,7 @@
 //! This reproduces two bugs in 6.2.3. Passing only `--cluster-replace` sends `COPY`. Passing it
 //! together with `--cluster-copy` corrupts the heap, so the process aborts on exit.
 
+use super::check::NodeList;
 use super::load::text_of;
 use super::preflight::info_field;
 use super::{Host, Manager, MemberIx, Stop, split_address};
@@ -31,7 +32,7 @@ impl<H: Host> Manager<'_, H> {
         let from = self.import_address()?;
         self.info(format_args!(">>> Importing data from {from} to cluster {address}\n"));
         self.load(address).await?;
-        self.check_cluster(true).await?;
+        self.check_cluster(NodeList::Shown).await?;
         let source = self.open_source(from).await?;
         self.import_from(&source).await?;
         self.host.close(source.connection);
@@ -76,6 +77,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(ImportServer { address, connection })
     }
 
+    /// Scans a standalone server, and migrates each of its keys into the cluster.
     async fn import_from(&mut self, source: &ImportServer) -> Result<(), Stop> {
         let info = self.send_to_source(source, args(["INFO"])).await?;
         if info_field(text_of(&info), "cluster_enabled") != 0 {

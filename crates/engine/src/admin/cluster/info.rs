@@ -1,5 +1,6 @@
 //! The `info` subcommand, whose summary is also printed by `check` and `fix` (cli §11).
 
+use super::check::NodeList;
 use super::{Host, Manager, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::SLOTS;
@@ -16,7 +17,7 @@ impl<H: Host> Manager<'_, H> {
     pub(super) async fn check(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         self.show_summary().await;
-        self.check_cluster(true).await
+        self.check_cluster(NodeList::Shown).await
     }
 
     /// Prints the key, slot and replica counts of each master. Stops at the first `DBSIZE` that

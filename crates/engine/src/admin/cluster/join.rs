@@ -51,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
             for address in self.broken_links(node).await {
                 let seen_by = self[node].address.clone();
                 match unreachable.find(&address) {
-                    Some(from) => from.push(seen_by),
+                    Some(observers) => observers.push(seen_by),
                     None => unreachable.insert(&address, vec![seen_by]),
                 }
             }
@@ -62,9 +62,9 @@ impl<H: Host> Manager<'_, H> {
 
         self.print("\n");
         self.error(format_args!("Warning: {} node(s) may be unreachable\n", unreachable.len()));
-        for (address, from) in unreachable.iter() {
+        for (address, observers) in unreachable.iter() {
             self.error(unreachable_line(address));
-            for observer in from {
+            for observer in observers {
                 self.error(format_args!("   {observer}\n"));
             }
             self.error(BUS_PORT_ADVICE);

@@ -165,7 +165,8 @@ impl<H: Host> Manager<'_, H> {
         // The source may have become a replica after losing its last slot. `fix` ignores any error
         // from the source.
         let source_result = self.set_slot_for_move(source, "node", target, step).await;
-        if source_result.is_err() && mode.defers_errors(self.release) {
+        let must_inspect_error = source_result.is_err() && mode.defers_errors(self.release);
+        if must_inspect_error {
             let error = self.last_error.as_deref().unwrap_or_default();
             if !IGNORED_SOURCE_ERRORS.iter().any(|harmless| error.starts_with(harmless)) {
                 return Err(Stop::Failed);
@@ -201,7 +202,7 @@ impl<H: Host> Manager<'_, H> {
     async fn move_keys(&mut self, step: SlotMove) -> Result<(), Stop> {
         let has_databases = self.release.has(CLUSTER_HAS_DATABASES);
         let databases = if has_databases { self.host.cluster_databases() } else { 1 };
-        let mut moved = Ok(());
+        let mut outcome = Ok(());
         for database in 0..databases {
             if database > 0 {
                 // The source may have fewer databases than another node.
@@ -210,8 +211,8 @@ impl<H: Host> Manager<'_, H> {
                     break;
                 }
             }
-            moved = self.move_keys_of(step, database).await;
-            if moved.is_err() {
+            outcome = self.move_keys_of(step, database).await;
+            if outcome.is_err() {
                 break;
             }
         }
@@ -220,7 +221,7 @@ impl<H: Host> Manager<'_, H> {
         if databases > 1 {
             self.select(step.source, 0).await?;
         }
-        moved
+        outcome
     }
 
     /// Sends SELECT, and returns false if the node rejects it.
@@ -262,6 +263,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
+    /// Sends `MIGRATE` for `keys` to the source. Returns `None` if no reply arrives.
     async fn migrate(
         &mut self,
         step: SlotMove,
@@ -311,7 +313,8 @@ impl<H: Host> Manager<'_, H> {
             }
             self.warn("*** Replacing target keys...\n");
         } else if self.is_served(step.source, step.slot).await {
-            // The only other recoverable cause is a slot without an owner.
+            // Apart from BUSYKEY, only a slot without an owner is recoverable, and this one has an
+            // owner.
             return self.give_up(step.source, &error);
         } else if self.fixing {
             let address = self[step.target].address.clone();
@@ -320,7 +323,8 @@ impl<H: Host> Manager<'_, H> {
             let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
         }
 
-        match self.migrate(step, database, keys, key_exists).await {
+        let replace = key_exists;
+        match self.migrate(step, database, keys, replace).await {
             None => Err(Stop::Failed),
             Some(Reply::Error(error)) => self.give_up(step.source, &error),
             Some(_) => Ok(()),

@@ -3,7 +3,7 @@
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::{Host, Manager, MemberIx, Stop};
-use crate::admin::cluster::check::succeeded;
+use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::numbers::{atof, to_int};
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::rules::Since;
@@ -20,11 +20,12 @@ impl<H: Host> Manager<'_, H> {
         let total_weight: f32 = involved.iter().fold(0.0, |sum, &node| sum + self[node].weight);
 
         // Only the error count matters, not the result of the check.
-        succeeded(self.check_cluster(false).await)?;
+        succeeded(self.check_cluster(NodeList::Hidden).await)?;
         if self.errors > 0 {
             return Err(self.fail("*** Please fix your cluster problems before rebalancing\n"));
         }
 
+        // A node's balance is the number of slots that it has above its weighted share.
         let exceeds_threshold = self.set_balances(&involved, total_weight);
         if !exceeds_threshold {
             let threshold = self.options.threshold;
@@ -170,8 +171,10 @@ impl<H: Host> Manager<'_, H> {
 
         if atomic {
             let slots = plan.iter().map(|planned| planned.slot);
-            self.migrate_atomically(source, target, slots, true).await?;
+            let is_quiet = true;
+            self.migrate_atomically(source, target, slots, is_quiet).await?;
         }
+        // After an atomic migration, only the bookkeeping and the progress marks are left.
         for PlannedMove { source, slot } in plan {
             let step = SlotMove { source, target, slot, mode: MoveMode::Rebalance };
             if atomic {

@@ -1,7 +1,7 @@
 //! The `reshard` subcommand, which builds a plan, asks for confirmation and moves the slots (cli
 //! §9).
 
-use super::check::succeeded;
+use super::check::{NodeList, succeeded};
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::table::Batch;
@@ -22,12 +22,15 @@ enum ReshardSource {
     Skipped,
 }
 
+/// The size of the read at a prompt for a node ID.
+const NODE_ID_INPUT_BYTES: usize = 255;
+
 impl<H: Host> Manager<'_, H> {
     /// Runs `reshard host:port`.
     pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         // redis-cli ignores the result of the check and only looks at the error count.
-        succeeded(self.check_cluster(true).await)?;
+        succeeded(self.check_cluster(NodeList::Shown).await)?;
         if self.errors > 0 {
             return Err(
                 self.fail_on_stderr("*** Please fix your cluster problems before resharding\n")
@@ -118,7 +121,7 @@ impl<H: Host> Manager<'_, H> {
 
         let mut name = String::new();
         while name.is_empty() {
-            name = self.prompt("What is the receiving node ID? ", 255).await?;
+            name = self.prompt("What is the receiving node ID? ", NODE_ID_INPUT_BYTES).await?;
         }
         self.master_named(&name)
     }
@@ -155,7 +158,7 @@ impl<H: Host> Manager<'_, H> {
         self.print(ASK_SOURCES);
         loop {
             let question = format!("Source node #{}: ", sources.len() + 1);
-            let word = self.prompt(&question, 255).await?;
+            let word = self.prompt(&question, NODE_ID_INPUT_BYTES).await?;
             if word == "done" {
                 return Ok(sources);
             }
@@ -192,11 +195,13 @@ impl<H: Host> Manager<'_, H> {
         target: MemberIx,
         count: i32,
     ) {
+        const INDENT: usize = 4;
+
         let mut text = format!("\nReady to move {count} slots.\n  Source nodes:\n");
         for &source in sources {
-            text += &format!("{}\n", self[source].describe(4));
+            text += &format!("{}\n", self[source].describe(INDENT));
         }
-        text += &format!("  Destination node:\n{}\n", self[target].describe(4));
+        text += &format!("  Destination node:\n{}\n", self[target].describe(INDENT));
 
         text += "  Resharding plan:\n";
         if self.release.has(MOVES_SLOT_RANGES) {

@@ -109,6 +109,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
+    /// Returns true while the migration of `ranges` is running, and false once it has succeeded.
+    /// Any other ending is an error.
     async fn is_exporting(&mut self, source: MemberIx, ranges: &str) -> Result<bool, String> {
         let migrations = match self.send(source, args(["CLUSTER", "GETSLOTMIGRATIONS"])).await {
             None => return Err("CLUSTER GETSLOTMIGRATIONS failed to run".to_owned()),

@@ -21,6 +21,7 @@ impl<H: Host> Session<'_, H> {
         repeat: i64,
     ) -> Result<SendResult, Stop> {
         loop {
+            // `send` sets this flag if the reply is a redirection to follow.
             self.redirected = false;
             let mut result = self.send(words, repeat).await?;
             if result == SendResult::Failed {
@@ -44,9 +45,9 @@ impl<H: Host> Session<'_, H> {
     }
 
     /// Opens and initialises a connection. Returns true on success.
-    pub(super) async fn connect(&mut self, condition: ConnectMode) -> bool {
+    pub(super) async fn connect(&mut self, mode: ConnectMode) -> bool {
         if let Some(old) = self.connection {
-            if condition == ConnectMode::IfMissing {
+            if mode == ConnectMode::IfMissing {
                 return true;
             }
             self.host.close(old);
@@ -61,7 +62,7 @@ impl<H: Host> Session<'_, H> {
                 self.init_connection(connection).await.unwrap_or(false)
             }
             Err(message) => {
-                if condition == ConnectMode::Forced {
+                if mode == ConnectMode::Forced {
                     let server = self.release.terms().server;
                     self.eprint(format!("Could not connect to {server} at {message}\n"));
                 }
@@ -129,7 +130,9 @@ impl<H: Host> Session<'_, H> {
         if !is_simulated(&name) {
             return Err(Stop::Unsupported(name));
         }
-        self.shutting_down |= name == "shutdown";
+        if name == "shutdown" {
+            self.shutting_down = true;
+        }
 
         // A negative count repeats the command forever.
         let mut remaining = repeat;

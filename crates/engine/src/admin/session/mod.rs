@@ -188,11 +188,11 @@ impl<'a, H: Host> Session<'a, H> {
             self.print("Invalid argument(s)\n");
             return Ok(());
         };
-        let Some(first) = words.first() else { return Ok(()) };
-        let first = String::from_utf8_lossy(first).to_ascii_lowercase();
+        let Some(first_word) = words.first() else { return Ok(()) };
+        let first_word = String::from_utf8_lossy(first_word).to_ascii_lowercase();
 
         // A leading number is a repeat count.
-        let (repeat, command) = match strtol(&first) {
+        let (repeat, command) = match strtol(&first_word) {
             (count, "") if words.len() > 1 => (count, &words[1..]),
             _ => (1, &words[..]),
         };
@@ -202,7 +202,7 @@ impl<'a, H: Host> Session<'a, H> {
         }
 
         // redis-cli handles a few commands itself.
-        match first.as_str() {
+        match first_word.as_str() {
             "quit" | "exit" => return Err(Stop::exit(0)),
             "restart" => self.print("Use 'restart' only in Lua debugging mode."),
             "clear" if words.len() == 1 => self.print("\x1b[H\x1b[2J"),
@@ -212,7 +212,7 @@ impl<'a, H: Host> Session<'a, H> {
                 self.address = Address::new(host, port);
                 self.connect(ConnectMode::Forced).await;
             }
-            _ if first.starts_with(':') => self.set_preference(&words),
+            _ if first_word.starts_with(':') => self.set_preference(&words),
             _ => self.issue_timed(command, repeat).await?,
         }
         Ok(())

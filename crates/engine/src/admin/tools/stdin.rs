@@ -57,18 +57,18 @@ impl Stdin {
         let mut echoed = Vec::new();
         let buffer = match &mut self.kind {
             InputKind::Pipe(bytes) => bytes,
-            InputKind::Terminal { lines, rest } => {
+            InputKind::Terminal { lines, rest: current_line } => {
                 // A whole line is echoed by the first read that reaches it.
-                if rest.is_empty()
+                if current_line.is_empty()
                     && let Some(line) = lines.pop_front()
                 {
                     echoed = match echo {
                         Echo::Plain => line.clone(),
                         Echo::Masked => stars(&line),
                     };
-                    *rest = line;
+                    *current_line = line;
                 }
-                rest
+                current_line
             }
         };
         if buffer.is_empty() && !self.ended {

@@ -229,11 +229,11 @@ impl Tool {
     fn take_response(&mut self, net: &mut dyn ToolTransport) -> Option<ToolResponse> {
         match self.waiting {
             Suspension::Nothing => None,
-            Suspension::Connect(client, ref to, since) => {
-                let event = read(&mut self.unread, client, net)?;
+            Suspension::Connect(client, ref to, started_at) => {
+                let event = next_event(&mut self.unread, client, net)?;
                 let outcome = if matches!(event, ClientEvent::Connected) {
                     Ok(self.add_connection(client, to.clone(), net.now()))
-                } else if net.now().elapsed_since(since) >= CONNECT_TIMEOUT {
+                } else if net.now().elapsed_since(started_at) >= CONNECT_TIMEOUT {
                     Err("Connection timed out".to_owned())
                 } else {
                     Err("Connection refused".to_owned())
@@ -266,13 +266,14 @@ impl Tool {
         client: ClientNo,
     ) -> Option<ToolResponse> {
         let response = loop {
-            match read(&mut self.unread, client, net)? {
+            match next_event(&mut self.unread, client, net)? {
                 ClientEvent::Reply(reply) => break ToolResponse::Replied(Ok(reply)),
                 ClientEvent::Frame(frame) if frame.ends_command => {
                     break ToolResponse::RepliedTyped(frame.reply);
                 }
                 // Push messages are discarded.
                 ClientEvent::Frame(_) => {}
+                // Any other event ends the connection.
                 _ => {
                     self.open.remove(&connection);
                     return Some(ToolResponse::Replied(Err(Lost)));
@@ -296,7 +297,8 @@ impl Tool {
     ) -> Option<ToolResponse> {
         self.waiting = Suspension::Nothing;
         self.mailbox().prepare_resume(net.now(), net.wall(), answer);
-        let outcome = self.task.as_mut()?.run();
+        // The task runs until it either exits or posts a request to the mailbox.
+        let exit = self.task.as_mut()?.run();
 
         let (closed, request) = self.mailbox().collect();
         for connection in closed {
@@ -305,7 +307,7 @@ impl Tool {
             }
         }
 
-        match (outcome, request) {
+        match (exit, request) {
             (Some(Ok(code)), _) => self.finish(net, Status::Ended(code)),
             (Some(Err(stuck)), _) => self.finish(net, Status::Stuck(stuck)),
             (None, Some(request)) => return self.begin(net, request),
@@ -336,7 +338,8 @@ impl Tool {
         None
     }
 
-    /// Sends a command, and then suspends the process, or kills it if it has reached its limit.
+    /// Sends a command and suspends the process until the reply. If this is request number
+    /// `kill_after`, the process is killed instead, which simulates an interrupted tool.
     fn send_command(
         &mut self,
         net: &mut dyn ToolTransport,
@@ -382,7 +385,7 @@ impl Tool {
 }
 
 /// Pops a client's oldest queued event and records it as the cause of the client's next actions.
-fn read(
+fn next_event(
     unread: &mut Vec<ClientNotification>,
     client: ClientNo,
     net: &mut dyn ToolTransport,
