@@ -124,6 +124,7 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
             packet.gossip.extensions = extensions::read(&mut input, extension_count, ids)?;
         }
         MessageType::Fail => packet.body = Body::Fail(input.required_name(ids)?),
+        // The model represents a sharded PUBLISH as `Module`.
         MessageType::Publish | MessageType::Module => {
             let channel_len = input.u32()? as usize;
             let message_len = input.u32()? as usize;

@@ -247,12 +247,16 @@ impl Replies {
 }
 
 /// Parses the body of a bulk or verbatim string, or returns `None` if it is incomplete.
+///
+/// `input` begins at the type byte. The result includes the length of the whole encoded item.
 fn parse_string(
     input: &[u8],
-    start: usize,
+    body_start: usize,
     length: usize,
 ) -> Result<Option<(RespItem, usize)>, BadReply> {
-    let Some((body, after_body)) = input[start..].split_at_checked(length) else { return Ok(None) };
+    let Some((body, after_body)) = input[body_start..].split_at_checked(length) else {
+        return Ok(None);
+    };
     let Some(terminator) = after_body.get(..LINE_END.len()) else { return Ok(None) };
     if terminator != LINE_END {
         return Err(BadReply::End);
@@ -266,7 +270,7 @@ fn parse_string(
         }
         _ => resp3::Reply::Bulk(body.to_vec()),
     };
-    Ok(Some((RespItem::Value(string), start + length + LINE_END.len())))
+    Ok(Some((RespItem::Value(string), body_start + length + LINE_END.len())))
 }
 
 /// Parses the length of a string or aggregate. Returns `None` for -1, which encodes a null.

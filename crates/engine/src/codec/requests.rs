@@ -66,7 +66,7 @@ pub struct Requests {
     /// The arguments decoded so far for the current command.
     words: Args,
     /// The number of arguments still to be decoded.
-    missing: usize,
+    missing_words: usize,
     /// The total size of `words` in bytes.
     word_bytes: usize,
 }
@@ -89,12 +89,12 @@ impl Requests {
     /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Args>, ProtocolError> {
         loop {
-            let made_progress = if self.missing > 0 {
+            let made_progress = if self.missing_words > 0 {
                 self.read_word()?
             } else {
                 match self.incoming.rest().first() {
-                    Some(b'*') => self.read_count()?,
-                    Some(_) => self.read_line()?,
+                    Some(b'*') => self.read_array_header()?,
+                    Some(_) => self.read_inline_command()?,
                     None => false,
                 }
             };
@@ -102,7 +102,7 @@ impl Requests {
                 return Ok(None);
             }
 
-            let has_command = self.missing == 0 && !self.words.is_empty();
+            let has_command = self.missing_words == 0 && !self.words.is_empty();
             if has_command {
                 self.word_bytes = 0;
                 return Ok(Some(std::mem::take(&mut self.words)));
@@ -111,7 +111,7 @@ impl Requests {
     }
 
     /// Parses an inline command. Returns false if more input is needed.
-    fn read_line(&mut self) -> Result<bool, ProtocolError> {
+    fn read_inline_command(&mut self) -> Result<bool, ProtocolError> {
         let rest = self.incoming.rest();
         let Some(end) = rest.iter().position(|&byte| byte == b'\n') else {
             return self.wait_for_line(ProtocolError::EndlessLine);
@@ -123,7 +123,7 @@ impl Requests {
     }
 
     /// Parses a multibulk header. Returns false if more input is needed.
-    fn read_count(&mut self) -> Result<bool, ProtocolError> {
+    fn read_array_header(&mut self) -> Result<bool, ProtocolError> {
         let Some((text, end)) = self.incoming.line() else {
             return self.wait_for_line(ProtocolError::EndlessCount);
         };
@@ -131,7 +131,7 @@ impl Requests {
         let count = count.ok_or(ProtocolError::Count)?;
 
         // A negative count is an empty command.
-        self.missing = usize::try_from(count).unwrap_or(0);
+        self.missing_words = usize::try_from(count).unwrap_or(0);
         self.incoming.take(end);
         Ok(true)
     }
@@ -160,7 +160,7 @@ impl Requests {
         let encoded = self.incoming.take(encoded_len);
         self.words.push(encoded[word_start..word_end].to_vec());
         self.word_bytes += length;
-        self.missing -= 1;
+        self.missing_words -= 1;
         Ok(true)
     }
 

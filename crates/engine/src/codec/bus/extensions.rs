@@ -49,6 +49,7 @@ impl EncodedExtensions {
     }
 }
 
+/// Encodes the extensions that follow the gossip section of a PING, PONG or MEET.
 pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
     let mut out = EncodedExtensions::default();
 
@@ -66,6 +67,7 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
         out.push(FORGOTTEN, &[node_id.as_bytes(), &ttl].concat());
     }
 
+    // The model identifies a shard by the node that created it.
     if let Some(founder) = extensions.shard {
         let shard_id = ids.id(founder).to_shard_id().to_string();
         out.push(SHARD, shard_id.as_bytes());
@@ -101,6 +103,7 @@ pub(super) fn read(
             SHARD => {
                 let digits = fields.take(NAME_BYTES)?;
                 let id = NodeId::from_argument(digits).ok_or(WireError::Malformed)?;
+                // The conversion is its own inverse, so this yields the ID of the shard's founder.
                 extensions.shard = Some(ids.intern(id.to_shard_id()));
             }
             _ => {}
