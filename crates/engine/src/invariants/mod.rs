@@ -104,7 +104,9 @@ impl InvariantChecker {
         // An `expect` step and the end of the run usually ask about the same state, so the
         // expensive parts are cached.
         let fingerprint = world.fingerprint();
-        let now = world.now().max(self.stable_until);
+        // If the cluster is known not to change for a while, the deadlines in that time can be
+        // decided already.
+        let evaluated_at = world.now().max(self.stable_until);
         let audits = self.audits.get_or_compute(fingerprint, || {
             workloads.workloads().map(|workload| workload.audited_writes(world)).collect()
         });
@@ -115,16 +117,16 @@ impl InvariantChecker {
         let mut nodes = (0..world.node_count() as u32).map(NodeNo);
         let is_stalled = nodes.any(|node| world.status(node) == ProcessStatus::Blocked);
         let deleted_at = |key: &str| world.last_deletion(&KeyName::new(0, key.as_bytes()));
-        let properties =
-            self.properties.report_unless_stalled(now, audits, &deleted_at, is_stalled);
-        self.report.merge(properties);
+        let property_report =
+            self.properties.report_unless_stalled(evaluated_at, audits, &deleted_at, is_stalled);
+        self.report.merge(property_report);
 
         self.report_downtime(world.now() + self.skipped);
-        let data = self.data.get_or_compute((fingerprint, now), || world.data_record());
+        let data = self.data.get_or_compute((fingerprint, evaluated_at), || world.data_record());
         self.report.data = data.clone();
 
-        let replication = self.inspect_replicas(world, now).clone();
-        self.report.merge(replication);
+        let replication_report = self.inspect_replicas(world, evaluated_at).clone();
+        self.report.merge(replication_report);
         &self.report
     }
 

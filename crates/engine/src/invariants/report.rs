@@ -263,6 +263,7 @@ impl Report {
             matches!(obstacle, ClusterDown(_) | Frozen | Stopped | Unclaimed | Unreachable)
         });
         if !are_all_judged {
+            // A count of zero marks the invariant as never checked.
             self.checked.resize(Invariant::ALL.len(), 0);
             self.checked[Invariant::Availability as usize] = 0;
         }
@@ -332,28 +333,29 @@ impl Report {
         let mut harm = Harm::default();
 
         // Count the writes that were lost at the time of the violation.
-        let mut keys = BTreeSet::new();
-        let mut slots = SlotSet::default();
+        let mut lost_keys = BTreeSet::new();
+        let mut affected_slots = SlotSet::default();
         let mut last_write = None;
         for write in self.lost_writes.iter().filter(|write| write.at == violation.at) {
             harm.lost_writes += 1;
-            keys.insert(write.key);
-            slots.insert_run(write.slot, write.slot);
+            lost_keys.insert(write.key);
+            affected_slots.insert_run(write.slot, write.slot);
             last_write = last_write.max(write.acknowledged);
         }
-        harm.lost_keys = keys.len() as u64;
+        harm.lost_keys = lost_keys.len() as u64;
 
         // Collect the outages of the affected slots.
-        if keys.is_empty() {
-            slots = self.slots_of(violation);
+        if lost_keys.is_empty() {
+            affected_slots = self.slots_of(violation);
         }
-        let outages = self.outages.iter().filter(|period| slots.touches(period.first, period.last));
+        let outages =
+            self.outages.iter().filter(|period| affected_slots.touches(period.first, period.last));
         let downtime: Downtime = outages.copied().collect();
 
         // Take the last outage that overlaps the time from the last write to the violation.
-        let since = last_write.unwrap_or(violation.at).min(violation.at);
+        let window_start = last_write.unwrap_or(violation.at).min(violation.at);
         for (from, to) in downtime.intervals() {
-            if from <= violation.at && since <= to {
+            if from <= violation.at && window_start <= to {
                 harm.downtime = to.since(from);
                 harm.is_down =
                     downtime.periods().iter().any(|period| period.lasts && period.from <= to);

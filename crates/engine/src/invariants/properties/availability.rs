@@ -12,6 +12,8 @@ use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
 /// Checks that a core with a quorum has a master for every slot, and that its members are up.
+///
+/// A core is a set of healthy, mutually connected nodes.
 pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
     if !core.has_quorum() {
         return;
@@ -111,16 +113,16 @@ fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut
 
     // The node is excused if each slot with a failing owner is in an unfinished migration.
     let runs = view.slots().runs().iter();
-    let failing: Vec<_> =
+    let failing_runs: Vec<_> =
         runs.filter(|run| view.marks_failed(run.owner) || view.suspects(run.owner)).collect();
-    let mut failing_slots = failing.iter().flat_map(|run| run.first.up_to(run.last));
+    let mut failing_slots = failing_runs.iter().flat_map(|run| run.first.up_to(run.last));
     let all_migrating = failing_slots.all(|slot| core.state.operator.is_partly_assigned(slot));
-    if !failing.is_empty() && all_migrating {
+    if !failing_runs.is_empty() && all_migrating {
         report.exempt(Exemption::OpenSlot);
         return;
     }
 
-    let (kind, witness) = explain_down_state(view, &failing);
+    let (kind, witness) = explain_down_state(view, &failing_runs);
     report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
 }
 

@@ -31,6 +31,7 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
     for member in core.members() {
         report.checked(Invariant::NodesComeToAgree);
         for mismatch in claims.changes(member.view.slots()) {
+            // A mismatch is a slot range with its owner in each of the two tables.
             let (claimant, listed_owner) = mismatch.owner;
             // `claims` leaves out the owners outside the core.
             if claimant.is_none() && listed_owner.is_some_and(|id| !core.contains(id)) {
@@ -89,13 +90,14 @@ fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
 fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
     for Member { id, node, view } in core.members() {
         report.checked(Invariant::FailIsCleared);
-        let role = comparable_role(core, view.role());
+        let own_role = comparable_role(core, view.role());
 
         for peer in core.members().filter(|peer| peer.id != id) {
             let listed_role = peer.view.role_of(id);
-            let is_role_correct = match role {
+            let is_role_correct = match own_role {
+                // The master is unknown or outside the core, so the peer may list any master.
                 NodeRole::Replica(None) => matches!(listed_role, NodeRole::Replica(_)),
-                _ => listed_role == role,
+                _ => listed_role == own_role,
             };
             if !is_role_correct {
                 report.add_outcome(ViolationKind::RolesDiffer, deadline, vec![node, peer.node]);
@@ -162,6 +164,8 @@ fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
 }
 
 /// Checks that a core with a quorum marks every unreachable node as FAIL.
+///
+/// A core is a set of healthy, mutually connected nodes, so all its members reach the same nodes.
 pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &mut Report) {
     let Some(any_member) = core.members().next() else { return };
     if !core.has_quorum() {

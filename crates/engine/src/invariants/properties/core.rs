@@ -35,6 +35,8 @@ pub(super) struct Member<'a> {
 
 impl<'a> Core<'a> {
     /// Returns the core of each cluster that has a healthy node.
+    ///
+    /// A core is a set of healthy nodes that know each other and are all directly connected.
     pub(super) fn all(
         state: &'a ObservedState,
         service: &'a SlotAvailability,

@@ -42,14 +42,15 @@ pub(super) fn check(
         let mut key_numbers: BTreeMap<&str, usize> = BTreeMap::new();
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
-            let key = *key_numbers.entry(&loss.key).or_insert(report.lost_writes.len());
+            let key_number = *key_numbers.entry(&loss.key).or_insert(report.lost_writes.len());
             report.lost_writes.push(LostWrite {
                 at: event.at,
                 acknowledged: loss.acknowledged.map(|(at, _)| at),
-                key,
+                key: key_number,
                 slot: Slot::of_key(loss.key.as_bytes()),
             });
 
+            // A write that is missing because its key was deleted is not a violation.
             let was_deleted =
                 deleted_at(&loss.key).is_some_and(|at| is_explained_by_deletion(loss, event, at));
             if !was_deleted {
@@ -84,6 +85,7 @@ fn check_loss(
         !log.was_reassigned(node, acked_at..event.at) && !is_replaced_writer(loss, event, node)
     });
 
+    // Replication is asynchronous, so a loss that fits no kind of violation is tolerated.
     if let Some((kind, node)) = classify(loss, event, holder, &log.promotions) {
         let nodes = match holder {
             Some(holder) if holder != node => vec![node, holder],
@@ -94,6 +96,7 @@ fn check_loss(
         report.exempt(Exemption::UnreplicatedWrite);
     }
 
+    // Independently of that, a replaced master must stop acknowledging writes in time.
     let bound = handover_bound(state.faults.timeout());
     if let Some(nodes) = find_stale_writer(loss, &log.promotions, bound) {
         report.add_outcome(ViolationKind::ReplacedMasterKeptWriting, event.at, nodes);
@@ -119,6 +122,8 @@ fn is_replaced_writer(loss: &Loss, event: &Event, node: NodeNo) -> bool {
 }
 
 /// Returns the kind of violation that a lost write represents, and the node that lacked the write.
+///
+/// `holder` is a replica that had received the write. Returns `None` if the loss is permitted.
 fn classify(
     loss: &Loss,
     event: &Event,
@@ -149,6 +154,8 @@ fn classify(
 }
 
 /// Returns the kind of violation for a write that was lost in the last promotion of `winner`.
+///
+/// `holder` is a replica that had received the write. Returns `None` if the loss is permitted.
 fn classify_failover(
     loss: &Loss,
     winner: NodeNo,

@@ -38,7 +38,7 @@ struct ShardFailover {
     winner: NodeIx,
     old_master: NodeIx,
     /// True for a manual failover, until the winner restarts or is reconfigured.
-    must_last: bool,
+    must_not_revert: bool,
 }
 
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ pub(super) struct FailoverLog {
     reassignments: Vec<(Time, NodeNo)>,
     shards: BTreeMap<ShardNo, ShardFailover>,
     /// The number of promotions per shard in the current quiet period.
-    counts: BTreeMap<ShardNo, usize>,
+    promotion_counts: BTreeMap<ShardNo, usize>,
     /// The masters that a replica has replaced, unless an operator has reconfigured them since.
     replaced: BTreeSet<NodeIx>,
     /// The last CLUSTER FAILOVER variant that each replica received.
@@ -82,9 +82,10 @@ impl FailoverLog {
                 }
             }
             RecordPayload::Notice { node, notice } => match notice {
-                Notice::Promoted { over, by, .. } => {
-                    self.record_promotion(at, node, over, by, state, report)
+                Notice::Promoted { over: old_id, by: basis, .. } => {
+                    self.record_promotion(at, node, old_id, basis, state, report)
                 }
+                // `Ordered` reports the receipt of a command, and `Obeyed` its execution.
                 Notice::Ordered(
                     command @ (AdminCommand::FailOver
                     | AdminCommand::ForceFailOver
@@ -98,7 +99,7 @@ impl FailoverLog {
     }
 
     fn record_disturbance(&mut self, at: Time, payload: &RecordPayload<'_>) {
-        self.counts.clear();
+        self.promotion_counts.clear();
 
         // Any disturbance except CLUSTER FAILOVER itself may abort a manual failover.
         let is_failover_command = matches!(
@@ -161,7 +162,7 @@ impl FailoverLog {
     fn stop_tracking_winner(&mut self, winner: NodeIx) {
         for failover in self.shards.values_mut() {
             if failover.winner == winner {
-                failover.must_last = false;
+                failover.must_not_revert = false;
             }
         }
     }
@@ -200,7 +201,8 @@ impl FailoverLog {
 
         // An election against a failed master is automatic even if a command is pending.
         let command = self.commands.of(node).take();
-        let is_automatic = basis != PromotionBasis::Nobody && view.marks_failed(old_id);
+        let is_elected = basis != PromotionBasis::Nobody;
+        let is_automatic = is_elected && view.marks_failed(old_id);
         let is_manual = !is_automatic && command.is_some();
         let is_coordinated =
             is_manual && command == Some(AdminCommand::FailOver) && is_old_master_alive;
@@ -220,18 +222,21 @@ impl FailoverLog {
             report.checked(Invariant::ShardsGetNewMasters);
         }
 
-        let Some(winner) = view.name() else { return };
+        // Remember the new roles, and retire any CLUSTER FAILOVER that the shard was waiting for.
+        let Some(winner_id) = view.name() else { return };
         let Some(shard) = state.ownership.shard(old_id) else { return };
-        self.replaced.remove(&winner);
+        self.replaced.remove(&winner_id);
         self.replaced.insert(old_id);
         self.accepted.remove(&shard);
-        self.shards
-            .insert(shard, ShardFailover { winner, old_master: old_id, must_last: is_manual });
+        self.shards.insert(
+            shard,
+            ShardFailover { winner: winner_id, old_master: old_id, must_not_revert: is_manual },
+        );
 
         self.check_flapping(shard, &promotion, state, report);
     }
 
-    /// Counts a promotion, and reports a shard that has had too many in this quiet period.
+    /// Counts a promotion, and reports a shard that has had too many since the last disturbance.
     fn check_flapping(
         &mut self,
         shard: ShardNo,
@@ -245,13 +250,13 @@ impl FailoverLog {
             return;
         }
 
-        let count = self.counts.entry(shard).or_default();
+        let count = self.promotion_counts.entry(shard).or_default();
         *count += 1;
 
         // Concurrent elections can promote each node of a shard once.
-        let copies =
+        let shard_nodes =
             state.view.nodes().filter(|&(node, _)| state.ownership.has_copy(node, shard, at));
-        let limit = copies.count().max(2);
+        let limit = shard_nodes.count().max(2);
         if *count > limit {
             let nodes = old_master.into_iter().chain([winner]).collect();
             report.add_outcome(ViolationKind::RolesKeepChanging, at, nodes);
@@ -282,7 +287,7 @@ impl FailoverLog {
         deadline: Time,
         report: &mut Report,
     ) {
-        for failover in self.shards.values().filter(|failover| failover.must_last) {
+        for failover in self.shards.values().filter(|failover| failover.must_not_revert) {
             let Some(winner) = core.member(failover.winner) else { continue };
             report.checked(Invariant::MovedSlotsStayMoved);
 

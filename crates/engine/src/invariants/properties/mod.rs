@@ -118,6 +118,7 @@ impl PropertyChecker {
         if let RecordPayload::Notice { node, notice } = *payload {
             self.handle_notice(at, node, notice);
         }
+        // The failover log also needs the state from before the record.
         self.failovers.record(at, payload, is_disturbance, &self.state, &mut self.history);
 
         let may_affect_service = self.state.apply(at, payload);
@@ -252,7 +253,8 @@ impl PropertyChecker {
         report
     }
 
-    /// Checks the current state. Also returns whether any deadline is still needed for a verdict.
+    /// Runs the liveness checks on the current state. Also returns true if a violation is pending,
+    /// which means that the cluster still has time to recover from it.
     fn check_state(&self, now: Time, is_stalled: bool) -> (Report, bool) {
         let cores = self.cores();
         let mut total = Report::default();
@@ -266,12 +268,16 @@ impl PropertyChecker {
 
             // A violation is undecided before its deadline, or while a node's view is out of date.
             if now < deadline || is_stalled {
-                is_pending |= !report.is_clean();
+                if !report.is_clean() {
+                    is_pending = true;
+                }
                 report.defer();
             }
             // A check may also give a single violation a later deadline.
             let next_due = report.defer_after(now);
-            is_pending |= next_due.is_some();
+            if next_due.is_some() {
+                is_pending = true;
+            }
 
             total.merge(report);
         }
@@ -312,16 +318,17 @@ impl PropertyChecker {
         deleted_at: DeletionTimes<'_>,
         is_stalled: bool,
     ) -> Report {
-        let (current, is_pending) = self.check_state(now, is_stalled);
-        let mut writes = durability::check(audits, deleted_at, &self.failovers, &self.state);
+        let (state_report, is_pending) = self.check_state(now, is_stalled);
+        let mut durability_report =
+            durability::check(audits, deleted_at, &self.failovers, &self.state);
         if is_pending && now < self.last_deadline() {
             // A write can reappear until the cluster has settled.
-            writes.defer();
+            durability_report.defer();
         }
 
         let mut report = self.history.clone();
-        report.merge(writes);
-        report.merge(current);
+        report.merge(durability_report);
+        report.merge(state_report);
         report.harm.served_twice = self.service.longest_overlap(now);
         report
     }

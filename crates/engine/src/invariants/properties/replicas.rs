@@ -29,6 +29,8 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
             Some(_) => {
                 report.add_outcome(ViolationKind::FollowsReplica, deadline, vec![member.node])
             }
+            // The master is unhealthy or unreachable. Following it is only wrong once it has been
+            // replaced.
             None => {
                 let has_successor =
                     !core.masters.contains(&master_id) && core.has_master_in_shard_of(master_id);
@@ -74,29 +76,31 @@ fn has_working_replica(state: &ObservedState, master: NodeIx, master_node: NodeN
 /// Checks that a master that has lost all its replicas gets a spare one (§8.7).
 fn check_orphans(
     core: &Core<'_>,
-    replicas: &BTreeMap<NodeIx, Vec<&NodeView>>,
+    replicas_by_master: &BTreeMap<NodeIx, Vec<&NodeView>>,
     deadline: Time,
     report: &mut Report,
 ) {
-    let Some(spare) = find_spare(replicas) else { return };
+    let Some(spare_view) = find_spare(replicas_by_master) else { return };
 
-    for &master in core.masters.iter().filter(|id| !replicas.contains_key(id)) {
-        let Some(Member { node, view, .. }) = core.member(master) else { continue };
+    for &master in core.masters.iter().filter(|id| !replicas_by_master.contains_key(id)) {
+        let Some(Member { node, view: master_view, .. }) = core.member(master) else { continue };
         if has_working_replica(core.state, master, node) {
             continue;
         }
 
         // A master that never had a replica is not an orphan, unless it was one itself (§2.3).
-        let had_replica = listed_replicas(view, master).next().is_some()
+        let had_replica = listed_replicas(master_view, master).next().is_some()
             || core.failovers.is_old_master_down(master, core);
         if !had_replica {
             continue;
         }
 
         // A spare goes by its own FAIL flags, and it may know of replicas that the master does not.
-        let has_lost_all = listed_replicas(view, master)
-            .chain(listed_replicas(spare, master))
-            .all(|replica| core.state.view.named(replica).is_none() || spare.marks_failed(replica));
+        let has_lost_all = listed_replicas(master_view, master)
+            .chain(listed_replicas(spare_view, master))
+            .all(|replica| {
+                core.state.view.named(replica).is_none() || spare_view.marks_failed(replica)
+            });
         if has_lost_all {
             report.checked(Invariant::OrphansGetReplicas);
             report.add_outcome(ViolationKind::NoReplicaMigrates, deadline, vec![node]);

@@ -115,7 +115,7 @@ impl PropertyChecker {
         inspect: &dyn Fn(NodeNo, NodeNo) -> ReplicaState,
         report: &mut Report,
     ) {
-        let converged = self.convergence_deadline();
+        let converge_by = self.convergence_deadline();
         for core in self.cores() {
             for replica in core.members() {
                 let NodeRole::Replica(Some(master_id)) = replica.view.role() else { continue };
@@ -127,12 +127,12 @@ impl PropertyChecker {
 
                 let (kind, deadline) = match inspect(replica.node, master.node) {
                     ReplicaState::InSync | ReplicaState::Streaming => continue,
-                    ReplicaState::Diverged => (ViolationKind::ReplicaDataDiffers, converged),
+                    ReplicaState::Diverged => (ViolationKind::ReplicaDataDiffers, converge_by),
                     ReplicaState::WrongAddress => {
-                        (ViolationKind::ReplicaUsesWrongAddress, converged)
+                        (ViolationKind::ReplicaUsesWrongAddress, converge_by)
                     }
-                    ReplicaState::LinkDown(retry) => {
-                        (ViolationKind::ReplicaLinkDown, converged + retry)
+                    ReplicaState::LinkDown(retry_delay) => {
+                        (ViolationKind::ReplicaLinkDown, converge_by + retry_delay)
                     }
                     ReplicaState::Undecided => {
                         report.leave_undecided(Invariant::Convergence);

@@ -20,7 +20,7 @@ pub(super) struct SlotAvailability {
     served: Owners<()>,
     changed_at: Time,
     /// Whether all assigned slots have ever been served.
-    has_started: bool,
+    was_ever_fully_served: bool,
     /// The pairs of masters that serve a common slot.
     overlaps: BTreeMap<(NodeNo, NodeNo), SplitBrainPeriod>,
     longest_overlap: Span,
@@ -60,6 +60,8 @@ fn served_ranges(state: &ObservedState) -> Vec<ServedRange> {
 
 impl SlotAvailability {
     /// Recomputes the served slots, and reports the overlaps that have ended.
+    ///
+    /// An overlap is a period in which two masters serve the same slot.
     pub(super) fn update(&mut self, at: Time, state: &ObservedState, report: &mut Report) {
         let ranges = served_ranges(state);
         self.served = Owners::new();
@@ -69,9 +71,9 @@ impl SlotAvailability {
         self.update_overlaps(at, &ranges, state, report);
         self.changed_at = at;
 
-        if !self.has_started {
+        if !self.was_ever_fully_served {
             let assigned = state.ownership.assigned().runs();
-            self.has_started = !assigned.is_empty()
+            self.was_ever_fully_served = !assigned.is_empty()
                 && assigned.iter().all(|run| self.is_served(run.first, run.last));
         }
 
@@ -117,7 +119,7 @@ impl SlotAvailability {
         // The overlaps that were not carried over have ended.
         for (pair, overlap) in previous {
             self.longest_overlap = self.longest_overlap.max(elapsed(overlap.since, at));
-            check_overlap(pair, overlap, at, state, report);
+            report_if_overdue(pair, overlap, at, state, report);
         }
     }
 
@@ -145,20 +147,21 @@ impl SlotAvailability {
         }
     }
 
-    /// Checks the ongoing overlaps. Returns true if one of them is still within the bound.
+    /// Reports the pairs of masters that have been serving a common slot for too long. Returns true
+    /// if another such overlap is ongoing, but may still end in time.
     pub(super) fn check_overlaps(
         &self,
         now: Time,
         state: &ObservedState,
         report: &mut Report,
     ) -> bool {
-        if self.has_started {
+        if self.was_ever_fully_served {
             report.checked(Invariant::SingleOwner);
         }
 
         let mut pending = Report::default();
         for (&pair, &overlap) in &self.overlaps {
-            let is_overdue = check_overlap(pair, overlap, now, state, report);
+            let is_overdue = report_if_overdue(pair, overlap, now, state, report);
             if !is_overdue {
                 pending.add_outcome(ViolationKind::TwoMastersServe, now, Vec::new());
             }
@@ -181,8 +184,9 @@ fn elapsed(since: Time, until: Time) -> Span {
     until.max(since).since(since)
 }
 
-/// Reports an overlap that has exceeded the bound by `now`, and returns true if it has.
-fn check_overlap(
+/// Reports two masters that have served a common slot for longer than a handover may take. Returns
+/// true if it has reported them.
+fn report_if_overdue(
     (master, rival): (NodeNo, NodeNo),
     overlap: SplitBrainPeriod,
     now: Time,

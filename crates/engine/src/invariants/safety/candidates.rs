@@ -17,7 +17,7 @@ const CRON_SLACK: Millis = Millis(200);
 pub(super) struct CandidateChecks {
     scheduled: PerNode<Option<ScheduledElection>>,
     /// Whether a replica's last election started ahead of a sibling with a higher offset.
-    overtook: PerNode<bool>,
+    preempted_better_replica: PerNode<bool>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +69,7 @@ impl CandidateChecks {
 
     fn start_election(&mut self, ctx: &EventContext<'_>, node: NodeNo, delay: Millis, offset: u64) {
         let scheduled = self.scheduled.of(node).take();
-        *self.overtook.of(node) = match scheduled {
+        *self.preempted_better_replica.of(node) = match scheduled {
             Some(mut election) if delay > Millis(0) => {
                 // A master that is marked as FAIL may still have sent writes during the delay.
                 election.offset = offset;
@@ -97,7 +97,7 @@ impl CandidateChecks {
         report.checked(Invariant::BestReplicaWins);
         if ctx.state.ownership.lacks_data(winner, old_master, &ctx.state.view) {
             report.add_violation(ViolationKind::WinnerLackedData, ctx.record, vec![winner]);
-        } else if self.overtook.get(winner) {
+        } else if self.preempted_better_replica.get(winner) {
             report.add_violation(ViolationKind::BetterReplicaWaiting, ctx.record, vec![winner]);
         }
     }
@@ -121,8 +121,11 @@ impl CandidateChecks {
             let Some(rival) = self.scheduled.get(peer) else { continue };
             let is_better_sibling = rival.role == election.role && rival.offset > election.offset;
             let is_waiting = view.is_responsive() && rival.due >= ctx.record.at;
-            if is_better_sibling && is_waiting && rival.since <= election.since + head_start.span()
-            {
+            if !is_better_sibling || !is_waiting {
+                continue;
+            }
+            // A sibling that scheduled its election much later may lose despite its rank.
+            if rival.since <= election.since + head_start.span() {
                 return true;
             }
         }

@@ -45,7 +45,7 @@ impl KnownEpochs {
     }
 
     /// Updates `on_disk` if the fsync in progress has finished by `now`.
-    fn complete_fsync(&mut self, now: Time) {
+    fn complete_fsync_if_due(&mut self, now: Time) {
         if let Some((end, synced)) = self.syncing
             && end <= now
         {
@@ -69,6 +69,8 @@ pub(crate) fn epoch_before(view: &View, payload: &RecordPayload<'_>) -> Epoch {
 }
 
 impl EpochChecks {
+    /// Tracks which of each node's epochs have reached the disk, and checks the notices about
+    /// epochs.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
         match ctx.record.what {
@@ -76,14 +78,14 @@ impl EpochChecks {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
                 if fsync {
-                    epochs.complete_fsync(at);
+                    epochs.complete_fsync_if_due(at);
                     epochs.syncing = Some((at + takes, epochs.in_memory));
                 }
             }
             RecordPayload::Ended { node, .. } => {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
-                epochs.complete_fsync(at);
+                epochs.complete_fsync_if_due(at);
             }
             // Restoring an old disk is expected to bring back old epochs.
             RecordPayload::Fault(&Fault::Restore(node)) => self.0.of(node).announced = Epoch(0),
@@ -92,6 +94,7 @@ impl EpochChecks {
         }
     }
 
+    /// Checks that epochs never decrease, and that they are saved before they are sent.
     fn handle_notice(
         &mut self,
         ctx: &EventContext<'_>,
@@ -117,6 +120,7 @@ impl EpochChecks {
                 self.check_vote_request(ctx, report, to, epoch);
             }
             Notice::VoteReceived { from, epoch, .. } => self.check_vote(ctx, report, from, epoch),
+            // The node has now reported all the state that it loaded at startup.
             Notice::AllTold if is_start => self.check_restart(ctx, report, node),
             _ => {}
         }
@@ -162,7 +166,7 @@ impl EpochChecks {
         }
 
         epochs.announced = epochs.announced.max(epoch);
-        epochs.complete_fsync(ctx.record.at);
+        epochs.complete_fsync_if_due(ctx.record.at);
 
         report.checked(Invariant::SavedBeforeSaid);
         if epochs.on_disk.config < epoch {
@@ -196,7 +200,7 @@ impl EpochChecks {
     ) {
         let Some(voter) = ctx.state.view.named(voter_id) else { return };
         let epochs = self.0.of(voter);
-        epochs.complete_fsync(ctx.record.at);
+        epochs.complete_fsync_if_due(ctx.record.at);
 
         report.checked(Invariant::SavedBeforeSaid);
         if epochs.on_disk.last_vote < epoch {

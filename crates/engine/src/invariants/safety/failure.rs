@@ -39,6 +39,7 @@ struct ReportCounts {
 }
 
 impl FailureChecks {
+    /// Checks each FAIL flag for a quorum, and each master for the delay before it serves again.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         self.reports.record(ctx);
 
@@ -60,6 +61,7 @@ impl FailureChecks {
                 Notice::State { ok, .. } => self.nodes.of(node).resumed = ok.then_some(at),
                 // The node was still a replica when it resumed, and replicas do not wait (§6.6.6).
                 Notice::Promoted { .. } => self.nodes.of(node).resumed = None,
+                // This ends a batch of notices, so the node's role is up to date.
                 Notice::AllTold => self.check_delays(ctx, report, node),
                 Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } } => {
                     self.check_quorum(ctx, report, node, about, ctx.ids.group(reporters), needed);
@@ -71,7 +73,7 @@ impl FailureChecks {
     }
 
     /// Checks that a majority of the slot owners has recently flagged `peer` (§6.3, §6.4).
-    /// `needed` is the quorum that `node` itself applied.
+    /// `applied_quorum` is the quorum that `node` itself applied.
     fn check_quorum(
         &self,
         ctx: &EventContext<'_>,
@@ -79,7 +81,7 @@ impl FailureChecks {
         node: NodeNo,
         peer: NodeIx,
         reporters: &[NodeIx],
-        needed: u32,
+        applied_quorum: u32,
     ) {
         // Some versions need no quorum if another ID replies at the peer's address.
         let view = ctx.view(node);
@@ -102,7 +104,7 @@ impl FailureChecks {
             ViolationKind::ReplicaReportsCounted
         } else if reporters.len() >= quorum {
             ViolationKind::NonOwnerReportsCounted
-        } else if self.is_starting(ctx, node) && needed == 1 && view.voters().len() > 1 {
+        } else if self.is_starting(ctx, node) && applied_quorum == 1 && view.voters().len() > 1 {
             // The cluster size is zero until it is first computed, which makes the quorum one.
             ViolationKind::FailBeforeClusterSize
         } else if counts.valid >= majority(view.voters().len()) {

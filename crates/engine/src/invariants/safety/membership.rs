@@ -24,13 +24,16 @@ pub(super) struct MembershipChecks {
 }
 
 impl MembershipChecks {
+    /// Tracks CLUSTER MEET and CLUSTER FORGET, and checks each new peer against them.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
         match ctx.record.what {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             // A CLUSTER FORGET does not count if the process died before it could reply.
             RecordPayload::Ended { node, .. } => {
-                self.forgotten.retain(|&(by, _), forgotten_at| by != node || *forgotten_at != at);
+                self.forgotten.retain(|&(forgetter, _), forgotten_at| {
+                    forgetter != node || *forgotten_at != at
+                });
             }
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Obeyed(AdminCommand::Meet) => {
@@ -42,7 +45,7 @@ impl MembershipChecks {
                     self.forgotten.insert((node, peer), at);
                 }
                 Notice::Obeyed(AdminCommand::Reset) => {
-                    self.forgotten.retain(|&(by, _), _| by != node)
+                    self.forgotten.retain(|&(forgetter, _), _| forgetter != node)
                 }
                 Notice::Known(peer) => self.check_new_peer(ctx, report, node, peer),
                 _ => {}
@@ -60,11 +63,11 @@ impl MembershipChecks {
         peer: NodeIx,
     ) {
         let is_start = ctx.state.trigger.is_start;
-        let pair = ctx.node_and_peer(node, peer);
+        let both_nodes = ctx.node_and_peer(node, peer);
         let was_introduced = self.meet_sender_ids.contains(&peer)
-            || pair.iter().any(|node| self.meet_senders.contains(node));
+            || both_nodes.iter().any(|node| self.meet_senders.contains(node));
         // These versions send MEET without a command, to whichever node has a peer's address.
-        let repeats_meet = pair
+        let repeats_meet = both_nodes
             .iter()
             .any(|&node| ctx.view(node).settings().version.has(Rule::MeetingsAreRepeated));
 
@@ -75,7 +78,7 @@ impl MembershipChecks {
             && !is_handshake
             && let Some(kind) = self.blacklist_violation(ctx, node, forgotten_at)
         {
-            report.add_violation(kind, ctx.record, pair.clone());
+            report.add_violation(kind, ctx.record, both_nodes.clone());
         }
 
         // A peer from another cluster must have been introduced with CLUSTER MEET.
@@ -83,8 +86,9 @@ impl MembershipChecks {
             return;
         }
         report.checked(Invariant::StrangersStayOut);
-        if ctx.state.ownership.has_merged_clusters && !was_introduced {
-            report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, pair);
+        let is_from_other_cluster = ctx.state.ownership.has_merged_clusters;
+        if is_from_other_cluster && !was_introduced {
+            report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, both_nodes);
         }
     }
 

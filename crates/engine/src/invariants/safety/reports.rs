@@ -30,9 +30,11 @@ pub(super) struct ReportHistory {
 }
 
 impl ReportHistory {
+    /// Records the times that later determine whether a failure report was still valid.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>) {
         let at = ctx.record.at;
         match ctx.record.what {
+            // The node now reads delayed messages, which can renew a report without a notice.
             RecordPayload::Fault(&(Fault::Resume(node) | Fault::Release(_, node))) => {
                 *self.read_backlog.of(node) = Some(at);
             }
@@ -57,6 +59,8 @@ impl ReportHistory {
     }
 
     /// Returns true if `node` may have read a report from `reporter` at or after `since`.
+    ///
+    /// Missing evidence counts as fresh, so that it cannot cause a false violation.
     pub(super) fn is_fresh(
         &self,
         ctx: &EventContext<'_>,
@@ -65,8 +69,9 @@ impl ReportHistory {
         about: NodeIx,
         since: Time,
     ) -> bool {
-        let filed = self.filed.get(&node).and_then(|filed| filed.get(&(reporter, about)));
-        let last_read = filed.copied().max(self.read_backlog.get(node));
+        let filed_at = self.filed.get(&node).and_then(|reports| reports.get(&(reporter, about)));
+        // Reading a backlog of messages can renew a report without a notice.
+        let last_read = filed_at.copied().max(self.read_backlog.get(node));
         if last_read.is_some_and(|at| at >= since) {
             return true;
         }

@@ -32,6 +32,7 @@ enum SlotChange {
 }
 
 impl SlotChecks {
+    /// Checks each change of a slot's owner, and that no replica ends up owning slots.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let RecordPayload::Notice { node, notice } = ctx.record.what else { return };
         if ctx.state.trigger.is_start {
@@ -43,10 +44,12 @@ impl SlotChecks {
             Notice::Role { of, role: NodeRole::Replica(_) } => {
                 self.changed.of(node).push((of, SlotChange::BecomesReplica));
             }
-            // A node also passes by refusing to give slots to a replica.
+            // The command exercises the invariant even if the node refuses it.
             Notice::Ordered(AdminCommand::GiveSlot(..) | AdminCommand::ChangeSlots) => {
                 report.checked(Invariant::OnlyMastersOwnSlots);
             }
+            // After an atomic migration, some versions let the source give up the slots whatever
+            // the epochs.
             Notice::Imported { from, first, last } => {
                 if let Some(source) = ctx.state.view.named(from)
                     && ctx.view(source).settings().version.has(Rule::GrantedSlotsIgnoreEpochs)
@@ -91,7 +94,7 @@ impl SlotChecks {
             return;
         }
 
-        // Slots that pass straight to their next owner also test this.
+        // A direct transfer counts as a passed check, since the slots were never unassigned.
         report.checked(Invariant::OwnedSlotsStayAssigned);
         match new_owner {
             Some(_) if is_granted => {}

@@ -36,6 +36,7 @@ struct LastElection {
 }
 
 impl VoteChecks {
+    /// Tracks elections and votes, and checks each promotion against them.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
         match ctx.record.what {
@@ -51,15 +52,16 @@ impl VoteChecks {
                 Notice::ConfigEpoch { of, .. } if ctx.view(node).name() == Some(of) => {
                     self.bumped.insert(of, at);
                 }
-                Notice::Promoted { over, epoch, by } => {
-                    let is_legitimate = match by {
+                Notice::Promoted { over: old_master, epoch, by: basis } => {
+                    let is_legitimate = match basis {
                         PromotionBasis::Votes { from, .. } => {
                             self.check_winner(ctx, report, node, ctx.ids.group(from))
                         }
+                        // CLUSTER FAILOVER TAKEOVER needs no votes.
                         PromotionBasis::Nobody => true,
                     };
                     if is_legitimate {
-                        self.check_epoch(ctx, report, node, over, epoch, by);
+                        self.check_epoch(ctx, report, node, old_master, epoch, basis);
                     }
                 }
                 _ => {}
@@ -91,7 +93,8 @@ impl VoteChecks {
         report.add_violation(kind, ctx.record, Vec::from_iter(voter));
     }
 
-    /// Checks that a winner has a quorum in this epoch and no rival (§8.2.9). Returns true if so.
+    /// Records an election win, and reports it unless the winner has a quorum in this epoch and no
+    /// rival (§8.2.9). Returns true if the win is legitimate.
     fn check_winner(
         &mut self,
         ctx: &EventContext<'_>,
@@ -154,6 +157,7 @@ impl VoteChecks {
             return None;
         }
 
+        // Find the mistake that made the winner see a quorum.
         if voters.len() >= quorum {
             Some(ViolationKind::StaleVotesCounted)
         } else if voters.len() >= majority(ctx.view(winner).voters().len()) {
@@ -177,7 +181,7 @@ impl VoteChecks {
         report: &mut Report,
         winner: NodeNo,
         old_master: NodeIx,
-        epoch: Epoch,
+        winner_epoch: Epoch,
         basis: PromotionBasis,
     ) {
         report.checked(Invariant::WinnerIsNewest);
@@ -187,13 +191,13 @@ impl VoteChecks {
         let winner_slots = ctx.view(winner).slots();
 
         // Find the owner with the highest epoch that any node lists for those slots.
-        let mut newest = None;
+        let mut newest_owner = None;
         for (_, view) in ctx.state.view.nodes() {
             for run in view.slots().runs() {
-                let is_taken = winner_slots
+                let is_taken_over = winner_slots
                     .within(run.first, run.last)
                     .any(|listed| listed.owner == old_master);
-                if !is_taken {
+                if !is_taken_over {
                     continue;
                 }
 
@@ -201,16 +205,16 @@ impl VoteChecks {
                 let owner_epoch = view.config_epoch_of(run.owner);
                 let is_importer = is_elected
                     && run.owner != old_master
-                    && owner_epoch > epoch
+                    && owner_epoch > winner_epoch
                     && self.has_bumped_during_election(run.owner, winner);
                 if !is_importer {
-                    newest = newest.max(Some((owner_epoch, run.owner)));
+                    newest_owner = newest_owner.max(Some((owner_epoch, run.owner)));
                 }
             }
         }
 
-        let Some((owner_epoch, owner)) = newest else { return };
-        if epoch > owner_epoch {
+        let Some((owner_epoch, owner)) = newest_owner else { return };
+        if winner_epoch > owner_epoch {
             return;
         }
         let kind = match (is_elected, owner == old_master) {

@@ -16,7 +16,7 @@ pub(crate) struct OperatorActions {
     /// The last reassignment of each slot.
     moves: BTreeMap<Slot, SlotMove>,
     /// The unconfirmed reassignments that a concurrent one has overtaken, by slot and target.
-    overtaken: BTreeMap<(Slot, NodeIx), SlotMove>,
+    superseded: BTreeMap<(Slot, NodeIx), SlotMove>,
     /// The nodes that were forgotten by any peer, or reset.
     removed: BTreeSet<NodeIx>,
 }
@@ -50,25 +50,26 @@ impl OperatorActions {
         }
     }
 
+    /// Updates the open slots and the slot moves from a notice of `node`.
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, view: &View) {
-        let id = view.node(node).name();
+        let own_id = view.node(node).name();
         match notice {
             Notice::Obeyed(command) => self.apply_command(node, command, view),
             // An atomic migration needs no further confirmation.
             Notice::Imported { from, first, last } => {
-                let Some(to) = id else { return };
-                let atomic = SlotMove {
+                let Some(to) = own_id else { return };
+                let confirmed_move = SlotMove {
                     from: Some(from),
                     to,
                     is_confirmed_by_source: true,
                     is_confirmed_by_target: true,
                 };
-                self.moves.extend(first.up_to(last).map(|slot| (slot, atomic)));
+                self.moves.extend(first.up_to(last).map(|slot| (slot, confirmed_move)));
             }
             Notice::SlotMigration { from, to, begins: false, .. } => {
                 self.drop_confirmed_moves(from, to)
             }
-            Notice::Role { of, role: NodeRole::Replica(_) } if id == Some(of) => {
+            Notice::Role { of, role: NodeRole::Replica(_) } if own_id == Some(of) => {
                 self.close_slots(node)
             }
             _ => {}
@@ -88,6 +89,7 @@ impl OperatorActions {
             AdminCommand::Close(slot) => {
                 self.open.remove(&(slot, node));
             }
+            // A manual change of slots may undo a completed move, so those are no longer tracked.
             AdminCommand::ChangeSlots => {
                 self.moves.retain(|_, slot_move| !slot_move.is_confirmed())
             }
@@ -118,14 +120,18 @@ impl OperatorActions {
         let current = self.moves.entry(slot).or_insert(new_move);
         if current.to != to {
             if !current.is_confirmed() {
-                self.overtaken.insert((slot, current.to), *current);
+                self.superseded.insert((slot, current.to), *current);
             }
-            *current = self.overtaken.remove(&(slot, to)).unwrap_or(new_move);
+            *current = self.superseded.remove(&(slot, to)).unwrap_or(new_move);
         }
 
         let id = view.node(node).name();
-        current.is_confirmed_by_source |= id == current.from;
-        current.is_confirmed_by_target |= id == Some(to);
+        if id == current.from {
+            current.is_confirmed_by_source = true;
+        }
+        if id == Some(to) {
+            current.is_confirmed_by_target = true;
+        }
     }
 
     fn drop_confirmed_moves(&mut self, from: NodeIx, to: NodeIx) {

@@ -89,6 +89,7 @@ impl Ownership {
                 self.apply_notice(at, node, notice, trigger, view.node(node))
             }
             RecordPayload::Ended { node, .. } => {
+                // Without an AOF, the node's copy of its shard's data ends with the process.
                 let data = self.nodes.of(node);
                 if !data.has_aof {
                     data.copy = None;
@@ -106,8 +107,8 @@ impl Ownership {
         }
     }
 
-    /// Applies a notice. Returns true if it has caused a refresh of the node's claim, which
-    /// normally waits for the end of the batch.
+    /// Applies a notice. Returns true if it has refreshed the node's claim (its slots and config
+    /// epoch). A refresh normally waits for `AllTold`, which ends a batch of notices.
     fn apply_notice(
         &mut self,
         at: Time,
@@ -147,7 +148,7 @@ impl Ownership {
         false
     }
 
-    /// Updates a node's claim and copy from its view.
+    /// Updates a node's claim (its slots and config epoch) and the shard whose data it holds.
     fn refresh(
         &mut self,
         at: Time,
@@ -182,7 +183,8 @@ impl Ownership {
             }
         }
 
-        self.update_copy(at, node, id, !slots.is_empty(), view);
+        let has_slots = !slots.is_empty();
+        self.update_copy(at, node, id, has_slots, view);
         self.update_claim(at, id, slots, view.config_epoch(), was_empty_master);
     }
 
@@ -235,6 +237,7 @@ impl Ownership {
             return;
         }
 
+        // The slots that a replica gains by promotion do not count as a resize.
         let was_master = was_empty_master || !claim.slots.is_empty();
         if was_master && claim.slots != slots {
             claim.was_resized = true;
