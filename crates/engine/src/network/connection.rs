@@ -218,7 +218,8 @@ impl TcpConnection {
         if self.uses_nagle() && from.is_opener() { self.nagle.may_send_at(pass) } else { pass.at }
     }
 
-    /// Records a message that leaves now and takes `delay`, and returns its arrival time.
+    /// Records a message that leaves at `pass.at` and takes `delay`. Returns its arrival time,
+    /// which is never before that of an earlier message.
     #[inline(always)]
     pub(super) fn record_send(
         &mut self,
@@ -232,6 +233,7 @@ impl TcpConnection {
             return arrival;
         }
 
+        // Nagle's algorithm only applies to the opener. The other end's data carries its ACKs.
         if from.is_opener() {
             // Assume that the ACK has the same latency as the message.
             self.nagle.sent(pass, arrival, delay, wheel);

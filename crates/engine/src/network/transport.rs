@@ -192,14 +192,20 @@ impl Network {
         &mut self.ports
     }
 
-    /// Sends a message from one end of a connection. `by` is the event that caused the send.
+    /// Sends a message from one end of a connection. `sent_by` is the event that caused the send.
     #[inline]
-    pub(crate) fn send(&mut self, pass: Pass, by: EventId, from: LinkId, message: Message) -> Sent {
+    pub(crate) fn send(
+        &mut self,
+        pass: Pass,
+        sent_by: EventId,
+        from: LinkId,
+        message: Message,
+    ) -> Sent {
         let now = pass.at;
         let connection = &mut self.connections[from.connection()];
         debug_assert!(!connection.retired, "send on a released connection");
         if connection.end(from).state == EndState::Connecting {
-            self.hold(now, by, from, message);
+            self.hold(now, sent_by, from, message);
             return Sent::Held;
         }
 
@@ -223,6 +229,7 @@ impl Network {
         let peer = connection.end(from.other());
         let receiver = match peer.state {
             EndState::Connecting | EndState::Open => Receiver::There,
+            // The peer has lost its socket without sending a FIN or RST.
             EndState::Vanished => Receiver::Forgetful,
             EndState::Absent | EndState::Closed => Receiver::Gone,
         };
@@ -245,7 +252,7 @@ impl Network {
                 // Nagle's algorithm can delay data, but not a FIN or RST.
                 let may_send_at = connection.may_send_at(from, pass);
                 if may_send_at > now && !matches!(message, Message::Close | Message::Reset) {
-                    self.hold(now, by, from, message);
+                    self.hold(now, sent_by, from, message);
                     return Sent::HeldUntil(may_send_at);
                 }
                 let arrival = connection.record_send(from, pass, delay, self.wheel);
@@ -254,7 +261,7 @@ impl Network {
             SendDecision::Drop => Sent::Lost(message),
             SendDecision::Reject(delay) => Sent::Rejected(now + delay, message),
             SendDecision::Hold => {
-                self.hold(unanswered_since.unwrap_or(now), by, from, message);
+                self.hold(unanswered_since.unwrap_or(now), sent_by, from, message);
                 Sent::Held
             }
         }

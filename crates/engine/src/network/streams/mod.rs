@@ -276,6 +276,7 @@ impl Streams {
         StreamEvent::Connected
     }
 
+    /// Delivers a segment to the end `link`, and returns the event that the program sees, if any.
     fn arrive(&mut self, now: Time, link: LinkId, message: Message) -> Option<StreamEvent> {
         if self.state(link) != EndState::Open {
             return None;
@@ -353,6 +354,7 @@ impl Streams {
         if !state.is_in_use() {
             return;
         }
+        // There is no peer to notify, so both ends are dropped at once.
         if state == EndState::Connecting || !self.state(link.other()).is_in_use() {
             self.forget(link);
             self.forget(link.other());
