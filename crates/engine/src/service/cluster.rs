@@ -158,6 +158,8 @@ impl<'a> ServingNodes<'a> {
     ///
     /// The client stays with its node as long as that node responds and does not redirect it.
     /// Otherwise it finds the best node at once.
+    ///
+    /// `client.home` is the client's node, and `claimants` are the nodes that claim the slot.
     pub(super) fn serve(
         &self,
         mut client: SlotClient,
@@ -175,6 +177,7 @@ impl<'a> ServingNodes<'a> {
         // The client stays with its node, even if another one would serve it better.
         if let Some(service) = self.service_at_home(client, slot, claimants, reach) {
             client.service = service;
+            // Note which node could have served the client instead.
             if !service.is_served() {
                 client.service.served_by = serving_node;
             }
@@ -224,7 +227,8 @@ impl<'a> ServingNodes<'a> {
         }
     }
 
-    /// Returns the service of a client that has no reason to look for another node.
+    /// Returns the service that a client gets from its current node (its home), or `None` if the
+    /// client would look for another node.
     fn service_at_home(
         &self,
         client: SlotClient,
@@ -270,6 +274,7 @@ impl<'a> ServingNodes<'a> {
     fn request(&self, owner: NodeNo, slot: Slot, reach: &[bool]) -> SlotService {
         let access = self.access(owner, reach);
         let mut at_owner = SlotService { access, node: Some(owner), ..SlotService::UNCLAIMED };
+        // The veto is the reason why no replica replaces the stopped owner.
         if access == Access::Down(Obstacle::Stopped) {
             at_owner.veto = self.nodes[owner.index()].veto;
         }

@@ -83,9 +83,12 @@ impl Takeovers {
     }
 
     /// Processes the changes of one instant, which `cluster` already reflects.
-    pub(super) fn update(&mut self, instant: &[(Time, ServiceChange)], cluster: &ServingNodes<'_>) {
-        let (at, _) = instant[0];
-        for (_, change) in instant {
+    ///
+    /// A takeover is contested while the old and the new master both claim the slots. The writes
+    /// that the loser accepts in that time are doomed to be lost.
+    pub(super) fn update(&mut self, changes: &[(Time, ServiceChange)], cluster: &ServingNodes<'_>) {
+        let (at, _) = changes[0];
+        for (_, change) in changes {
             match *change {
                 ServiceChange::Node(node, _) => {
                     let is_writable = cluster.nodes[node.index()].access() == Access::Served;
@@ -127,6 +130,7 @@ impl Takeovers {
 
     /// Decides a takeover if one side has given up its slots, and keeps it contested otherwise.
     fn try_decide(&mut self, at: Time, mut takeover: Takeover, cluster: &ServingNodes<'_>) {
+        // The first slot stands for all the contested slots.
         let (claimants, _) = cluster.claimants(takeover.first, takeover.first);
         if claimants.len() > 1 && claimants.contains(&takeover.old) {
             self.contested.push(takeover);
@@ -187,23 +191,24 @@ impl Takeovers {
         // If two replicas replace the same master, its writes must not be counted twice. The
         // second replica therefore competes with the first.
         let rival = self.contested.iter().find(|takeover| takeover.old == old);
-        let (old, diverged_at) = match rival {
+        let (opponent, diverged_at) = match rival {
             Some(rival) => (rival.new, rival.promoted_at),
+            // The data diverged when the path between the two closed, or else at the promotion.
             None => (old, self.closed_since.get(&(old, new)).copied().unwrap_or(at)),
         };
-        if old == new || cluster.nodes[old.index()].claims.owner(first).is_none() {
+        if opponent == new || cluster.nodes[opponent.index()].claims.owner(first).is_none() {
             return;
         }
 
-        // Find the nodes that cannot have received the old master's writes since then.
+        // Find the nodes that cannot have received the opponent's writes since the divergence.
         let mut cut_off = vec![new];
         for (&(from, to), &since) in &self.closed_since {
-            if from == old && since <= diverged_at {
+            if from == opponent && since <= diverged_at {
                 cut_off.push(to);
             }
         }
         self.contested.push(Takeover {
-            old,
+            old: opponent,
             new,
             slots,
             first,
@@ -215,23 +220,24 @@ impl Takeovers {
 
     /// Records the writes of the master that has lost a takeover.
     fn decide(&mut self, at: Time, takeover: &Takeover, successor: NodeNo) {
-        let (node, since, cut_off) = if successor == takeover.new {
+        let (loser, diverged_at, cut_off) = if successor == takeover.new {
             (takeover.old, takeover.diverged_at, takeover.cut_off.clone())
         } else {
             (takeover.new, takeover.promoted_at, Vec::new())
         };
 
-        // Each period in which the loser has accepted writes since then is doomed.
-        for &(start, end) in self.writable[node.index()].iter().rev() {
-            let from = start.max(since);
+        // The loser's writes since the divergence will be lost. Visit its writable periods, newest
+        // first.
+        for &(start, end) in self.writable[loser.index()].iter().rev() {
+            let from = start.max(diverged_at);
             let to = end.unwrap_or(at);
-            if to <= since {
+            if to <= diverged_at {
                 break;
             }
             if from < to {
                 let slots = takeover.slots.clone();
                 let cut_off = cut_off.clone();
-                self.doomed.push(DoomedWrites { node, successor, slots, from, to, cut_off });
+                self.doomed.push(DoomedWrites { node: loser, successor, slots, from, to, cut_off });
             }
         }
     }

@@ -116,6 +116,7 @@ impl Downtime {
     /// Returns the downtime of each group of slots, longest first.
     #[must_use]
     pub fn by_slots(&self) -> Vec<SlotsOutage> {
+        // The `owner` of a slot range is the value stored for it, here its downtime.
         let mut runs = self.per_slot().runs().to_vec();
         runs.sort_by_key(|run| Reverse(run.owner));
 

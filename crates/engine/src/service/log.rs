@@ -155,7 +155,9 @@ impl ServiceLog {
     fn record_fault(&mut self, at: Time, fault: &Fault) {
         // Partial packet loss is latency, and only matters if it replaces a total one.
         if let Fault::Loss(.., per_mille) = *fault {
-            self.has_total_loss |= per_mille >= 1_000;
+            if per_mille >= 1_000 {
+                self.has_total_loss = true;
+            }
             if !self.has_total_loss {
                 return;
             }
@@ -195,6 +197,7 @@ impl ServiceLog {
         self.set_master(at, node, None);
     }
 
+    /// Logs a notice if it affects which node serves a slot, or whether a replica may fail over.
     fn record_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         let own_id = self.node(node).name;
         match notice {
@@ -265,7 +268,8 @@ impl ServiceLog {
 
         if was_owner || is_owner {
             self.has_claims = true;
-            if !is_owner && new_owner.is_some() {
+            let is_handed_over = !is_owner && new_owner.is_some();
+            if is_handed_over {
                 self.set_handed_over(at, node, true);
             }
             self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));

@@ -42,20 +42,21 @@ struct ServiceReplay<'a> {
 
 /// Builds the record of service for a run that ends at `end`.
 pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceRecord {
-    let count = log.node_count();
+    let node_count = log.node_count();
     let members = log.members();
+    let all_reachable = vec![true; node_count];
     let mut replay = ServiceReplay {
-        cluster: ServingNodes::new(count, &log.names),
+        cluster: ServingNodes::new(node_count, &log.names),
         detail,
-        paths: Paths::new(count as u32),
-        clients: Viewpoint::new(Time::ZERO, vec![true; count]),
+        paths: Paths::new(node_count as u32),
+        clients: Viewpoint::new(Time::ZERO, all_reachable),
         sides: Vec::new(),
         past_sides: Vec::new(),
-        takeovers: Takeovers::new(count),
+        takeovers: Takeovers::new(node_count),
         affected: Vec::new(),
     };
 
-    // The state between two changes of the same instant may be inconsistent.
+    // Simultaneous changes are applied together, since the state between them may be inconsistent.
     for instant in log.changes.chunk_by(|(at, _), (next_at, _)| at == next_at) {
         replay.step(instant, &members);
     }
@@ -64,10 +65,10 @@ pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceReco
 
 impl ServiceReplay<'_> {
     /// Applies all changes of one instant, and then evaluates the affected slots.
-    fn step(&mut self, instant: &[(Time, ServiceChange)], members: &[NodeNo]) {
-        let (at, _) = instant[0];
+    fn step(&mut self, changes: &[(Time, ServiceChange)], members: &[NodeNo]) {
+        let (at, _) = changes[0];
         let mut has_network_changed = false;
-        for (_, change) in instant {
+        for (_, change) in changes {
             self.apply(change);
             has_network_changed |= matches!(change, ServiceChange::Network(_));
         }
@@ -83,7 +84,7 @@ impl ServiceReplay<'_> {
                 self.set_sides(at, sides(&self.paths, members));
                 self.takeovers.set_paths(at, &self.paths);
             }
-            self.takeovers.update(instant, &self.cluster);
+            self.takeovers.update(changes, &self.cluster);
         }
 
         self.evaluate(at);
@@ -114,11 +115,14 @@ impl ServiceReplay<'_> {
         match *change {
             ServiceChange::Node(node, change) => {
                 let state = &mut self.cluster.nodes[node.index()];
-                let kept_clients = state.holds_writes || state.withholds_redirects();
+                let was_retaining_clients = state.holds_writes || state.withholds_redirects();
                 state.apply(change);
 
                 // Held writes, CLUSTERDOWN and ASK tie clients to nodes that do not own their slots.
-                if kept_clients || state.withholds_redirects() || !self.cluster.routes.is_empty() {
+                if was_retaining_clients
+                    || state.withholds_redirects()
+                    || !self.cluster.routes.is_empty()
+                {
                     self.affected.push(ALL_SLOTS);
                 } else {
                     self.affected
@@ -144,6 +148,7 @@ impl ServiceReplay<'_> {
                 self.affected.push((slot, slot));
             }
             ServiceChange::Network(ref fault) => {
+                // The paths between nodes only matter for partition sides and takeovers.
                 if self.detail == Detail::Everything || !is_between_nodes(fault) {
                     fault.change_paths(&mut self.paths);
                 }
