@@ -153,13 +153,13 @@ impl ExternalClients {
         }
     }
 
-    fn act_as_client(&mut self, world: &mut World, client: u32, act: ClientAction) {
-        match act {
-            ClientAction::Connect(to, port) => {
+    fn act_as_client(&mut self, world: &mut World, client: u32, action: ClientAction) {
+        match action {
+            ClientAction::Connect(to, source_port) => {
                 let owner = ClientOwner::External(client);
                 let connection = world.client_connect_from(Site::Clients, to, owner);
-                if let Some(port) = port {
-                    world.client_set_source_port(connection, port);
+                if let Some(source_port) = source_port {
+                    world.client_set_source_port(connection, source_port);
                 }
                 self.open.insert(client, connection);
             }

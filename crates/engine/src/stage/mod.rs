@@ -411,25 +411,26 @@ impl Stage {
         Ok(())
     }
 
-    /// Runs the world and the actors up to `time`, without applying faults or external actions.
-    fn run_actors(&mut self, time: Time) -> Result<(), BudgetSpent> {
+    /// Runs the world and the actors up to `limit`, without applying faults or external actions.
+    fn run_actors(&mut self, limit: Time) -> Result<(), BudgetSpent> {
         if self.has_no_actors() {
-            return self.world.run_until(time);
+            return self.world.run_until(limit);
         }
 
         // Fast path: most events do not involve a client, so run them without polling the actors.
         if !self.tools.any_running() && self.has_no_exit_actions() {
             loop {
-                let deadline = self.crew.wakes_at().map_or(time, |wakeup| wakeup.min(time));
-                let was_notified = self.world.run_until_notification(deadline)?;
+                let next_stop = self.crew.wakes_at().map_or(limit, |wakeup| wakeup.min(limit));
+                let was_notified = self.world.run_until_notification(next_stop)?;
                 self.advance_actors();
-                if !was_notified && deadline == time {
+                if !was_notified && next_stop == limit {
                     break;
                 }
             }
         }
 
-        while self.step_actors(time)? {}
+        // Slow path: poll the actors after every event, until nothing is due by `limit`.
+        while self.step_actors(limit)? {}
         Ok(())
     }
 
