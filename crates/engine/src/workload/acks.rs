@@ -57,14 +57,16 @@ impl AckLog {
     ) {
         // A write is lost if it returned more than the key's final value.
         for (key, mut acks) in self.acknowledged {
-            let Some(value) = read(&key) else {
+            let Some(final_value) = read(&key) else {
                 summary.unknown += acks.len() as u64;
                 continue;
             };
-            lose_from(&key, &mut acks, value.saturating_add(1), &mut self.lost);
+            let first_lost = final_value.saturating_add(1);
+            lose_from(&key, &mut acks, first_lost, &mut self.lost);
             let kept = acks.len() as u64;
             summary.kept += kept;
-            summary.applied += u64::from(value).saturating_sub(kept);
+            // Each write adds one, so the rest of the value comes from unacknowledged writes.
+            summary.applied += u64::from(final_value).saturating_sub(kept);
         }
 
         // Attribute each lost write to an event.

@@ -239,6 +239,7 @@ impl VirtualClient {
     /// Handles any timeouts, retries and new commands that are due.
     pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let now = net.now();
+        // Attribute the following actions to the client's most recent input.
         net.react_to(self.reason);
 
         match self.refresh {
@@ -250,6 +251,7 @@ impl VirtualClient {
         }
 
         for position in 0..self.commands.len() {
+            // A free pipeline position can take a new command.
             let Some(command) = &self.commands[position] else {
                 if self.due <= now && self.may_begin_command(shared) {
                     self.begin_command(net, shared, position);
@@ -303,6 +305,7 @@ impl VirtualClient {
 
         self.enqueue(now, shared, position, key, is_read);
         self.send_first(net, shared, position);
+        // Restore the attribution for the client's other actions.
         net.react_to(self.reason);
     }
 
@@ -339,6 +342,7 @@ impl VirtualClient {
             number: shared.tally.writes,
             sent: now,
             is_routed: true,
+            // A read that returns less than this is stale.
             floor: shared.history.value(key),
             redirections: 0,
             retries: 0,
@@ -494,6 +498,7 @@ impl VirtualClient {
             }
         }
 
+        // The decision and the delay use the retry count from before this failure.
         let may_retry = command.may_retry(&shared.settings);
         command.stage = CommandStage::BackingOff(now + command.retry_delay(&shared.settings));
         command.retries += 1;

@@ -46,7 +46,7 @@ impl Workload {
         addresses: &[SocketAddr],
         members: &[NodeNo],
     ) -> Workload {
-        let count = settings.clients;
+        let client_count = settings.clients;
         let shared = Shared {
             number,
             history: WriteHistory::new(&settings),
@@ -60,14 +60,14 @@ impl Workload {
             is_running: false,
         };
 
-        let mut clients = Vec::with_capacity(count as usize);
-        for client in 0..count {
+        let mut clients = Vec::with_capacity(client_count as usize);
+        for client in 0..client_count {
             // Random stream 0 is reserved for the runner's own random choices.
-            let subject = u64::from(number + 1) << 32 | u64::from(client);
-            let rng = seed.small_stream(Purpose::Workload, subject, 0);
+            let stream_id = u64::from(number + 1) << 32 | u64::from(client);
+            let rng = seed.small_stream(Purpose::Workload, stream_id, 0);
             clients.push(VirtualClient::new(client, rng, &shared));
         }
-        Workload { clients, shared, alarms: Alarms::new(count) }
+        Workload { clients, shared, alarms: Alarms::new(client_count) }
     }
 
     #[must_use]
@@ -155,21 +155,21 @@ impl Workload {
     pub fn advance(&mut self, net: &mut impl Transport) {
         let mut last_woken = None;
         let mut consecutive_wakes = 0;
-        while let Some((time, number)) = self.alarms.first()
+        while let Some((time, client)) = self.alarms.first()
             && time <= net.now()
         {
-            if last_woken == Some(number) {
+            if last_woken == Some(client) {
                 consecutive_wakes += 1;
             } else {
-                last_woken = Some(number);
+                last_woken = Some(client);
                 consecutive_wakes = 1;
             }
 
             if consecutive_wakes > MAX_WAKES_PER_INSTANT {
                 // Reset a livelocked client, or virtual time would never advance.
-                self.clients[number as usize].start_over(net, &mut self.shared);
+                self.clients[client as usize].start_over(net, &mut self.shared);
             }
-            self.wake(net, number as usize);
+            self.wake(net, client as usize);
         }
     }
 

@@ -159,6 +159,9 @@ impl WriteHistory {
     }
 
     /// Records a write that the node `by` has acknowledged.
+    ///
+    /// A lineage is one version of a shard's dataset, and a branch holds a key's writes within a
+    /// lineage. The key's `Tip` caches the branch of its last write.
     pub(crate) fn record_ack(
         &mut self,
         world: &World,
@@ -188,6 +191,7 @@ impl WriteHistory {
             key_history.value = value.max(key_history.value);
         }
         let write = AckedWrite { at: world.now(), value, by, branch };
+        // Old writes are compacted into runs, which must not span a fork of their lineage.
         key_history
             .record(write, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
         if let Some(elements) = &mut key_history.elements {
@@ -195,11 +199,12 @@ impl WriteHistory {
         }
     }
 
-    /// Determines the branch that an acknowledged write belongs to.
+    /// Finds or creates the branch of the key's history that an acknowledged write belongs to, and
+    /// updates the slot's owner and the key's home lineage along the way.
     fn find_branch(&mut self, world: &World, key: KeyNo, written: AckedValue, by: NodeNo) -> Tip {
         let now = world.now();
         let value = written.value;
-        let (lineage, is_certain) = self.lineage_of(world, key, written, by);
+        let (lineage, is_lineage_certain) = self.lineage_of(world, key, written, by);
 
         let slot = self.slot(key);
         let slot_owner = self.refresh_owner(world, slot, by);
@@ -209,14 +214,15 @@ impl WriteHistory {
         // Find the highest value that the key is known to have had in this lineage.
         let key_history = &mut self.keys[key.0 as usize];
         let mut branch = key_history.get_or_add_branch(lineage);
-        let mut highest = key_history.branches[branch].last;
-        if key_history.branches[branch].from.is_none() {
-            highest = highest.max(self.lineages[lineage].inherited(key.0 as usize));
+        let mut highest_value = key_history.branches[branch].last;
+        let inherits_from_lineage = key_history.branches[branch].from.is_none();
+        if inherits_from_lineage {
+            highest_value = highest_value.max(self.lineages[lineage].inherited(key.0 as usize));
         }
 
         // If the value did not increase, another client must have modified the key. That starts a
         // new branch.
-        if value == 0 || (is_certain && value <= highest) {
+        if value == 0 || (is_lineage_certain && value <= highest_value) {
             let incident = Some(self.incidents.len());
             self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
             let origin = Origin { branch, inherited: value.saturating_sub(1), at: now, incident };
@@ -241,6 +247,9 @@ impl WriteHistory {
 
     /// Makes `lineage` the home of a key after a write that returned `value`, unless a stale master
     /// executed the write.
+    ///
+    /// A key's home is the version of the dataset in which it was last seen on the slot's owner.
+    /// `is_owner` is true if the writing node owned the slot or was importing it.
     fn update_home(
         &mut self,
         world: &World,
@@ -249,6 +258,7 @@ impl WriteHistory {
         lineage: LineageNo,
         is_owner: bool,
     ) {
+        // Unrelated lineages belong to different shards.
         let has_migrated = if is_owner {
             let home = self.keys[key.0 as usize].home;
             home.is_some_and(|home| !self.lineages.are_related(home, lineage))
@@ -287,7 +297,8 @@ impl WriteHistory {
         }
 
         let Some(server) = world.node(owner) else { return false };
-        value > key_history.value && key_history.count(server) >= value
+        let is_unacknowledged_by_owner = value > key_history.value;
+        is_unacknowledged_by_owner && key_history.count(server) >= value
     }
 
     /// Returns the lineage in which a node executed a write, and whether it is known for certain.
@@ -297,10 +308,11 @@ impl WriteHistory {
         world: &World,
         key: KeyNo,
         written: AckedValue,
-        by: NodeNo,
+        writer: NodeNo,
     ) -> (LineageNo, bool) {
         let key_history = &self.keys[key.0 as usize];
-        for period in self.lineages.periods_since(by, written.sent).iter().rev() {
+        // Search the datasets that the node has held since the command was sent, newest first.
+        for period in self.lineages.periods_since(writer, written.sent).iter().rev() {
             if period.is_replica {
                 continue;
             }
@@ -312,14 +324,14 @@ impl WriteHistory {
             // reached the returned value since then.
             let initial_value = self.lineages[period.lineage].inherited(key.0 as usize);
             if written.value > initial_value
-                && let Some(server) = world.node(by)
+                && let Some(server) = world.node(writer)
                 && written.value <= key_history.count(server)
             {
                 return (period.lineage, false);
             }
         }
 
-        (self.lineages.current_or_new(by), false)
+        (self.lineages.current_or_new(writer), false)
     }
 
     /// Records a change to a node's data. This must be called as soon as the change happens,
@@ -342,7 +354,8 @@ impl WriteHistory {
             self.changes += 1;
         }
 
-        // Only checked runs report `Unlinked`, and checking must not change the date of a loss.
+        // `Unlinked` is only reported while invariants are checked. It is skipped here, so that a
+        // loss gets the same time with and without the checks.
         if self.has_started && !matches!(change, DataChange::Unlinked { .. }) {
             self.handovers.update(at, &owners(world));
         }
@@ -370,6 +383,7 @@ impl WriteHistory {
                 let parent = self.lineages.current(node);
                 self.record_replaced_data(changed, parent, Cause::Flush(node));
             }
+            // The process has started with the data on its disk.
             DataChange::Serving => {
                 self.drop_copy(node);
                 let parent = self.lineages.on_disk(server).or(self.lineages.current(node));
@@ -410,23 +424,27 @@ impl WriteHistory {
         if let Some(lineage) = self.lineages.lookup(server) {
             // The lineage is already known, so this must be a replica that is resuming replication
             // or applying a flush from its master.
-            self.lineages.enter(node, at, lineage, !bus.is_master());
+            let is_replica = !bus.is_master();
+            self.lineages.enter(node, at, lineage, is_replica);
             return;
         }
 
-        let mut slots = SlotSet::default();
+        let mut owned_slots = SlotSet::default();
         if bus.is_master() && self.has_started {
             for run in owners(world).runs().iter().filter(|run| run.owner == node) {
-                slots.insert_run(run.first, run.last);
+                owned_slots.insert_run(run.first, run.last);
             }
         }
 
         // Only a change on a master can be blamed for lost writes.
         let cause = if bus.is_master() { Some(cause) } else { None };
-        self.branch_off(changed, parent, cause, &slots);
+        self.branch_off(changed, parent, cause, &owned_slots);
     }
 
     /// Starts a new lineage from a node's current data, and makes the node the owner of `slots`.
+    ///
+    /// A lineage is one version of a shard's dataset. `cause` is blamed for the writes of `parent`
+    /// that the new lineage lacks.
     fn branch_off(
         &mut self,
         changed: ChangedNode<'_>,
@@ -449,7 +467,8 @@ impl WriteHistory {
         };
         let lineage = self.lineages.begin(parent, at, incident, inherited);
         self.lineages.register(server, lineage);
-        self.lineages.enter(node, at, lineage, false);
+        let is_replica = false;
+        self.lineages.enter(node, at, lineage, is_replica);
 
         for (first, last) in slots.runs() {
             self.last_owners.assign(first, last, Some(node));
@@ -459,7 +478,8 @@ impl WriteHistory {
         }
     }
 
-    /// Makes a new lineage the home of the keys in `slots`.
+    /// Records that the keys in `slots` now live in a new lineage, with the values that it
+    /// inherited.
     fn adopt_keys(&mut self, world: &World, at: Time, lineage: LineageNo, slots: &SlotSet) {
         let importers = importers(world);
         let fork = &self.lineages[lineage];
@@ -468,8 +488,8 @@ impl WriteHistory {
                 continue;
             }
             // A key that is missing from a migrating slot may already be on the target.
-            let inherited = fork.inherited(key);
-            if inherited == 0 && importers.contains_key(&key_history.slot) {
+            let inherited_value = fork.inherited(key);
+            if inherited_value == 0 && importers.contains_key(&key_history.slot) {
                 continue;
             }
 
@@ -479,10 +499,11 @@ impl WriteHistory {
             {
                 // The key arrived through a slot migration and has not been written since. It
                 // brought all its writes along.
-                key_history.move_to(parent, u32::MAX, at, None);
+                let all_writes = u32::MAX;
+                key_history.move_to(parent, all_writes, at, None);
             }
             key_history.home = Some(lineage);
-            key_history.value = inherited;
+            key_history.value = inherited_value;
         }
     }
 
@@ -551,7 +572,8 @@ impl WriteHistory {
             Some(lineage) => lineage,
             None => self.lineages.current_or_new(node),
         };
-        self.lineages.enter(node, at, lineage, true);
+        let is_replica = true;
+        self.lineages.enter(node, at, lineage, is_replica);
     }
 }
 

@@ -84,7 +84,8 @@ impl WriteOutages {
     /// Updates the tracked ranges to match a new slot map. A range is not merged with its
     /// neighbours while it has an ongoing outage.
     pub(crate) fn regroup(&mut self, slot_map: Vec<(u16, u16)>) {
-        if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
+        let has_split_ranges = slot_map.len() != self.ranges.len();
+        if slot_map == self.slot_map && !has_split_ranges {
             return;
         }
 

@@ -30,9 +30,10 @@ impl VirtualClient {
                 // Try the members in turn, starting with the client's local node.
                 let local_node = shared.settings.site.routing_site().node();
                 let members = shared.endpoints.members();
-                let first = members.iter().position(|&node| Some(node) == local_node).unwrap_or(0);
-                let next = members[(first + self.refresh_attempts as usize) % members.len()];
-                shared.endpoints.of_node(net, next)
+                let local_index =
+                    members.iter().position(|&node| Some(node) == local_node).unwrap_or(0);
+                let node = members[(local_index + self.refresh_attempts as usize) % members.len()];
+                shared.endpoints.of_node(net, node)
             }
         };
 

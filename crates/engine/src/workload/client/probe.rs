@@ -15,7 +15,8 @@ impl VirtualClient {
         self.untried[position] = shared.endpoints.members().to_vec();
     }
 
-    /// Probes the next random node, or fails the command if none remain.
+    /// Sends PING to a random node that has not been tried yet, to find one on which to retry the
+    /// command at a pipeline position. Fails the command if no node remains.
     pub(super) fn probe_next(
         &mut self,
         net: &mut impl Transport,

@@ -162,6 +162,7 @@ impl VirtualClient {
     ) {
         let Some(quorum) = shared.settings.quorum else { return };
         let Some((command, from)) = self.in_flight(position, sequence) else { return };
+        // The reply to the write precedes this one, and has stored the value if it succeeded.
         let CommandStage::Sent { value: Some(value), .. } = command.stage else { return };
 
         // WAIT returns an error if the master has been demoted since the write.
@@ -200,13 +201,15 @@ impl VirtualClient {
         command.is_routed = true;
         shared.tally.redirections += 1;
 
+        let asking = matches!(redirect, Redirection::Ask(_));
         match redirect {
             Redirection::Moved(slot, to) => {
                 self.moved(now, slot, to);
-                self.send(net, shared, position, to, false);
+                self.send(net, shared, position, to, asking);
             }
-            Redirection::Ask(to) => self.send(net, shared, position, to, true),
+            Redirection::Ask(to) => self.send(net, shared, position, to, asking),
             Redirection::TryAgain => {
+                // Point the slot at the node that replied, and retry after a delay.
                 self.map.set(shared.history.slot(command.key), from);
                 command.stage = CommandStage::BackingOff(now + shared.settings.back_off);
             }

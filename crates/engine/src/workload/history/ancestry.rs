@@ -37,7 +37,10 @@ struct AncestorBranch {
 }
 
 impl KeyAncestry {
-    /// Rebuilds the ancestry by following the parent links of a lineage.
+    /// Walks a key's history from `lineage` back to its root, replacing the previous trace.
+    ///
+    /// Each step passes a branch point, at which the data diverged and only the writes up to the
+    /// `inherited` value were carried over.
     pub(super) fn trace(
         &mut self,
         lineages: &DatasetLineages,

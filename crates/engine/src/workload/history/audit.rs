@@ -101,14 +101,14 @@ impl<'a> WriteAuditor<'a> {
     /// Classifies each acknowledged write to one key as kept, lost or unknown.
     fn audit_key(&mut self, key: usize, key_history: &KeyHistory) {
         // Trace the key's data back from the node that holds it, or last held it.
-        let holder = self.holder(key_history);
-        let node = match holder {
+        let running_holder = self.holder(key_history);
+        let node = match running_holder {
             Some((node, _)) => Some(node),
             None => self.last_owner(key_history.slot),
         };
         let Some(lineage) = self.current_lineage(key_history, node) else { return };
         self.ancestry.trace(&self.history.lineages, key_history, key, lineage);
-        let stored_value = holder.map(|(_, server)| {
+        let stored_value = running_holder.map(|(_, server)| {
             key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch))
         });
 
@@ -116,8 +116,10 @@ impl<'a> WriteAuditor<'a> {
         let mut surviving = 0;
         for write in key_history.recent.iter().rev() {
             let run = WriteRun { first: write.value, last: *write };
-            surviving += self.audit_run(key, run, stored_value, node, Some((write.at, write.by)));
+            let acknowledged = Some((write.at, write.by));
+            surviving += self.audit_run(key, run, stored_value, node, acknowledged);
         }
+        // Older writes have been compacted into runs, without their individual acknowledgements.
         for run in key_history.older.iter().rev() {
             surviving += self.audit_run(key, *run, stored_value, node, None);
         }
@@ -126,6 +128,7 @@ impl<'a> WriteAuditor<'a> {
         match stored_value {
             Some(value) => {
                 self.result.kept += surviving;
+                // The rest of the value comes from writes that were never acknowledged.
                 self.result.applied += u64::from(value).saturating_sub(surviving);
             }
             None => self.result.unknown += surviving,
@@ -180,7 +183,8 @@ impl<'a> WriteAuditor<'a> {
         running.max_by_key(|(_, server)| key_history.count(server))
     }
 
-    /// Audits a `WriteRun`. Records the lost writes and returns the number that survived.
+    /// Audits a run of writes that returned consecutive values. Records the lost writes and returns
+    /// the number that survived. `stored_value` is the key's current value, if it can be read.
     fn audit_run(
         &mut self,
         key: usize,
@@ -189,28 +193,30 @@ impl<'a> WriteAuditor<'a> {
         holder: Option<NodeNo>,
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
-        let WriteRun { first: first_value, last } = run;
-        let holder = holder.unwrap_or(last.by);
+        let WriteRun { first: first_value, last: last_write } = run;
+        let holder = holder.unwrap_or(last_write.by);
 
         // A write only returns 0 if another client overwrote the key. Never count such a write as
         // kept.
-        if last.value == 0 {
-            self.record_loss(key, 0, &last, holder, acknowledged);
+        if last_write.value == 0 {
+            self.record_loss(key, 0, &last_write, holder, acknowledged);
             return 0;
         }
 
         // A write survives if every later fork has inherited it, and the stored value covers it.
-        let mut highest_kept = last.value.min(self.ancestry.limit(last.branch as usize));
+        let mut highest_kept =
+            last_write.value.min(self.ancestry.limit(last_write.branch as usize));
         if let Some(stored_value) = stored_value {
             highest_kept = highest_kept.min(stored_value);
         }
 
-        if highest_kept < last.value {
+        if highest_kept < last_write.value {
             let first_lost = first_value.max(highest_kept + 1);
-            for value in (first_lost..=last.value).rev() {
-                self.record_loss(key, value, &last, holder, acknowledged);
+            for value in (first_lost..=last_write.value).rev() {
+                self.record_loss(key, value, &last_write, holder, acknowledged);
             }
         }
+        // The survivors are `first_value..=highest_kept`, which may be empty.
         (u64::from(highest_kept) + 1).saturating_sub(first_value.into())
     }
 
@@ -351,13 +357,14 @@ impl<'a> WriteAuditor<'a> {
         let Some(incident) = point.incident else { return true };
 
         match self.history.incidents[incident].cause {
-            // The writer was no longer stale if it had resynced since the failover.
+            // A resync between the failover and the write shows that the writer was not stale.
             Cause::Failover { heir: winner, .. } if winner != write.by => {
                 let between = point.at..=write.at;
                 let mut resyncs = self.history.resyncs.iter();
                 resyncs.any(|resync| resync.node == write.by && between.contains(&resync.at))
             }
-            // The reply was not in flight if the write went to a later lineage.
+            // A write to a dataset that began after the restart or flush cannot have been lost in
+            // it.
             Cause::Restart(node) | Cause::Flush(node) if node == write.by => {
                 let lineage = key_history.branches[write.branch as usize].lineage;
                 self.history.lineages[lineage].began > point.at
@@ -421,7 +428,7 @@ impl<'a> WriteAuditor<'a> {
 
     /// Builds the `Event` for a cause, and returns it along with the timestamp to sort it by.
     fn event(&self, blame: Blame, writes: BlamedWrites) -> (Time, Event) {
-        let BlamedWrites { since, slot, lost } = writes;
+        let BlamedWrites { since: first_write_at, slot, lost } = writes;
         match blame {
             Blame::Incident(number) => {
                 let incident = &self.history.incidents[number];
@@ -430,18 +437,21 @@ impl<'a> WriteAuditor<'a> {
             Blame::Merge { master, successor, epoch } => {
                 // A stale master discards its writes when it resyncs or loses the slot.
                 let handovers = &self.history.handovers;
-                let discarded = match self.next_resync(master, since) {
+                let discarded_at = match self.next_resync(master, first_write_at) {
                     Some(resync) => Some(resync.at),
-                    None => slot.and_then(|slot| handovers.discarded_at(master, slot, since)),
+                    None => {
+                        slot.and_then(|slot| handovers.discarded_at(master, slot, first_write_at))
+                    }
                 };
 
                 // Until then, the loss is dated by the successor's claim, which may be much later
                 // than the writes.
-                let superseded = slot.and_then(|slot| handovers.owned_at(successor, slot, since));
-                let at = discarded.or(superseded).unwrap_or(self.world.now());
-                let over = discarded.is_some();
-                let cause = Cause::Merge { master, heir: successor, epoch, over };
-                (since, Event { at, cause, lost })
+                let superseded_at =
+                    slot.and_then(|slot| handovers.owned_at(successor, slot, first_write_at));
+                let at = discarded_at.or(superseded_at).unwrap_or(self.world.now());
+                let is_discarded = discarded_at.is_some();
+                let cause = Cause::Merge { master, heir: successor, epoch, over: is_discarded };
+                (first_write_at, Event { at, cause, lost })
             }
             Blame::Unseen(node) => {
                 let at = self.world.now();

@@ -106,12 +106,13 @@ impl WriteHistory {
         }
 
         // Copies are only recorded when a link goes down, so add those of the linked replicas.
-        let mut linked = Vec::new();
+        let mut linked_copies = Vec::new();
         for node in (0..world.node_count() as u32).map(NodeNo) {
             if let Some(server) = world.node(node)
                 && server.replication.upstream.is_connected()
             {
-                linked.extend(self.copy_of(node, server, true));
+                let is_linked = true;
+                linked_copies.extend(self.copy_of(node, server, is_linked));
             }
         }
 
@@ -119,7 +120,7 @@ impl WriteHistory {
         let mut holders = Vec::with_capacity(audit.losses.len());
         for (&write, loss) in audit.positions.iter().zip(&audit.losses) {
             let query = self.holder_query(write, loss, audit.events[loss.event]);
-            let mut copies = self.copies.iter().chain(&linked);
+            let mut copies = self.copies.iter().chain(&linked_copies);
             let holder = copies.find(|copy| self.is_holder(world, copy, &query, &mut scratch));
             holders.push(holder.map(|copy| copy.node));
         }
@@ -149,6 +150,7 @@ impl WriteHistory {
     ) -> bool {
         let write = query.write;
         let has_survived = match copy.discarded_at {
+            // An earlier resync still counts if it rolled the key back within the same shard.
             Some(at) => at >= query.lost_at || copy.wiped.contains(&write.key),
             None => world.node(copy.node).is_some(),
         };
@@ -157,9 +159,9 @@ impl WriteHistory {
         }
 
         // A migration deletes the key from the source's replicas after the write.
-        let key = &self.keys[write.key];
+        let key_history = &self.keys[write.key];
         let has_migrated =
-            key.home.is_some_and(|home| !self.lineages.are_related(home, copy.lineage));
+            key_history.home.is_some_and(|home| !self.lineages.are_related(home, copy.lineage));
         // A link stays up until `repl-timeout`, even if nothing gets through.
         let has_kept_up =
             copy.is_linked && query.discard_offset.is_none_or(|offset| copy.offset >= offset);
@@ -171,7 +173,7 @@ impl WriteHistory {
         }
 
         // The same value on another branch of the history would be a different write.
-        ancestry.trace(&self.lineages, key, write.key, copy.lineage);
+        ancestry.trace(&self.lineages, key_history, write.key, copy.lineage);
         ancestry.limit(write.branch) >= write.value
     }
 }

@@ -206,6 +206,7 @@ impl KeyHistory {
     /// element that does not match the acknowledged write. `limit` gives the number of surviving
     /// elements for each branch.
     pub(super) fn valid_prefix_len(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
+        // A counter has no elements to verify.
         let Some(elements) = &self.elements else { return self.count(node) };
         let value = node.keys.get(self.key()).map(|entry| &entry.value);
         let Some(Value::List(list)) = value else { return 0 };
@@ -216,6 +217,7 @@ impl KeyHistory {
             if element.length > limit(element.branch as usize) {
                 continue;
             }
+            // `length` is the length of the list just after the element was pushed.
             let Some(index) = element.length.checked_sub(1) else { continue };
             let Some(text) = list.get(index as usize) else { continue };
 

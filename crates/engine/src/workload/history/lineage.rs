@@ -112,6 +112,9 @@ impl DatasetLineages {
     }
 
     /// Adds a lineage that forks from `parent`, or a new root if there is no parent.
+    ///
+    /// A lineage is one version of a shard's dataset. `inherited` holds each key's value at the
+    /// fork, and `incident` is the index of the fork's cause.
     pub(super) fn begin(
         &mut self,
         parent: Option<LineageNo>,
