@@ -81,26 +81,28 @@ impl<P: Program> World<P> {
         let weight = |link: LinkId| link.connection() as u64 + 1;
 
         // References are held by real servers, queued events and unread inputs.
-        let mut held: u64 = self.remote.links().map(weight).sum();
+        let mut actual_sum: u64 = self.remote.links().map(weight).sum();
         for event in self.queue.items() {
             if let WorldEvent::Link(link, _) = event.kind {
-                held += weight(link);
+                actual_sum += weight(link);
             }
         }
         for running in self.machines.iter().filter_map(|machine| machine.running.as_ref()) {
             for pending in &running.inbox {
-                held += pending.input.link().map_or(0, weight);
+                actual_sum += pending.input.link().map_or(0, weight);
             }
         }
 
-        let mut counted = 0;
+        let mut recorded_sum = 0;
         for (link, connection) in self.network.connections() {
-            counted += weight(link) * u64::from(connection.references);
+            recorded_sum += weight(link) * u64::from(connection.references);
         }
-        assert_eq!(counted, held, "wrong reference count of a connection");
+        assert_eq!(recorded_sum, actual_sum, "wrong reference count of a connection");
 
         for &free in &self.out.free_connections {
-            assert!(self.network.connection(LinkId(free * 2)).retired, "a free ID is in use");
+            // Each connection has two consecutive link IDs, one for each end.
+            let link = LinkId(free * 2);
+            assert!(self.network.connection(link).retired, "a free ID is in use");
         }
     }
 

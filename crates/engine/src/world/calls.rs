@@ -26,7 +26,8 @@ impl<P: Program> World<P> {
             replies: Vec::new(),
         };
         self.make_busy(node, Busy::Calling(call));
-        self.report_stall(node, true);
+        let is_stalled = true;
+        self.report_stall(node, is_stalled);
 
         // The requests wait in the send buffer until the handshake completes.
         self.dial_from(node, link, Kind::Call, to);
@@ -90,8 +91,8 @@ impl<P: Program> World<P> {
         }
 
         // Some releases ignore the connect timeout, so the subsequent write waits for a second one.
-        let is_connect_timeout = !call.connected && !call.connect_timed_out;
-        if is_connect_timeout && !REPORTS_CONNECT_TIMEOUT.is_in(release) {
+        let is_first_connect_timeout = !call.connected && !call.connect_timed_out;
+        if is_first_connect_timeout && !REPORTS_CONNECT_TIMEOUT.is_in(release) {
             call.connect_timed_out = true;
             self.reset_call_timeout(node);
             return;

@@ -155,6 +155,7 @@ impl<P: Program> World<P> {
         self.open_client(from, address.ip(), address.port(), ClientEventSink::Owner(owner))
     }
 
+    /// Registers a client and starts its TCP handshake. Its events are delivered to `sink`.
     fn open_client(
         &mut self,
         from: Site,

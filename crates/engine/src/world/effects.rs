@@ -60,7 +60,7 @@ impl<P: Program> World<P> {
             return;
         }
 
-        // Each batch counts its event loop iterations from zero. The count affects Nagle's
+        // `pass` counts the event loop iterations of a batch from zero. It affects Nagle's
         // algorithm, so a batch that exists only because of an observer must leave it alone.
         if self.pass != 0 && !self.out.effects.iter().all(is_for_observers) {
             self.pass = 0;
@@ -68,7 +68,8 @@ impl<P: Program> World<P> {
 
         let mut effects = std::mem::take(&mut self.out.effects);
         let death = self.prepare_effects(node, &mut effects);
-        self.drain_effects(node, &mut effects, death.is_some());
+        let reaches_crash_point = death.is_some();
+        self.drain_effects(node, &mut effects, reaches_crash_point);
         // Reuse the allocation for the next batch.
         self.out.effects = effects;
 
@@ -115,6 +116,7 @@ impl<P: Program> World<P> {
         if self.armed.is_empty() { None } else { self.apply_crash_point(node, effects) }
     }
 
+    /// Executes one effect, and returns whether the process continues, has blocked or has exited.
     #[inline]
     fn execute_effect(&mut self, node: NodeNo, effect: Effect) -> EffectFlow {
         match effect {
@@ -150,7 +152,7 @@ impl<P: Program> World<P> {
             Effect::PassEnds => self.pass = self.pass.saturating_add(1),
             Effect::Fork { pid, runs } => {
                 self.set_timer(node, runs, ProcessTimer::ChildExit(pid));
-                self.review_bulk_change();
+                self.recount_memory_if_significant();
             }
             Effect::Exit(exit) => {
                 self.exit(node, exit);
@@ -282,6 +284,7 @@ impl<P: Program> World<P> {
             return;
         }
 
+        // This replaces the reply with an error if printing it would exceed the memory budget.
         self.admit_reply(link, &mut frame.reply);
         if self.observers.wants.commands {
             self.record_answer(node, link, frame.ends_command);

@@ -45,6 +45,7 @@ impl<P: Program> World<P> {
     pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = &mut machine.running else {
+            // A node without a simulated process is either stopped or a real server.
             self.forward_to_remote(node, input);
             return;
         };
@@ -90,8 +91,8 @@ impl<P: Program> World<P> {
         // Any step can block or end the process, so each iteration takes only one.
         while let Some(running) = &mut self.machines[node.index()].running {
             // A blocked process can still read the input that it is waiting for.
-            let readable = running.next_to_read(&self.network);
-            if running.is_blocked() && readable.is_none() {
+            let readable_index = running.next_to_read(&self.network);
+            if running.is_blocked() && readable_index.is_none() {
                 return;
             }
 
@@ -101,7 +102,7 @@ impl<P: Program> World<P> {
             } else if running.can_run_overdue_cron() {
                 running.tick_overdue = false;
                 self.tick(node);
-            } else if let Some(index) = readable {
+            } else if let Some(index) = readable_index {
                 let pending = running.inbox.remove(index).expect("the index is in the inbox");
                 running.stop_reading();
                 self.deliver_queued(node, pending);
@@ -134,6 +135,7 @@ impl<P: Program> World<P> {
         self.out.owes_rest = false;
 
         self.dispatch_input(node, input);
+        // The queued input held a reference to its connection.
         if let Some(link) = link {
             self.drop_reference(link);
         }
@@ -151,6 +153,7 @@ impl<P: Program> World<P> {
         }
     }
 
+    /// Passes an input to a process that is ready to handle it.
     #[inline]
     pub(super) fn dispatch_input(&mut self, node: NodeNo, input: ProcessInput) {
         match input {

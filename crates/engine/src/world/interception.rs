@@ -99,18 +99,18 @@ impl<P: Program> World<P> {
     /// Releases the held messages that match a filter. A connection stays blocked if it also holds
     /// a message of another kind.
     pub fn release_matching(&mut self, (from, to, kind): MessageFilter) {
-        let stopped = self.network.stopped_between(from.into(), to.into());
+        let stopped_links = self.network.stopped_between(from.into(), to.into());
         let mut unblocked = Vec::new();
-        for &link in &stopped {
-            let kinds = self.held_messages.entry(link).or_default();
-            kinds.remove(&kind);
-            if kinds.is_empty() {
+        for &link in &stopped_links {
+            let held_kinds = self.held_messages.entry(link).or_default();
+            held_kinds.remove(&kind);
+            if held_kinds.is_empty() {
                 unblocked.push(link);
             }
         }
 
         // Observers take `Fault::Release` to mean that the whole path is free.
-        if unblocked.len() == stopped.len() {
+        if unblocked.len() == stopped_links.len() {
             self.release(from, to);
             return;
         }

@@ -28,7 +28,7 @@ impl<P: Program> World<P> {
         for link in self.network.accepted_ends() {
             let Some((_, idle_time)) = self.keepalive_of(link) else { continue };
             let is_unreachable = self.network.probe(self.now, link) == Probe::Unanswered;
-            if !is_unreachable || self.probed.contains(&link) {
+            if !is_unreachable || self.keepalive_links.contains(&link) {
                 continue;
             }
 
@@ -37,12 +37,13 @@ impl<P: Program> World<P> {
             let silence = self.now.since(last_message.min(self.now));
             let since_last_probe = silence.as_micros() % idle_time.as_micros();
             let until_next_probe = Span::micros(idle_time.as_micros() - since_last_probe);
-            self.schedule_keepalive(link, until_next_probe, 0);
+            let unanswered = 0;
+            self.schedule_keepalive(link, until_next_probe, unanswered);
         }
     }
 
     fn schedule_keepalive(&mut self, link: LinkId, delay: Span, unanswered: u8) {
-        self.probed.insert(link);
+        self.keepalive_links.insert(link);
         self.schedule_at(link, self.now + delay, LinkEvent::Keepalive(unanswered));
     }
 
@@ -60,7 +61,7 @@ impl<P: Program> World<P> {
             return None;
         }
 
-        // With a node timeout below one second, the kernel rejects the idle time of 0.
+        // The idle time is twice the node timeout in whole seconds. The kernel rejects a time of 0.
         let idle_seconds = config.node_timeout.secs().unsigned_abs() * 2;
         if idle_seconds == 0 {
             return None;
@@ -71,10 +72,10 @@ impl<P: Program> World<P> {
     /// Handles a keepalive timer. `unanswered` is the number of probes that have been lost so far.
     pub(super) fn keepalive(&mut self, link: LinkId, unanswered: u8) {
         self.fingerprint.absorb_event(EventTag::Keepalive, link.0);
-        self.probed.remove(&link);
+        self.keepalive_links.remove(&link);
         let Some((node, idle_time)) = self.keepalive_of(link) else { return };
 
-        // Linux does not probe while it is retransmitting.
+        // Linux does not probe while it is retransmitting, so the count of probes starts again.
         if !self.network.connection(link).held(link).is_empty() {
             self.schedule_keepalive(link, idle_time, 0);
             return;

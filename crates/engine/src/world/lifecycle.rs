@@ -174,6 +174,7 @@ impl<P: Program> World<P> {
 
     /// Removes a process and cleans up after it. `death` determines what survives on disk.
     pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
+        // Find the keys that have no other copy while the process still exists.
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
@@ -205,7 +206,7 @@ impl<P: Program> World<P> {
         if self.observers.wants.faults {
             self.record(RecordPayload::Ended { node, pid: running.pid, exit });
         }
-        self.review_bulk_change();
+        self.recount_memory_if_significant();
     }
 
     /// Discards the inputs of a process that has ended, and returns the links with unread data.

@@ -66,7 +66,7 @@ impl<P: Program> World<P> {
     }
 
     /// Recomputes memory usage after a dataset is copied or freed, unless usage is negligible.
-    pub(super) fn review_bulk_change(&mut self) {
+    pub(super) fn recount_memory_if_significant(&mut self) {
         if self.out.memory.used() > self.out.memory.slack() {
             self.recount_memory();
         }

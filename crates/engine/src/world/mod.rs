@@ -116,7 +116,7 @@ pub struct World<P: Program = Node> {
     clients: OpenClients,
     remote: RemoteServers,
     /// The inbound bus links that have a keepalive timer.
-    probed: BTreeSet<LinkId>,
+    keepalive_links: BTreeSet<LinkId>,
     ids: Ids,
     out: Outbox,
     spare_messages: BoxPool<ReplMessage>,
@@ -189,7 +189,7 @@ impl<P: Program> World<P> {
             machines,
             clients: OpenClients::default(),
             remote: RemoteServers::default(),
-            probed: BTreeSet::new(),
+            keepalive_links: BTreeSet::new(),
             ids,
             out: Outbox {
                 memory: MemoryLedger::new(setup.memory_budget),

@@ -121,6 +121,8 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
+    /// Inserts an event. The nearest events are kept in the sorted vector `soon`, and later ones in
+    /// timer wheels.
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
         if !self.overflow.heap.is_empty() {

@@ -65,6 +65,9 @@ impl<'a> InputRanker<'a> {
     }
 
     /// Returns the sort key for the input at `position` in the inbox.
+    ///
+    /// Call this for each input in inbox order, because it remembers the earlier inputs of each
+    /// link.
     fn rank(&mut self, input: &ProcessInput, position: usize) -> ReadRank {
         let Some(link) = input.link() else {
             return ReadRank { phase: ReadPhase::OpenConnections, position };
@@ -83,7 +86,9 @@ impl<'a> InputRanker<'a> {
             return link_rank.max(ReadRank { phase: self.replica_eof_phase, position });
         }
 
-        if matches!(input, ProcessInput::Message(_, Message::Replication(_))) && !link.is_opener() {
+        let is_from_replica =
+            matches!(input, ProcessInput::Message(_, Message::Replication(_))) && !link.is_opener();
+        if is_from_replica {
             self.replica_links.insert(link);
         }
         link_rank

@@ -133,19 +133,19 @@ impl<P: Program> World<P> {
         }
 
         // The other actions apply to the server's end of an existing connection.
-        let Some(&end) = self.remote.open.get(&link) else { return };
-        let socket = *self.network.connection(end).end(end);
+        let Some(&server_end) = self.remote.open.get(&link) else { return };
+        let socket = *self.network.connection(server_end).end(server_end);
         let Some(node) = socket.site().and_then(Site::node) else { return };
         if matches!(socket.state, EndState::Closed | EndState::Vanished) {
-            self.end_remote(end);
+            self.end_remote(server_end);
             return;
         }
 
         match act {
             RemoteAction::Connect(..) => unreachable!("handled above"),
-            RemoteAction::Accept => self.remote_accepts(node, end),
-            RemoteAction::Say(bytes) => self.remote_sends(node, end, &bytes),
-            RemoteAction::Close => self.remote_closes(end),
+            RemoteAction::Accept => self.remote_accepts(node, server_end),
+            RemoteAction::Say(bytes) => self.remote_sends(node, server_end, &bytes),
+            RemoteAction::Close => self.remote_closes(server_end),
         }
     }
 

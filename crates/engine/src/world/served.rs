@@ -28,6 +28,7 @@ pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     })
 }
 
+/// Returns the slots that are claimed by a master that is up and accepts clients.
 fn slots_of_acting_masters(
     view: &View,
     accepts_clients: impl Fn(NodeNo, &NodeView) -> bool,

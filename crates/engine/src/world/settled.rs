@@ -17,28 +17,28 @@ impl<P: Program> World<P> {
     /// members connect to each other in the normal way instead.
     pub(super) fn begin_settled(&mut self, formation: &Formation) {
         let members: Vec<NodeNo> = formation.members().collect();
-        let mut present = members.clone();
-        present.retain(|&node| formation.is_present(node));
+        let mut present_members = members.clone();
+        present_members.retain(|&node| formation.is_present(node));
 
-        for &node in &present {
+        for &node in &present_members {
             self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
             if self.machines[node.index()].running.is_none() {
                 self.start_instantly(node);
             }
         }
-        if !present.iter().all(|&node| self.is_listening(node)) {
+        if !present_members.iter().all(|&node| self.is_listening(node)) {
             return;
         }
 
         // Connect the full mesh of bus links.
         self.network.reserve_connections(members.len() * members.len());
-        for &node in &present {
+        for &node in &present_members {
             self.settle(node, formation, &members);
         }
 
         // In a converged cluster, every node knows the replication offsets of its peers.
         let offsets = self.attach_replicas(formation, &members);
-        for &node in &present {
+        for &node in &present_members {
             self.with_program(node, |program, _| program.settle_offsets(&offsets));
             self.call_and_execute(node, |program, ctx| program.publish_initial_admission(ctx));
         }
@@ -48,7 +48,8 @@ impl<P: Program> World<P> {
         self.machines[node.index()].running.as_ref().is_some_and(|running| running.listening)
     }
 
-    /// Attaches each running replica to its master, and returns their non-zero replication offsets.
+    /// Attaches each running replica to its master. Returns the replication offset of both nodes of
+    /// each pair, unless it is zero.
     fn attach_replicas(&mut self, formation: &Formation, members: &[NodeNo]) -> Vec<(PeerIx, u64)> {
         let mut offsets = Vec::new();
         for master in &formation.masters {

@@ -142,7 +142,7 @@ impl<P: Program> World<P> {
         }
         disk.sync();
         self.snapshots.insert(node, Snapshot { disk, id: machine.setup.id });
-        self.review_bulk_change();
+        self.recount_memory_if_significant();
         Ok(())
     }
 
@@ -169,7 +169,7 @@ impl<P: Program> World<P> {
 
         self.begin_fault(&Fault::Restore(node));
         self.record_replaced_copy(node, at_risk, DropCause::DiskRestored);
-        self.review_bulk_change();
+        self.recount_memory_if_significant();
         Ok(())
     }
 
@@ -193,7 +193,7 @@ impl<P: Program> World<P> {
 
         self.begin_fault(&Fault::LoseDisk(node));
         self.record_replaced_copy(node, at_risk, DropCause::DiskLost);
-        self.review_bulk_change();
+        self.recount_memory_if_significant();
         Ok(())
     }
 

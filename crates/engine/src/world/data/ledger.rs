@@ -25,7 +25,8 @@ pub(in crate::world) struct KeyLedger {
 }
 
 impl KeyLedger {
-    /// Handles the events of one input, whose changes `node` has already made.
+    /// Updates the records of deleted and lost keys from the key events of one input. `node` has
+    /// already made the changes, so a changed key that it no longer has was deleted.
     fn apply<P: Program>(
         &mut self,
         world: &World<P>,
@@ -93,7 +94,8 @@ impl KeyLedger {
         }
     }
 
-    /// Handles a new dataset on `node`. No other node has the keys in `at_risk`.
+    /// Records the keys that were lost when the dataset of `node` was replaced. `at_risk` lists the
+    /// keys of the old dataset that no other node has.
     fn check_replaced<P: Program>(
         &mut self,
         world: &World<P>,
@@ -101,6 +103,7 @@ impl KeyLedger {
         mut at_risk: Vec<KeyName>,
         cause: DropCause,
     ) {
+        // The new dataset may bring back keys that were counted as lost.
         if let Some(keys) = world.copy_on(node) {
             self.withdraw_losses(keys);
         }
@@ -153,7 +156,7 @@ fn holds(keys: &Keyspace, name: &KeyName) -> bool {
 }
 
 impl<P: Program> World<P> {
-    /// Returns the record of data up to now. It is [unobserved](DataEvidence::Unobserved) unless an
+    /// Returns the lost and stranded keys. It is [unobserved](DataEvidence::Unobserved) unless an
     /// observer [has asked for it](crate::world::Observer::wants_data_record).
     #[must_use]
     pub fn data_record(&self) -> DataRecord {

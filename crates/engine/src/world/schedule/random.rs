@@ -53,7 +53,7 @@ impl RandomPartitions {
         let mut nodes = Vec::with_capacity(baseline.nodes as usize);
         for node in baseline.all() {
             let mut node_rng = rng(node);
-            let next_partition = baseline.begin + self.pause(baseline.nodes, &mut node_rng);
+            let next_partition = baseline.begin + self.sample_delay(baseline.nodes, &mut node_rng);
             nodes.push(PartitionInitiator { next_partition, rng: node_rng });
         }
 
@@ -70,7 +70,7 @@ impl RandomPartitions {
 
     /// Samples the delay until a node starts its next partition. The delay is scaled so that the
     /// mean interval between partitions across the whole cluster is `every`.
-    fn pause(self, nodes: u32, rng: &mut SmallStream) -> Span {
+    fn sample_delay(self, nodes: u32, rng: &mut SmallStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
         rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
@@ -160,7 +160,7 @@ impl PartitionState {
             }
 
             let mut rng = initiator.rng.clone();
-            initiator.next_partition += self.params.pause(self.count, &mut rng);
+            initiator.next_partition += self.params.sample_delay(self.count, &mut rng);
             self.start_partition(now, node, &mut rng, &mut newly_cut);
             self.nodes[node.index()].rng = rng;
         }
@@ -169,6 +169,9 @@ impl PartitionState {
 
     /// Starts a partition between a random side around `initiator` and all other nodes. A new block
     /// replaces any existing block between the same nodes.
+    ///
+    /// A block cuts both directions until it expires. Paths that were open are added to
+    /// `newly_cut`.
     fn start_partition(
         &mut self,
         now: Time,
