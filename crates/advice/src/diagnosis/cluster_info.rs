@@ -27,6 +27,7 @@ pub(super) fn position(kind: &SignalKind) -> Option<u8> {
     }
 }
 
+/// Returns the symptoms in one CLUSTER INFO reply, each with the line that shows it.
 fn of_reply(fields: &[&Signal]) -> Vec<(Symptom, String)> {
     let has = |kind| fields.iter().any(|field| field.kind == kind);
     let all_slots = usize::from(SLOTS);

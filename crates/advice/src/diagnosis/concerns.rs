@@ -96,7 +96,7 @@ impl Diagnosis {
 
         let mut concerns = Vec::new();
         for (symptom, evidence) in symptoms::find(&self.views, &self.signals) {
-            let is_new = match symptom {
+            let adds_cause = match symptom {
                 Symptom::SharedId
                 | Symptom::NodeNotEmpty
                 | Symptom::MixedLoopback
@@ -106,11 +106,12 @@ impl Diagnosis {
                 | Symptom::UnreachableRedirect
                 | Symptom::RebalanceUnfinished
                 | Symptom::MigrationFailed => true,
+                // Changed addresses already explain why no messages arrive.
                 Symptom::SilentBus => !has_moved_nodes,
                 Symptom::Isolated => has_suspects,
                 _ => false,
             };
-            if is_new {
+            if adds_cause {
                 let distinct = BTreeSet::from_iter(evidence);
                 concerns.extend(distinct.into_iter().map(|line| Concern::Symptom(symptom, line)));
             }
@@ -125,6 +126,7 @@ impl Diagnosis {
         self.views.len() == 1 && !is_confirmed
     }
 
+    /// Returns the ways in which the input falls short of proving that the cluster is healthy.
     fn evidence_gaps(&self, problems: &[Problem]) -> Vec<EvidenceGap> {
         let mut gaps = Vec::new();
         if self.views.is_empty() {
@@ -137,7 +139,8 @@ impl Diagnosis {
             gaps.push(EvidenceGap::OwnEntry);
         }
 
-        // The end of every report lists these, so they only need a mention if they decide the verdict.
+        // Every report lists unrecognised input at its end, so it only needs a mention here if
+        // nothing else prevents an all-clear.
         if problems.is_empty() {
             if !self.ignored_lines().is_empty() {
                 gaps.push(EvidenceGap::UnknownText);

@@ -17,14 +17,15 @@ const SKEW_FACTOR: usize = 4;
 /// Undoes the assumptions that the survey makes so that a cluster can be simulated, and moves each
 /// node that is known to be running but unreachable to the address of its pod.
 pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
-    if let [only] = &survey.cluster.nodes[..]
-        && only.facts.is_address_unknown
+    if let [lone_node] = &survey.cluster.nodes[..]
+        && lone_node.facts.is_address_unknown
     {
         // The assumed address of a lone node is never shown.
         survey.cluster.notes.retain(|note| !note.contains("127.0.0.1"));
     }
 
     for node in &mut survey.cluster.nodes {
+        // Take back the unowned slots, which were only assigned for the simulation.
         if let ListedRole::Master(slots) = &mut node.role {
             slots.subtract(&survey.unowned);
         }
@@ -242,7 +243,8 @@ impl Diagnosis {
                     ids.retain(|id| !orphans.contains(id));
                     push_if_any(&mut risks, Problem::Empty, ids);
                 }
-                // These rely on a count of masters, which misses the former owners of such slots.
+                // These rely on a count of masters, which misses the former owners of the
+                // unowned slots.
                 Problem::FewMasters(_) | Problem::MastersOnOneHost { .. } if has_unowned_slots => {}
                 other => risks.push(other),
             }

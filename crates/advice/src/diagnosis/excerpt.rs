@@ -18,14 +18,17 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// Examines texts that were rejected with `error`. Returns `None` if they show no symptom.
+    /// Looks for symptoms in texts that the listing parser rejected with `error`. Returns `None` if
+    /// there are none.
     #[must_use]
     pub fn read(texts: &[(usize, &str)], error: &ListingError) -> Option<Excerpt> {
         let (listings, signals) = listing::fragments(texts);
-        let has_only_plans = listings.iter().all(|listing| listing.is_planned);
+        let has_only_proposed_layouts = listings.iter().all(|listing| listing.is_planned);
         let mut excerpt = Excerpt::of(listings, &signals)?;
 
-        let has_no_listing = has_only_plans
+        // The parse error is only worth reporting if there is a listing to correct, and if no
+        // symptom already accounts for it.
+        let has_no_listing = has_only_proposed_layouts
             && matches!(
                 error.problem,
                 ListingErrorKind::OtherCommand(_)
@@ -53,6 +56,8 @@ impl Excerpt {
         Excerpt::of(listings, &signals)
     }
 
+    /// Collects the symptoms in partial listings and in the `signals` around them, and keeps the
+    /// unexplained lines for quoting. Returns `None` if there is no symptom.
     fn of(listings: Vec<NodeListing>, signals: &[Signal]) -> Option<Excerpt> {
         let changes = changes::find(&listings);
 
@@ -73,10 +78,11 @@ impl Excerpt {
 
         let mut other_lines = Vec::new();
         for (signal, count) in count_distinct(signals) {
-            let is_used = cluster_info::position(&signal.kind).is_some()
+            let is_cluster_info_field = cluster_info::position(&signal.kind).is_some();
+            let is_interpreted = is_cluster_info_field
                 || matches!(signal.kind, SignalKind::Redirected(..))
                 || symptoms::of_signal(signal, signals).is_some();
-            if is_used {
+            if is_interpreted {
                 continue;
             }
             // On its own, a failed connection is only the reason why there is no listing.

@@ -31,7 +31,8 @@ pub(super) struct ShardHistory {
 }
 
 impl Diagnosis {
-    /// Returns the histories that agree with the input.
+    /// Returns the histories of `shard` that agree with the input. A history specifies whether each
+    /// node's copy of the data is current, stale or empty.
     pub(super) fn histories(&self, shard: &BrokenShard) -> Vec<ShardHistory> {
         let possible_by_copy: Vec<_> =
             shard.copies().map(|node| self.possible_states(shard, node)).collect();
@@ -50,6 +51,7 @@ impl Diagnosis {
             }
         }
 
+        // A master that is flagged as failing may also still be running behind a partition.
         let may_be_partitioned = shard.symptom == MasterSymptom::Failing
             && shard.claimant.is_none()
             && !shard.live.is_empty();
@@ -63,17 +65,19 @@ impl Diagnosis {
         histories
     }
 
-    /// Returns at least one state, starting with the most recent.
+    /// Returns the states that `node`'s copy of the shard's data may be in, the most recent first.
+    /// The result is never empty.
     fn possible_states(&self, shard: &BrokenShard, node: &ListedNode) -> Vec<CopyState> {
         if node.id == shard.master.id && shard.claimant.is_some() {
-            // A node without a nodes.conf claims exactly the slots in which it has keys.
+            // The master is back without its nodes.conf. Such a node only claims slots in which
+            // it has keys, so its copy is not empty.
             return vec![CopyState::Current, CopyState::Stale];
         }
         if !node.is_up {
             return STATES.to_vec();
         }
-        let keys = node.facts.info.as_ref().and_then(|info| info.keys);
-        if keys == Some(0) {
+        let key_count = node.facts.info.as_ref().and_then(|info| info.keys);
+        if key_count == Some(0) {
             return vec![CopyState::Empty];
         }
 
@@ -86,7 +90,7 @@ impl Diagnosis {
         if !is_behind {
             states.insert(0, CopyState::Current);
         }
-        if keys.is_none() {
+        if key_count.is_none() {
             states.push(CopyState::Empty);
         }
         states

@@ -28,7 +28,7 @@ impl Diagnosis {
         let mut plan = MaintenancePlan { problems: Vec::new(), actions: Vec::new(), layout };
         let risks = self.risks();
 
-        for finding in findings.iter_mut().filter(|finding| finding.deferral.is_some()) {
+        for finding in findings.iter_mut().filter(|finding| finding.is_deferred()) {
             let mut predicted = Diagnosis::of(&plan.layout);
             predicted.survey.leftovers.clone_from(&self.survey.leftovers);
 
@@ -56,7 +56,7 @@ impl Diagnosis {
         predicted: &Diagnosis,
     ) {
         let Some((mut kind, mut actions)) = self.proposal(&problem, predicted) else {
-            finding.settle(Ok(None));
+            finding.settle_without_remedy();
             return;
         };
         if self.must_wait_for_next_round(plan, &actions) {
@@ -74,10 +74,10 @@ impl Diagnosis {
             (kind, actions) = fallback;
             works = self.maintenance_works(&problems, &plan.followed_by(&actions));
         }
-        if works != Ok(true) {
-            // There is no remedy, but an error from the test is still reported.
-            finding.settle(works.map(|_| None));
-            return;
+        match works {
+            Ok(true) => {}
+            Ok(false) => return finding.settle_without_remedy(),
+            Err(error) => return finding.settle(Err(error)),
         }
 
         // The commands cannot be printed if they need node IDs that the input lacks.
@@ -88,7 +88,8 @@ impl Diagnosis {
         }
 
         let steps = self.maintenance_steps(&finding.trouble, kind, &actions);
-        finding.settle(Ok(Remedy::new(steps, vec!["the listed state"])));
+        let tested_histories = vec!["the listed state"];
+        finding.settle(Ok(Remedy::new(steps, tested_histories)));
         for action in actions {
             self.predict(&mut plan.layout, &action);
             plan.actions.push(action);
@@ -106,10 +107,11 @@ impl Diagnosis {
     fn maintenance_steps(
         &self,
         problem: &Problem,
-        way: RemedyKind,
+        kind: RemedyKind,
         actions: &[Action],
     ) -> Vec<Vec<AdviceBranch>> {
-        // The key counts in the check before `--cluster fix` are only valid once the marks are set.
+        // Marking slots as importing or migrating is a step of its own, because the key counts
+        // that the operator checks before `--cluster fix` are only valid afterwards.
         let mark_count = actions
             .iter()
             .take_while(|action| matches!(action, Action::Import { .. } | Action::Migrate { .. }))
@@ -117,10 +119,10 @@ impl Diagnosis {
         let (marks, actions) = actions.split_at(mark_count);
         let mut steps = Vec::new();
         if !marks.is_empty() {
-            steps.push(vec![self.branch_of(way, marks)]);
+            steps.push(vec![self.branch_of(kind, marks)]);
         }
 
-        let mut branch = self.branch_of(way, actions);
+        let mut branch = self.branch_of(kind, actions);
         branch.safeguards = self.safeguards(problem, actions);
         branch.loss = match branch.way {
             RemedyKind::AddSlots | RemedyKind::Cover => Some(KeyLoss::KeysOfStoppedNodes),
@@ -179,13 +181,15 @@ impl Diagnosis {
                 for node in layout.nodes.iter_mut().filter(|node| started.contains(&node.address)) {
                     node.is_up = true;
                 }
-                // A master that was replaced rejoins as a replica, so it is not left without slots.
+                // A replaced master rejoins as a replica. Drop it, so that later remedies do not
+                // treat it as an empty master.
                 layout
                     .nodes
                     .retain(|node| !started.contains(&node.address) || node.master().is_some());
             }
             Action::Failover(replica, _) => predict_failover(layout, *replica),
-            // The empty masters get slots. Which ones does not matter for later remedies.
+            // The empty masters get slots. Later remedies only need to know that they are no
+            // longer empty, so it is enough to drop them.
             Action::Rebalance(_) => layout.nodes.retain(|node| !is_slotless_master(node)),
             _ => {}
         }

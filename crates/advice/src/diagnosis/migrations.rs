@@ -46,20 +46,21 @@ impl Diagnosis {
         marks.any(|mark| mark.slot == open.slot)
     }
 
-    /// Returns the marks that make all keys of the slot visible to `--cluster fix`.
+    /// Returns the CLUSTER SETSLOT commands that restore the missing importing and migrating marks
+    /// of an open slot, so that `--cluster fix` finds all of its keys.
     pub(super) fn reopen(&self, open: &OpenSlotMove) -> Vec<Action> {
         let Some(owner) = self.owner_of_open(open) else { return Vec::new() };
         let slot = open.slot;
-        let counterparts = self.counterparts(open);
+        let possible_targets = self.counterparts(open);
         let mut actions = Vec::new();
-        for node in &counterparts {
+        for node in &possible_targets {
             if !self.has_mark(node, open) {
                 actions.push(Action::Import { node: node.address, slot, from: owner.id });
             }
         }
 
         // Redirect the owner's mark if it still names a target that has been replaced.
-        if let [target] = counterparts[..]
+        if let [target] = possible_targets[..]
             && open.from == Some(owner.id)
             && open.to != Some(target.id)
         {
@@ -68,28 +69,37 @@ impl Diagnosis {
         actions
     }
 
-    /// Moves `moved` keys of the slot away from its owner, and keeps only the listed marks.
+    /// Stages a migration that stopped after `moved_keys` keys had left the slot's owner.
     pub(super) fn interrupt_migration(
         &self,
         staging: &mut Staging,
         open: &OpenSlotMove,
-        moved: usize,
+        moved_keys: usize,
     ) {
-        let counterparts = self.counterparts(open);
+        let possible_targets = self.counterparts(open);
         let Some(owner) = self.owner_of_open(open) else { return };
         // If there are several possible targets, vary the target along with the number of keys.
-        let Some(&target) = counterparts.iter().cycle().nth(moved) else { return };
+        let Some(&target) = possible_targets.iter().cycle().nth(moved_keys) else { return };
         let slot = open.slot;
 
         staging.send(&[target.address], &argv!["cluster", "setslot", slot, "importing", owner.id]);
         staging.send(&[owner.address], &argv!["cluster", "setslot", slot, "migrating", target.id]);
-        for suffix in &OPEN_SLOT_KEYS[..moved] {
+        let database = 0;
+        let timeout_ms = 5_000;
+        for suffix in &OPEN_SLOT_KEYS[..moved_keys] {
             let key = trial::key_in(slot) + suffix;
-            let migrate =
-                argv!["migrate", target.address.ip(), target.address.port(), key, 0, 5_000];
+            let migrate = argv![
+                "migrate",
+                target.address.ip(),
+                target.address.port(),
+                key,
+                database,
+                timeout_ms
+            ];
             staging.send(&[owner.address], &migrate);
         }
 
+        // Clear the marks that the listings do not show.
         for node in [owner, target] {
             if !self.has_mark(node, open) {
                 staging.send(&[node.address], &argv!["cluster", "setslot", slot, "stable"]);

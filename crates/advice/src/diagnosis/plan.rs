@@ -27,6 +27,14 @@ impl Finding {
         self.settle(Ok(Remedy::new(vec![vec![request]], Vec::new())));
     }
 
+    pub(super) fn is_deferred(&self) -> bool {
+        self.deferral.is_some()
+    }
+
+    pub(super) fn settle_without_remedy(&mut self) {
+        self.settle(Ok(None));
+    }
+
     /// Records the result of the search for a remedy.
     pub(super) fn settle(&mut self, result: Result<Option<Remedy>, RemedyError>) {
         self.deferral = None;
@@ -50,7 +58,7 @@ impl Diagnosis {
                 is_uncertain |= !matches!(finding.trouble, Problem::NoReplica(_));
                 finding.request_input(question);
             } else if !finding.trouble.has_remedies() {
-                finding.settle(Ok(None));
+                finding.settle_without_remedy();
             }
         }
 
@@ -58,8 +66,9 @@ impl Diagnosis {
         findings
     }
 
-    /// Plans the earliest round that the cluster needs. Maintenance is skipped if `is_uncertain`,
-    /// which means that some problem cannot be judged without another listing.
+    /// Attaches remedies to `findings` for the first stage that the cluster needs: reconnection,
+    /// shard recovery or maintenance. Maintenance is skipped if `is_uncertain`, which means that
+    /// some problem cannot be judged without another listing.
     fn plan_round(&self, findings: &mut [Finding], is_uncertain: bool) {
         let Some(most_severe) = findings.first_mut() else { return };
 
@@ -76,8 +85,8 @@ impl Diagnosis {
 
         // A repair must not rest on guessed roles and slots.
         if self.cluster().nodes.iter().any(|node| self.is_guessed(node)) {
-            if let Some(first) = findings.iter_mut().find(|finding| finding.deferral.is_some()) {
-                first.request_input(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
+            if let Some(deferred) = findings.iter_mut().find(|finding| finding.is_deferred()) {
+                deferred.request_input(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
             }
             return;
         }
@@ -161,8 +170,9 @@ impl Diagnosis {
 
     /// Attaches the advice for each broken shard to the problem that describes it best.
     fn plan_recovery(&self, mut shards: Vec<BrokenShard>, findings: &mut [Finding]) {
-        // Simulate the repairs in the order in which they are printed. Readmitting a claimant comes
-        // last, because `--cluster fix` would give away the slots of any master that is still down.
+        // Simulate the repairs in the order in which they are printed. A master that came back
+        // under a new ID (a claimant) is readmitted last, because that may run `--cluster fix`,
+        // which would give away the slots of any master that is still down.
         shards.sort_by_key(|shard| (shard.best_finding(findings), shard.claimant.is_some()));
         let finding_by_shard: Vec<Option<usize>> =
             shards.iter().map(|shard| shard.best_finding(findings)).collect();

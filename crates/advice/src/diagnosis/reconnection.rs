@@ -28,7 +28,10 @@ const HISTORIES: [RestartHistory; 5] = [
 ];
 
 impl Diagnosis {
-    /// Returns the CLUSTER MEET commands, if they work in every history.
+    /// Returns the CLUSTER MEET commands that reconnect nodes whose addresses have changed.
+    ///
+    /// They are simulated once per history, that is, per assumption about the data that the moved
+    /// nodes restarted with. Returns `Ok(None)` if there are no commands or they fail in any run.
     pub(super) fn reconnect(&self) -> Result<Option<Remedy>, RemedyError> {
         let moved = self.moved();
         let actions = self.meetings(&moved);
@@ -36,11 +39,11 @@ impl Diagnosis {
             return Ok(None);
         }
 
-        let masters = self.ids(|node| moved.contains(&node.id) && node.master().is_none());
-        let has_moved_master = !masters.is_empty();
-        let has_moved_replica = masters.len() != moved.len();
+        let moved_masters = self.ids(|node| moved.contains(&node.id) && node.master().is_none());
+        let has_moved_master = !moved_masters.is_empty();
+        let has_moved_replica = moved_masters.len() != moved.len();
 
-        let mut names = Vec::new();
+        let mut tested_histories = Vec::new();
         for (seed, history) in HISTORIES.iter().enumerate() {
             // Only a node that restarted can have loaded old data.
             let is_possible = (history.masters == Current || has_moved_master)
@@ -58,12 +61,12 @@ impl Diagnosis {
             if staging.judge(&actions, Seed(seed as u64))? < required {
                 return Ok(None);
             }
-            names.push(history.name);
+            tested_histories.push(history.name);
         }
 
         let mut branch = self.branch_of(RemedyKind::Meet, &actions);
         branch.safeguards = self.safeguards(&Problem::Moved(moved), &actions);
-        Ok(Remedy::new(vec![vec![branch]], names))
+        Ok(Remedy::new(vec![vec![branch]], tested_histories))
     }
 
     /// Stages a cluster in which the `moved` nodes restart at their listed addresses.
@@ -76,26 +79,27 @@ impl Diagnosis {
         // The nodes start out at made-up addresses.
         let mut before = self.cluster().clone();
         let mut destinations = Vec::new();
-        let mut copies = Vec::new();
+        let mut disk_states = Vec::new();
         for node in before.nodes.iter_mut().filter(|node| moved.contains(&node.id)) {
             destinations.push(node.address);
-            node.address = StandIn::FormerAddress.address(copies.len());
+            node.address = StandIn::FormerAddress.address(disk_states.len());
             let state = if node.master().is_some() { history.replicas } else { history.masters };
-            copies.push((node.address, state));
+            disk_states.push((node.address, state));
         }
 
-        let former: Vec<SocketAddr> = copies.iter().map(|(address, _)| *address).collect();
-        let mut involved = former.clone();
+        let former_addresses: Vec<SocketAddr> =
+            disk_states.iter().map(|(address, _)| *address).collect();
+        let mut involved = former_addresses.clone();
         involved.extend(actions.iter().flat_map(Action::nodes));
         let mut staging = self.stage(before, &involved)?;
-        staging.save_copies(&copies, &staging.first_slots());
+        staging.save_copies(&disk_states, &staging.first_slots());
 
         staging.mark_fault();
-        staging.process(ProcessAction::Kill, &former);
-        for (from, to) in former.iter().zip(destinations) {
+        staging.process(ProcessAction::Kill, &former_addresses);
+        for (from, to) in former_addresses.iter().zip(destinations) {
             staging.inject(|node| Fault::Move(node, to), *from);
         }
-        staging.process(ProcessAction::Start, &former);
+        staging.process(ProcessAction::Start, &former_addresses);
         staging.wait_for_detection();
         Ok(staging)
     }

@@ -51,6 +51,7 @@ struct RepairTrial<'a> {
 impl RepairTrial<'_> {
     /// Judges the repair by the final state of its shard and of the cluster.
     fn judge(&self, staging: &Staging, outcome: &ShardOutcome, world: &World) -> RepairVerdict {
+        // If a replica took over before the repair began, the run missed the listed outage.
         if let Some((promoted_after, _)) = outcome.successors.first()
             && *promoted_after < staging.since_fault
         {
@@ -70,6 +71,7 @@ impl RepairTrial<'_> {
         // No repair can restore a key that even the newest copy lacks.
         let unavoidable_loss = match self.history.newest() {
             CopyState::Current => 0,
+            // Staging writes one key after it saves the stale copies.
             CopyState::Stale => 1,
             CopyState::Empty => outcome.keys.written,
         };
@@ -91,19 +93,19 @@ enum RepairVerdict {
 impl Diagnosis {
     /// Simulates the possible histories of `shards`, and returns the repairs that work in them.
     pub(super) fn recover(&self, shards: &[BrokenShard]) -> Result<ShardRecovery, RemedyError> {
-        let ancestor = self.ancestor(shards);
-        let down = stopped_addresses(&ancestor);
+        let before_failure = self.ancestor(shards);
+        let down = stopped_addresses(&before_failure);
         let involved: Vec<SocketAddr> = down.iter().copied().chain(self.entry_point()).collect();
-        let base = self.stage(ancestor, &involved)?;
+        let base = self.stage(before_failure, &involved)?;
 
         let histories: Vec<_> = shards.iter().map(|shard| self.histories(shard)).collect();
         let runs = self.run_histories(&base, shards, &histories, &down)?;
-        let pending = self.pending_failovers(base, shards, &down)?;
+        let awaiting_failover = self.pending_failovers(base, shards, &down)?;
 
         let mut steps = Vec::new();
         for (index, shard) in shards.iter().enumerate() {
             let mut shard_steps = Vec::new();
-            if pending.contains(&index) {
+            if awaiting_failover.contains(&index) {
                 let wait = AdviceBranch::new(RemedyKind::Wait, Vec::new());
                 shard_steps.push(vec![AdviceBranch { master: Some(shard.master.id), ..wait }]);
             }
@@ -114,8 +116,9 @@ impl Diagnosis {
 
         let successful =
             runs.iter().flatten().filter(|trial| trial.verdict == RepairVerdict::Works);
-        let names: BTreeSet<_> = successful.flat_map(|trial| trial.history.names()).collect();
-        Ok(ShardRecovery { steps, histories: names.into_iter().collect() })
+        let tested_histories: BTreeSet<_> =
+            successful.flat_map(|trial| trial.history.names()).collect();
+        Ok(ShardRecovery { steps, histories: tested_histories.into_iter().collect() })
     }
 
     /// Runs every history at least once. Returns the trials by run, and then by shard.
@@ -223,7 +226,8 @@ impl Diagnosis {
         RepairTrial { history, repair, actions, verdict: RepairVerdict::Fails }
     }
 
-    /// Returns a branch for each repair that some history calls for, or `None` if none works.
+    /// Returns the alternative repairs that the operator chooses from, one for each repair that was
+    /// tried in `trials`. Returns `None` if none of them works.
     fn repair_step(
         &self,
         shard: &BrokenShard,

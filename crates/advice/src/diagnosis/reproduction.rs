@@ -29,11 +29,11 @@ impl Diagnosis {
 
         // Only a restart reads the disks. Without one, the second run just tries another seed.
         let restarts = actions.iter().any(|action| matches!(action, Action::Start(_)));
-        let disks = if restarts { &STATES[..] } else { &[CopyState::Empty; 2] };
+        let disk_state_by_run = if restarts { &STATES[..] } else { &[CopyState::Empty; 2] };
 
-        for &moved in moved_key_counts {
-            for (seed, &disk) in disks.iter().enumerate() {
-                let staging = self.reproduce(problems, actions, moved, disk)?;
+        for &moved_keys in moved_key_counts {
+            for (seed, &disk) in disk_state_by_run.iter().enumerate() {
+                let staging = self.reproduce(problems, actions, moved_keys, disk)?;
                 if staging.judge(actions, Seed(seed as u64))? != RemedyResult::KeepsAllKeys {
                     return Ok(false);
                 }
@@ -42,14 +42,14 @@ impl Diagnosis {
         Ok(true)
     }
 
-    /// Stages `problems`. In each open slot, `moved` keys have left the owner. The copies of
-    /// stopped nodes are in the state `disk`.
+    /// Builds a simulation that has `problems`, ready for testing `actions`. In each open slot,
+    /// `moved_keys` keys have left the owner. `disk_state` applies to the stopped nodes.
     fn reproduce(
         &self,
         problems: &[Problem],
         actions: &[Action],
-        moved: usize,
-        disk: CopyState,
+        moved_keys: usize,
+        disk_state: CopyState,
     ) -> Result<Staging, RemedyError> {
         let cluster = self.cluster_before_problems();
         let down = stopped_addresses(&cluster);
@@ -58,19 +58,20 @@ impl Diagnosis {
         for problem in problems {
             write_keys_at_risk(&mut staging, problem);
         }
-        if disk != CopyState::Empty {
-            // A further key in an open slot would change the counts that decide its repair.
+        if disk_state != CopyState::Empty {
+            // `save_copies` writes a key to each of these slots. Skip the open ones, whose key
+            // counts decide how they are repaired.
             let mut slots = staging.first_slots();
             for open in self.entries().flat_map(|entry| &entry.open) {
                 slots.retain(|slot| *slot != open.slot);
             }
-            let copies: Vec<_> = down.iter().map(|address| (*address, disk)).collect();
+            let copies: Vec<_> = down.iter().map(|address| (*address, disk_state)).collect();
             staging.save_copies(&copies, &slots);
         }
 
         staging.mark_fault();
         for problem in problems {
-            self.inject_problem(&mut staging, problem, moved);
+            self.inject_problem(&mut staging, problem, moved_keys);
         }
         if !down.is_empty() {
             staging.process(ProcessAction::Kill, &down);

@@ -162,16 +162,17 @@ impl Diagnosis {
     /// Protects the files of stopped nodes, which a resync overwrites once they are started.
     fn guard_restarts(&self, started: &[SocketAddr]) -> Vec<Safeguard> {
         let mut superseded = Vec::new();
-        let mut replicas = Vec::new();
+        let mut replicas_at_risk = Vec::new();
         let mut masters = Vec::new();
         for node in self.cluster().nodes.iter().filter(|node| started.contains(&node.address)) {
+            // After a failover or during a migration, the node may have keys that no master has.
             let Some(master) = self.unchanged_master(node) else {
                 superseded.push(node.id);
                 continue;
             };
             let master_has_all_keys = self.has_outlived(master, node) && self.has_initial_slots();
             if !master_has_all_keys {
-                replicas.push(node.id);
+                replicas_at_risk.push(node.id);
                 masters.push(master.address);
             }
         }
@@ -182,7 +183,7 @@ impl Diagnosis {
         if let Some(guard) = self.guard(SafetyTest::Files, &superseded, &[]) {
             guards.push(guard);
         }
-        if let Some(mut guard) = self.guard(SafetyTest::MasterUptime, &replicas, &[]) {
+        if let Some(mut guard) = self.guard(SafetyTest::MasterUptime, &replicas_at_risk, &[]) {
             guard.checks = self.on_each(&masters, &[argv!["info", "server"]]);
             guards.push(guard);
         }

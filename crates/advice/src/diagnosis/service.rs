@@ -44,13 +44,13 @@ impl Diagnosis {
     /// Returns the reasons why the masters in `down` have not been replaced.
     fn failover_problems(&self, down: &[&ListedNode]) -> Vec<Problem> {
         let mut without_replica = Vec::new();
-        let mut held_back = Vec::new();
+        let mut failover_disabled = Vec::new();
         let mut waiting = Vec::new();
         for master in down {
             if self.is_lost(master) {
                 without_replica.push(master.id);
             } else if self.live_replicas(master.id).all(|replica| replica.never_takes_over) {
-                held_back.push(master.id);
+                failover_disabled.push(master.id);
             } else {
                 waiting.push(master.id);
             }
@@ -64,11 +64,11 @@ impl Diagnosis {
             problems.push(Problem::NoMajority { down, of: total });
         }
 
-        // These shards would stay down even with a quorum.
+        // A shard without a replica would stay down even with a quorum, so it is always reported.
         push_if_any(&mut problems, Problem::NoHeir, without_replica);
         if has_quorum {
             push_if_any(&mut problems, Problem::NotReplacedYet, waiting);
-            push_if_any(&mut problems, Problem::HeldBack, held_back);
+            push_if_any(&mut problems, Problem::HeldBack, failover_disabled);
         }
         problems
     }

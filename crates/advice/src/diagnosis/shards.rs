@@ -120,7 +120,8 @@ impl Diagnosis {
         Some(self.broken_shard(master, replicas, MasterSymptom::Unassigned))
     }
 
-    /// Makes up the masters of `orphans`, and divides the unowned slots evenly among them.
+    /// Reconstructs the shards of `orphans`, the replicas whose masters were forgotten. Makes up
+    /// the masters, and divides the unowned slots evenly among them.
     fn forgotten_shards(&self, orphans: &[&ListedNode]) -> Vec<BrokenShard> {
         // The listings do not show which replica had which master, so estimate the number of
         // masters from the average size of the remaining shards.
@@ -130,6 +131,7 @@ impl Diagnosis {
         let rounded_estimate = (unowned.len() + average_size / 2) / average_size;
         let master_count = rounded_estimate.clamp(1, orphans.len());
 
+        // A fixed seed gives the made-up masters the same IDs in every run.
         let mut rng = Seed(0).stream(Purpose::Identity, u64::MAX, 0);
         let mut shards = Vec::new();
         for (number, slots) in unowned.chunks(unowned.len().div_ceil(master_count)).enumerate() {
@@ -161,6 +163,7 @@ impl Diagnosis {
         !self.views.iter().any(|view| view.has_epochs()) || !self.survey.missing.is_empty()
     }
 
+    /// Describes the shard of a failed `master`, with its running replicas ranked for promotion.
     fn broken_shard(
         &self,
         master: ListedNode,
@@ -174,11 +177,12 @@ impl Diagnosis {
             replicas.into_iter().cloned().partition(|node| node.is_up);
         live.sort_by_key(|node| (Reverse(self.replication_offset(node)), node.never_takes_over));
 
-        let outsider = self.outsiders.iter().position(|view| {
+        // A node outside the cluster that claims these slots may be the master under a new ID.
+        let outsider_index = self.outsiders.iter().position(|view| {
             view.entries.iter().any(|entry| !slots.intersection(&entry.slots).is_empty())
         });
-        let claim = outsider.map(|number| self.outsiders[number].entries[0].clone());
-        let claimant = outsider.map(|number| StandIn::Outsider.address(number));
+        let claim = outsider_index.map(|index| self.outsiders[index].entries[0].clone());
+        let claimant = outsider_index.map(|index| StandIn::Outsider.address(index));
         BrokenShard { master, slots, live, stopped, symptom, claimant, claim }
     }
 
@@ -281,7 +285,7 @@ impl Diagnosis {
             Some(slots) if slots.is_empty() => actions.push(meet),
             Some(slots) => actions.extend([Action::AddSlots(claimant, Box::new(slots)), meet]),
             None => {
-                // They are too scattered for one command.
+                // The unclaimed slots are too scattered for one command.
                 let cover = Action::Cover { via, skips_failed_masters: true };
                 actions.extend([meet, Action::Sleep(GOSSIP_SECS), cover]);
             }

@@ -32,7 +32,8 @@ pub(super) fn promotions(diagnosis: &Diagnosis, max_per_host: usize) -> Option<V
     }
 
     for shard in displaced {
-        let is_placed = placement.place(shard, &mut BTreeSet::new());
+        let mut visited_hosts = BTreeSet::new();
+        let is_placed = placement.place(shard, &mut visited_hosts);
         if !is_placed {
             return None;
         }
@@ -81,9 +82,9 @@ impl<'p> MasterPlacement<'p> {
         self.shards_on(&self.host(shard, candidate)).len() < self.max_per_host
     }
 
-    /// Places a shard's master along an augmenting path, moving other masters if necessary. `tried`
-    /// holds the hosts already visited.
-    fn place(&mut self, shard: usize, tried: &mut BTreeSet<String>) -> bool {
+    /// Chooses a master for `shard`, moving other masters if necessary, and returns true on
+    /// success. This is the augmenting-path step of bipartite matching between shards and hosts.
+    fn place(&mut self, shard: usize, visited_hosts: &mut BTreeSet<String>) -> bool {
         let candidate_count = self.candidates[shard].len();
 
         // Prefer a host with spare capacity, so that no other master has to move.
@@ -97,12 +98,12 @@ impl<'p> MasterPlacement<'p> {
         // Otherwise, make room on a candidate's host by moving another shard's master away.
         for candidate in 0..candidate_count {
             let host = self.host(shard, candidate);
-            let is_first_visit = tried.insert(host.clone());
+            let is_first_visit = visited_hosts.insert(host.clone());
             if !is_first_visit {
                 continue;
             }
             for other in self.shards_on(&host) {
-                let has_moved = self.place(other, tried);
+                let has_moved = self.place(other, visited_hosts);
                 if has_moved {
                     self.chosen[shard] = Some(candidate);
                     return true;

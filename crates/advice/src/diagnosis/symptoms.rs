@@ -64,6 +64,7 @@ pub enum Symptom {
 /// The evidence for each symptom: lines of the input, or the names of nodes.
 pub type Symptoms = BTreeMap<Symptom, Vec<String>>;
 
+/// Returns the symptoms in `listings` and `signals`, each with its evidence.
 pub(super) fn find(listings: &[NodeListing], signals: &[Signal]) -> Symptoms {
     let mut found = cluster_info::symptoms(signals);
     for signal in signals {
@@ -75,7 +76,8 @@ pub(super) fn find(listings: &[NodeListing], signals: &[Signal]) -> Symptoms {
         found.extend(of_listing(listing));
     }
 
-    // A repeated ID starts a new listing, so the entries of one plan may be in several.
+    // Look for two addresses with one ID in the layout that `--cluster create` proposes. The
+    // parser starts a new listing at a repeated ID, so the search must span listings.
     let plans = listings.iter().filter(|listing| listing.is_planned);
     let mut first_by_id = BTreeMap::new();
     for entry in plans.flat_map(|plan| &plan.entries) {
@@ -111,7 +113,11 @@ pub(super) fn of_signal(signal: &Signal, signals: &[Signal]) -> Option<Symptom> 
         SignalKind::NoReplica => Symptom::NoReplica,
         SignalKind::PodNotReady => Symptom::PodNotReady,
         SignalKind::WorkerNotReady => Symptom::WorkerNotReady,
-        SignalKind::DamagedEntry { flags, has_slots } => of_flags(*flags, *has_slots, false)?,
+        SignalKind::DamagedEntry { flags, has_slots } => {
+            // A single entry cannot show that the majority is lost.
+            let is_minority = false;
+            of_flags(*flags, *has_slots, is_minority)?
+        }
         SignalKind::ConnectionFailed(host, port) => {
             let redirect = SignalKind::Redirected(host.clone(), *port);
             if !signals.iter().any(|other| other.kind == redirect) {
@@ -132,8 +138,8 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
         .collect();
     let has_remote_peer =
         peers.iter().any(|peer| matches!(peer.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback()));
-    let has_all_owners = assigned_slots(listing).len() == SLOTS;
-    let is_minority = has_all_owners && failing_owners(listing) * 2 >= owners(listing);
+    let covers_all_slots = assigned_slots(listing).len() == SLOTS;
+    let is_minority = covers_all_slots && failing_owners(listing) * 2 >= owners(listing);
 
     let mut found = Vec::new();
     for entry in &listing.entries {
@@ -153,7 +159,8 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
             if entry.host.is_none() {
                 symptoms.push(Symptom::NoOwnAddress);
             }
-            if peers.len() > 1 && peers.iter().all(|peer| peer.flags.failing()) && has_all_owners {
+            if peers.len() > 1 && peers.iter().all(|peer| peer.flags.failing()) && covers_all_slots
+            {
                 symptoms.push(Symptom::Isolated);
             }
         }

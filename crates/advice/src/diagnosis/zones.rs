@@ -27,6 +27,7 @@ pub enum ZoneRisk {
 }
 
 impl Diagnosis {
+    /// Finds the zones whose failure would take down all nodes, the quorum or a whole shard.
     pub(super) fn zone_problems(&self) -> Vec<Problem> {
         let total = self.shards().count();
         let mut problems = Vec::new();
