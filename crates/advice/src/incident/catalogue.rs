@@ -169,9 +169,9 @@ pub(super) fn classify_text(line: &str) -> MessageClass {
 
     // Drop one word of the prefix at a time, until the rest is a known message.
     let mut rest = text.as_str();
-    let mut may_start = true;
+    let mut may_start_message = true;
     for _ in 0..PREFIX_WORDS {
-        if may_start && let Some(class) = look_up(rest) {
+        if may_start_message && let Some(class) = look_up(rest) {
             // A wrapper's error can quote a routine message. Bitnami marks its notices as WARN.
             let is_quoted_in_error =
                 class == MessageClass::Routine && is_alarming(&text.replace("warn ==>", ""));
@@ -182,7 +182,7 @@ pub(super) fn classify_text(line: &str) -> MessageClass {
 
         let Some((word, after)) = rest.split_once(' ') else { break };
         // After a plain word, the message would be part of a sentence.
-        may_start = !word.chars().all(char::is_alphabetic);
+        may_start_message = !word.chars().all(char::is_alphabetic);
         rest = after;
     }
     MessageClass::Unknown

@@ -102,27 +102,32 @@ fn by_replicas(episode: &Episode<'_>, logs: &[NodeLog]) -> FailureCause {
 }
 
 /// Returns true if a replica was still connected to its master when it logged the FAIL flag.
-fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, index: usize) -> bool {
-    if !episode.is_flagged_by(index) {
+fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, log_index: usize) -> bool {
+    const COVERAGE_MIN_MS: i64 = 1_000;
+    const CLOSE_DELAY_MAX_MS: i64 = 50;
+
+    if !episode.is_flagged_by(log_index) {
         return false;
     }
 
     let earlier = log.between(episode.at - DETECTION_MAX, episode.at);
-    let is_lost = earlier.iter().any(|entry| entry.fact == LogFact::MasterLost);
+    let has_lost_link = earlier.iter().any(|entry| entry.fact == LogFact::MasterLost);
     let is_reconnecting =
         since_last_sync(log, episode.at).any(|entry| matches!(entry.fact, LogFact::Connecting(_)));
-    if is_lost || is_reconnecting {
+    if has_lost_link || is_reconnecting {
         return false;
     }
 
     // The absence of those lines only counts if the log covers the time before the flag.
-    let starts_early = earlier.first().is_some_and(|entry| entry.at < episode.at - 1_000);
+    let starts_early = earlier.first().is_some_and(|entry| entry.at < episode.at - COVERAGE_MIN_MS);
     if starts_early && earlier[1..].iter().all(|entry| !entry.follows_gap) {
         return true;
     }
 
-    // A promoted replica closes a link that is still open.
-    let end = episode.promotion.map_or(episode.at, |promotion| promotion.entry.at + 50);
+    // A replica closes its link when it is promoted. So if it logs the loss as a master, the link
+    // was open until then.
+    let end =
+        episode.promotion.map_or(episode.at, |promotion| promotion.entry.at + CLOSE_DELAY_MAX_MS);
     let later = log.between(episode.at, end);
     later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.writer == Writer::Master)
 }
@@ -164,6 +169,7 @@ fn manual_failover<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<Cau
         }
     }
 
+    // A signal alone proves nothing. Without a logged request, a forced vote must show it.
     let has_request = evidence.iter().any(|sign| sign.entry.fact != LogFact::Signal);
     if !has_request {
         let vote = episode.votes().find(|vote| is_forced_vote(&logs[vote.log], vote.entry.at))?;
@@ -183,25 +189,31 @@ fn is_forced_vote(voter: &NodeLog, voted_at: i64) -> bool {
 
 /// Derives the cause from the failed node's log, trying the most direct evidence first.
 fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
-    let index = episode.node.log?;
-    let log = &logs[index];
+    let log_index = episode.node.log?;
+    let log = &logs[log_index];
     if log.is_mixed() {
         return None;
     }
-    let end = process_end_during(episode, log);
+    let process_end = process_end_during(episode, log);
     let isolation = silence::isolation(episode, log);
     let is_port_closed = is_refused(episode, logs);
 
-    // The process logged why it ended.
-    if let Some(end) = &end
-        && let Some(reason) = end.reason
+    // The process logged why it ended. If it was also isolated, a shutdown only counts as the
+    // cause if it came at the start of the outage.
+    if let Some(process_end) = &process_end
+        && let Some(reason) = process_end.reason
     {
         if reason.fact == LogFact::Crash {
-            return Some(CauseFinding::of_exit(FailureCause::CrashReport, end, log, index));
+            return Some(CauseFinding::of_exit(
+                FailureCause::CrashReport,
+                process_end,
+                log,
+                log_index,
+            ));
         }
-        let stopped_first = is_port_closed && reason.at <= episode.onset() + log.slack();
-        if isolation.is_none() || stopped_first {
-            return Some(CauseFinding::of_exit(FailureCause::Stopped, end, log, index));
+        let stop_caused_outage = is_port_closed && reason.at <= episode.onset() + log.slack();
+        if isolation.is_none() || stop_caused_outage {
+            return Some(CauseFinding::of_exit(FailureCause::Stopped, process_end, log, log_index));
         }
     }
 
@@ -211,31 +223,32 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
         && have_peers_reacted
         && !is_port_closed
     {
-        return Some(cut_off(state_change, log, index));
+        return Some(cut_off(state_change, log, log_index));
     }
 
     // The process started again without having logged a shutdown.
-    if let Some(end) = &end
-        && end.reason.is_none()
-        && !end.restart.is_empty()
+    if let Some(process_end) = &process_end
+        && process_end.reason.is_none()
+        && !process_end.restart.is_empty()
     {
         let cause = if is_port_closed { FailureCause::Killed } else { FailureCause::Vanished };
-        return Some(CauseFinding::of_exit(cause, end, log, index));
+        return Some(CauseFinding::of_exit(cause, process_end, log, log_index));
     }
 
+    // The node was isolated, but the other logs do not confirm a partition.
     if isolation.is_some() {
         return None;
     }
     if !is_port_closed {
-        return silence::survival(episode, log, index);
+        return silence::survival(episode, log, log_index);
     }
 
     // The port closed and the log just ends, which only shows a kill if no lines are missing.
-    let end = end?;
+    let process_end = process_end?;
     if log.is_truncated || may_have_later_lines(episode, logs) {
         return None;
     }
-    Some(CauseFinding::of_exit(FailureCause::Killed, &end, log, index))
+    Some(CauseFinding::of_exit(FailureCause::Killed, &process_end, log, log_index))
 }
 
 fn cut_off<'l>(state_change: &'l LogEntry, log: &'l NodeLog, index: usize) -> CauseFinding<'l> {

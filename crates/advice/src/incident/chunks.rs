@@ -47,8 +47,8 @@ impl LineChunks {
     /// Reads through the next CR or LF, or up to the size limit. Returns true in the first case.
     fn fill(&mut self, input: &mut dyn BufRead) -> io::Result<bool> {
         self.bytes.clear();
-        let mut has_end = false;
-        while !has_end && self.bytes.len() < LINE_BYTES {
+        let mut has_terminator = false;
+        while !has_terminator && self.bytes.len() < LINE_BYTES {
             let buffer = match input.fill_buf() {
                 Ok([]) => break,
                 Ok(buffer) => buffer,
@@ -58,13 +58,13 @@ impl LineChunks {
 
             let room = LINE_BYTES - self.bytes.len();
             let buffer = &buffer[..buffer.len().min(room)];
-            let end = buffer.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
-            let length = end.map_or(buffer.len(), |end| end + 1);
+            let terminator = buffer.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+            let length = terminator.map_or(buffer.len(), |terminator| terminator + 1);
             self.bytes.extend_from_slice(&buffer[..length]);
             input.consume(length);
-            has_end = end.is_some();
+            has_terminator = terminator.is_some();
         }
-        Ok(has_end)
+        Ok(has_terminator)
     }
 
     pub(super) fn text(&self) -> Cow<'_, str> {

@@ -9,11 +9,15 @@ use crate::incident::log::NodeLog;
 use sim_scenario::listing::ListedCluster;
 use sim_store::id::NodeId;
 
-/// Returns the logs that show no connection to the failure, which may or may not be foreign.
+/// Rejects input that does not come from one cluster. Otherwise, returns the indices of the logs
+/// that show no connection to the failure, which may still belong to the cluster.
 pub(super) fn check(
     logs: &[NodeLog],
     listing: Option<&ListedCluster>,
 ) -> Result<Vec<usize>, LogError> {
+    /// The number of probable non-members that are not yet reported as a second cluster.
+    const FOREIGN_LOGS_MAX: usize = 2;
+
     if let Some(log) = logs.iter().find(|log| is_sentinel(log)) {
         return Err(LogError::Sentinel(log.name.clone()));
     }
@@ -21,15 +25,15 @@ pub(super) fn check(
     // Logs that share IDs form a group. Only one group should have seen a failure.
     let (failing, quiet): (Vec<_>, Vec<_>) =
         groups(logs).into_iter().partition(|group| failure_time(logs, group).is_some());
-    let main = match &failing[..] {
-        [main] => main,
+    let failed_group = match &failing[..] {
+        [failed_group] => failed_group,
         // Mere excerpts from one cluster may well mention different nodes.
         [first, second, ..] if has_startup(logs, first) && has_startup(logs, second) => {
             return Err(LogError::TwoClusters(names(logs, first), names(logs, second)));
         }
         _ => return Ok(Vec::new()),
     };
-    if listing.is_some_and(|listing| is_foreign(listing, logs, main)) {
+    if listing.is_some_and(|listing| is_foreign(listing, logs, failed_group)) {
         return Err(LogError::ForeignListing);
     }
 
@@ -41,11 +45,11 @@ pub(super) fn check(
 
     // A member logs a FAIL message if it is running, and is named in one if it is not. So a node
     // that started before the failure, but is unrelated to it, is probably not a member.
-    let failed_at = failure_time(logs, main).unwrap_or(0);
+    let failed_at = failure_time(logs, failed_group).unwrap_or(0);
     let mut foreign = unrelated.clone();
     foreign.retain(|&log| logs[log].has_id() && logs[log].entries[0].at < failed_at);
-    if foreign.len() > 2 {
-        return Err(LogError::TwoClusters(names(logs, main), names(logs, &foreign)));
+    if foreign.len() > FOREIGN_LOGS_MAX {
+        return Err(LogError::TwoClusters(names(logs, failed_group), names(logs, &foreign)));
     }
     Ok(unrelated)
 }

@@ -84,25 +84,33 @@ fn named_candidate(fact: &LogFact) -> Option<NodeId> {
 
 impl<'l> EpisodeFinder<'l> {
     /// Returns the episode of the failed master that an election at `at` is about.
-    fn contested(&self, master: &NodeKey, candidate_log: Option<usize>, at: i64) -> Option<usize> {
-        let by_name = self.only(|episode| episode.awaits_election(at) && episode.node.is(master));
+    fn episode_of_election(
+        &self,
+        master: &NodeKey,
+        candidate_log: Option<usize>,
+        at: i64,
+    ) -> Option<usize> {
+        let by_name =
+            self.sole_episode(|episode| episode.awaits_election(at) && episode.node.is(master));
         if by_name.is_some() {
             return by_name;
         }
 
         if let Some(log) = candidate_log {
-            let by_replica =
-                self.only(|episode| episode.awaits_election(at) && episode.replicas.contains(&log));
+            let by_replica = self.sole_episode(|episode| {
+                episode.awaits_election(at) && episode.replicas.contains(&log)
+            });
             if by_replica.is_some() {
                 return by_replica;
             }
         }
 
-        self.contested_by_time(master, candidate_log, at)
+        self.episode_of_election_by_time(master, candidate_log, at)
     }
 
-    /// Returns the only recent failure that may have caused an election at `at`.
-    fn contested_by_time(
+    /// Returns the index of the episode (the failure of one node) that may have caused an election
+    /// at `at`, if the timing singles one out.
+    fn episode_of_election_by_time(
         &self,
         master: &NodeKey,
         candidate_log: Option<usize>,
@@ -119,34 +127,35 @@ impl<'l> EpisodeFinder<'l> {
 
         // An election normally follows within seconds. If several failures fit, rule out the nodes
         // that may have been replicas all along. If none fits, look further back.
-        self.only(|episode| fits_within(episode, ELECTION_DELAY_MAX))
+        self.sole_episode(|episode| fits_within(episode, ELECTION_DELAY_MAX))
             .or_else(|| {
-                self.only(|episode| {
+                self.sole_episode(|episode| {
                     fits_within(episode, ELECTION_DELAY_MAX) && !episode.returned_as_replica()
                 })
             })
-            .or_else(|| self.only(|episode| fits_within(episode, DETECTION_MAX)))
+            .or_else(|| self.sole_episode(|episode| fits_within(episode, DETECTION_MAX)))
     }
 
-    /// Adds each line of a candidate to the episode of its master, starting one if necessary.
+    /// Adds each line that an election candidate logged to the episode of its master's failure,
+    /// starting an episode if necessary.
     pub(super) fn add_elections(&mut self) {
-        for sign in self.signs(|entry| is_candidate_line(&entry.fact)) {
-            let master = self.master_of_candidate(sign);
+        for line in self.signs(|entry| is_candidate_line(&entry.fact)) {
+            let master = self.master_of_candidate(line);
             let existing = self
-                .contested(&master, Some(sign.log), sign.entry.at)
-                .or_else(|| self.latest(|episode| episode.is_continued_by(sign)));
+                .episode_of_election(&master, Some(line.log), line.entry.at)
+                .or_else(|| self.latest_episode(|episode| episode.is_continued_by(line)));
             let index = match existing {
                 Some(index) => index,
-                None => self.begin(master.clone(), sign.entry.at),
+                None => self.begin_episode(master.clone(), line.entry.at),
             };
             self.identify(index, &master);
 
             let episode = &mut self.episodes[index];
-            episode.add_replica(sign.log);
-            episode.election.push(sign);
-            if matches!(sign.entry.fact, LogFact::Won(_) | LogFact::Takeover) {
-                episode.promotion = Some(sign);
-                episode.successor = self.identities.complete(NodeKey::of_log(sign.log));
+            episode.add_replica(line.log);
+            episode.election.push(line);
+            if matches!(line.entry.fact, LogFact::Won(_) | LogFact::Takeover) {
+                episode.promotion = Some(line);
+                episode.successor = self.identities.complete(NodeKey::of_log(line.log));
             }
         }
     }
@@ -183,21 +192,23 @@ impl<'l> EpisodeFinder<'l> {
         }
     }
 
-    /// Returns the episode that a third node's line about `candidate` belongs to.
-    fn find_or_begin_election(&mut self, sign: Sign<'l>, candidate: &NodeKey) -> Option<usize> {
-        let at = sign.entry.at;
-        if let LogFact::FailedOver { old, .. } = sign.entry.fact {
-            return self.latest(|episode| episode.node.id == Some(old) && episode.at <= at);
+    /// Returns the index of the episode that `line`, which another node logged about `candidate`,
+    /// belongs to. A granted vote that fits no known failure starts a new episode.
+    fn find_or_begin_election(&mut self, line: Sign<'l>, candidate: &NodeKey) -> Option<usize> {
+        let at = line.entry.at;
+        if let LogFact::FailedOver { old, .. } = line.entry.fact {
+            return self.latest_episode(|episode| episode.node.id == Some(old) && episode.at <= at);
         }
-        if let Some(index) = self.only(|episode| episode.has_round_of(sign, candidate)) {
+        if let Some(index) = self.sole_episode(|episode| episode.has_round_of(line, candidate)) {
             return Some(index);
         }
 
         // A denied vote is only added to an election that is already known.
-        if !sign.entry.fact.is_vote() {
+        if !line.entry.fact.is_vote() {
             return None;
         }
-        if let Some(index) = self.contested(&NodeKey::default(), candidate.log, at) {
+        let unknown_master = NodeKey::default();
+        if let Some(index) = self.episode_of_election(&unknown_master, candidate.log, at) {
             return Some(index);
         }
 
@@ -205,7 +216,7 @@ impl<'l> EpisodeFinder<'l> {
         if self.episodes.iter().any(|episode| episode.is_ongoing(at)) {
             return None;
         }
-        Some(self.begin(NodeKey::default(), at))
+        Some(self.begin_episode(unknown_master, at))
     }
 
     /// Returns true for a vote in an earlier election. A stalled Valkey master grants one to its own
@@ -230,6 +241,8 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Returns a line that shows that the candidate in `sign` became a master.
     fn proof_of_promotion(&self, sign: Sign<'l>, candidate: NodeId) -> Option<Sign<'l>> {
+        const RECOVERY_DELAY_MAX_MS: i64 = 500;
+
         if matches!(sign.entry.fact, LogFact::FailedOver { .. }) {
             return Some(sign);
         }
@@ -237,13 +250,15 @@ impl<'l> EpisodeFinder<'l> {
             return None;
         }
 
+        // A vote alone does not show that the candidate won. Either a node then replicates from it,
+        // or the voter's cluster state returns to `ok` right after the vote.
         let voted_at = sign.entry.at;
         for (index, log) in self.logs.iter().enumerate() {
             for entry in log.between(voted_at, voted_at + DETECTION_MAX) {
                 let follows_candidate = entry.fact == LogFact::Follows(candidate);
                 let voter_recovers = index == sign.log
                     && entry.fact == LogFact::StateOk
-                    && entry.at < voted_at + 500;
+                    && entry.at < voted_at + RECOVERY_DELAY_MAX_MS;
                 if follows_candidate || voter_recovers {
                     return Some(Sign { log: index, entry });
                 }

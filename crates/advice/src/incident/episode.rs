@@ -175,7 +175,7 @@ impl<'l> EpisodeFinder<'l> {
         signs
     }
 
-    pub(super) fn begin(&mut self, node: NodeKey, at: i64) -> usize {
+    pub(super) fn begin_episode(&mut self, node: NodeKey, at: i64) -> usize {
         let node = self.identities.complete(node);
         self.episodes.push(Episode { node, at, ..Episode::default() });
         self.episodes.len() - 1
@@ -187,12 +187,12 @@ impl<'l> EpisodeFinder<'l> {
     }
 
     /// Returns the only episode that passes `test`.
-    pub(super) fn only(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
+    pub(super) fn sole_episode(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
         single((0..self.episodes.len()).filter(|&index| test(&self.episodes[index])))
     }
 
     /// Returns the most recently added episode that passes `test`.
-    pub(super) fn latest(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
+    pub(super) fn latest_episode(&self, test: impl Fn(&Episode<'l>) -> bool) -> Option<usize> {
         self.episodes.iter().rposition(test)
     }
 
@@ -203,7 +203,8 @@ impl<'l> EpisodeFinder<'l> {
             match sign.entry.fact {
                 LogFact::Fail(id) => self.add_fail_flag(id, sign),
                 LogFact::FailCleared { id, .. } => {
-                    if let Some(index) = self.latest(|episode| episode.node.id == Some(id)) {
+                    if let Some(index) = self.latest_episode(|episode| episode.node.id == Some(id))
+                    {
                         self.episodes[index].clears.push(sign);
                     }
                 }
@@ -213,9 +214,9 @@ impl<'l> EpisodeFinder<'l> {
     }
 
     fn add_fail_flag(&mut self, id: NodeId, fail: Sign<'l>) {
-        let index = match self.latest(|episode| episode.node.id == Some(id)) {
+        let index = match self.latest_episode(|episode| episode.node.id == Some(id)) {
             Some(index) if self.episodes[index].includes_flag(fail) => index,
-            _ => self.begin(NodeKey::of_id(id), fail.entry.at),
+            _ => self.begin_episode(NodeKey::of_id(id), fail.entry.at),
         };
 
         let episode = &mut self.episodes[index];

@@ -37,6 +37,11 @@ impl NodeKey {
         NodeKey { log: Some(log), ..NodeKey::default() }
     }
 
+    /// Returns true if both keys have a log, both have an ID, or both have an address.
+    pub(super) fn is_comparable_to(&self, other: &NodeKey) -> bool {
+        self.same(other).is_some()
+    }
+
     /// Returns whether two keys name the same node, or `None` if they have no field in common.
     pub(super) fn same(&self, other: &NodeKey) -> Option<bool> {
         if self.log.is_some() && other.log.is_some() {
@@ -169,6 +174,7 @@ impl Identities {
         }
 
         for (epoch, log) in log_by_epoch.0 {
+            // Skip the epochs with more than one winner or candidate.
             let Some(log) = log else { continue };
             let Some(id) = id_by_epoch.get(Some(&epoch)) else { continue };
             let is_identified = self.id_log.forward.has_seen(&id) || logs[log].has_id();
@@ -181,6 +187,8 @@ impl Identities {
     /// Links both ends of each rejected partial resync. The master and the replica log the same
     /// replication ID, and each logs the address of the other.
     fn add_resyncs(&mut self, logs: &[NodeLog]) {
+        const TOLERANCE_MS: i64 = 500;
+
         let rejections = rejected_resyncs(logs);
         for (replica_log, log) in logs.iter().enumerate() {
             let mut current_master = None;
@@ -189,14 +197,18 @@ impl Identities {
                     current_master = Some(address);
                 }
 
-                let LogFact::SyncRequest { history, .. } = entry.fact else { continue };
+                let LogFact::SyncRequest { history: replication_id, .. } = entry.fact else {
+                    continue;
+                };
                 let Some(master_address) = current_master else { continue };
-                let Some(rejection) = rejections.get(Some(&history)) else { continue };
+                let Some(rejection) = rejections.get(Some(&replication_id)) else { continue };
 
                 // If the clocks are comparable, the two lines must also coincide.
-                let reply = LogFact::SyncMismatch(history);
+                let reply = LogFact::SyncMismatch(replication_id);
                 let master = &logs[rejection.master_log];
-                if log.is_aligned && !master.has_between(&reply, entry.at - 500, entry.at + 500) {
+                if log.is_aligned
+                    && !master.has_between(&reply, entry.at - TOLERANCE_MS, entry.at + TOLERANCE_MS)
+                {
                     continue;
                 }
                 self.address_log.add(master_address.to_owned(), rejection.master_log);
@@ -232,12 +244,14 @@ impl Identities {
         }
     }
 
-    /// Links logs by their port if all nodes share a host, or by a name that contains the address.
+    /// Links each address that has no log yet to one: a loopback address by its port, and any other
+    /// by a log name that contains it.
     fn add_file_names(&mut self, logs: &[NodeLog]) {
         let entries = logs.iter().flat_map(|log| &log.entries);
         let mut addresses = BTreeSet::new();
         addresses.extend(entries.filter_map(LogEntry::master_address));
-        addresses.extend(self.id_address.backward.0.keys().map(String::as_str));
+        let addresses_with_id = self.id_address.backward.0.keys();
+        addresses.extend(addresses_with_id.map(String::as_str));
 
         for address in addresses.into_iter().take(ADDRESSES_MAX).map(str::to_owned) {
             if self.address_log.forward.has_seen(&address) {

@@ -76,30 +76,33 @@ pub(super) fn parse(line: &str) -> Option<ServerLine<'_>> {
 fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
     // The prefix is arbitrary, so look for a level mark between spaces and parse backwards from it.
     let bytes = line.as_bytes();
-    for (mark, sign) in bytes.iter().enumerate().skip(2) {
-        let level = match sign {
+    for (mark_index, mark) in bytes.iter().enumerate().skip(2) {
+        let level = match mark {
             b'#' => LogLevel::Warning,
             b'*' => LogLevel::Notice,
             b'-' | b'.' => LogLevel::Verbose,
             _ => continue,
         };
-        if bytes[mark - 1] != b' ' || bytes.get(mark + 1).is_some_and(|next| *next != b' ') {
+        if bytes[mark_index - 1] != b' '
+            || bytes.get(mark_index + 1).is_some_and(|next| *next != b' ')
+        {
             continue;
         }
 
-        let Some((before, at)) = trailing_time(&line[..mark - 1]) else { continue };
-        let (prefix, pid, writer) = trailing_process(before.trim_end());
+        let Some((before_time, at)) = trailing_time(&line[..mark_index - 1]) else { continue };
+        let (prefix, pid, writer) = trailing_process(before_time.trim_end());
 
-        // Other programs also put a hyphen after the time, and a number alone is no time.
-        let time = &line[before.len()..mark - 1];
+        // A single word, such as a number, only counts as a time after a role letter.
+        let time = &line[before_time.len()..mark_index - 1];
         if writer == Writer::Unstated && !time.contains(' ') {
             continue;
         }
+        // Other programs also put a hyphen after the time, so the verbose marks need a pid.
         if pid.is_none() && level == LogLevel::Verbose {
             continue;
         }
 
-        let message = line[mark + 1..].trim_start().into();
+        let message = line[mark_index + 1..].trim_start().into();
         let record = ServerLine { label: label(prefix), pid, level, writer, at: Some(at), message };
         return Some((prefix, record));
     }

@@ -157,8 +157,8 @@ impl NodeLog {
             .find_map(LogEntry::master_address)
     }
 
-    /// Returns whether the node was a master, if its role letter proves that. A replica also logs
-    /// as a master until its startup is complete.
+    /// Returns whether the node was a master at `at`, or `None` if the log does not prove its role.
+    /// The role letter `M` is not enough, since a replica also uses it during its startup.
     pub(super) fn is_master_at(&self, at: i64) -> Option<bool> {
         match self.before(at).next()?.writer {
             Writer::Master => {}
@@ -175,6 +175,7 @@ impl NodeLog {
                 }
                 LogFact::Crash => has_crashed = true,
                 LogFact::Other | LogFact::Signal | LogFact::Shutdown | LogFact::Exit => {}
+                // Any other event implies that the startup was complete.
                 _ => return Some(true),
             }
         }
@@ -184,6 +185,9 @@ impl NodeLog {
 
     /// Returns the end of each process in the log. The last process ends with the log.
     pub(super) fn process_ends(&self) -> Vec<ProcessEnd<'_>> {
+        /// An earlier error is not taken as the reason for the exit.
+        const EXIT_DELAY_MAX_MS: i64 = 1_000;
+
         let mut ends = Vec::new();
         let mut process = ProcessState::default();
         for (index, entry) in self.entries.iter().enumerate() {
@@ -197,7 +201,9 @@ impl NodeLog {
                 last: entry,
                 reason: process.exit_reason,
                 was_master: entry.writer == Writer::Master,
-                has_fatal_error: process.fatal_error_at.is_some_and(|at| entry.at - at < 1_000),
+                has_fatal_error: process
+                    .fatal_error_at
+                    .is_some_and(|at| entry.at - at < EXIT_DELAY_MAX_MS),
                 was_starting: process.is_starting,
                 restart: following,
             });
@@ -299,6 +305,7 @@ fn starts_of_other_nodes(entries: &[LogEntry]) -> BTreeSet<usize> {
                 last_port = Some(port);
             }
             LogFact::Myself { id, is_new } => {
+                // A newly generated ID may be the same server after it has lost its nodes.conf.
                 is_other_node = !is_new && last_id.is_some_and(|last| last != id);
                 last_id = Some(id);
             }
@@ -335,48 +342,49 @@ fn split(source: LogSource) -> Vec<NodeLog> {
 fn separate_nodes(entries: Vec<LogEntry>) -> Vec<Vec<LogEntry>> {
     let last_position_by_pid: BTreeMap<u32, usize> =
         entries.iter().map(|entry| (entry.pid, entry.position)).collect();
-    let other_nodes = starts_of_other_nodes(&entries);
+    let new_node_positions = starts_of_other_nodes(&entries);
 
     let mut parts: Vec<Vec<LogEntry>> = Vec::new();
-    let mut current = 0;
+    let mut current_part = 0;
     for mut entry in entries {
-        let existing = if other_nodes.contains(&entry.position) {
+        let existing = if new_node_positions.contains(&entry.position) {
             None
         } else {
-            find_part(&parts, current, &entry, &last_position_by_pid)
+            find_part(&parts, current_part, &entry, &last_position_by_pid)
         };
 
         // Without a match, start a new part. Beyond the limit, all nodes share the last one.
-        current = existing.unwrap_or(parts.len()).min(LOGS_PER_SOURCE - 1);
-        if current == parts.len() {
+        current_part = existing.unwrap_or(parts.len()).min(LOGS_PER_SOURCE - 1);
+        if current_part == parts.len() {
             parts.push(Vec::new());
         }
 
         // A clock that was set back must not reorder the lines.
-        if let Some(previous) = parts[current].last() {
+        if let Some(previous) = parts[current_part].last() {
             entry.at = entry.at.max(previous.at);
         }
-        parts[current].push(entry);
+        parts[current_part].push(entry);
     }
     parts
 }
 
-/// Returns the part that `entry` continues. The previous line went to the part `current`.
+/// Returns the index of the part (the lines of one node) that `entry` continues, or `None` if it
+/// starts a new one. The previous line went to `current_part`.
 fn find_part(
     parts: &[Vec<LogEntry>],
-    current: usize,
+    current_part: usize,
     entry: &LogEntry,
     last_position_by_pid: &BTreeMap<u32, usize>,
 ) -> Option<usize> {
-    let previous = parts.get(current)?.last()?;
+    let previous = parts.get(current_part)?.last()?;
     if is_same_process(previous, entry) {
-        return Some(current);
+        return Some(current_part);
     }
 
     // A startup is a restart of the same node if the previous process never logs again.
     let is_later_startup = entry.fact == LogFact::Starting && entry.at >= previous.at;
     if is_later_startup && last_position_by_pid[&previous.pid] < entry.position {
-        return Some(current);
+        return Some(current_part);
     }
 
     // Interleaved lines can only be told apart by pids that containers do not reuse.

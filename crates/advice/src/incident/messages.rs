@@ -72,18 +72,19 @@ fn explain_topic(
     logs: &[NodeLog],
     incidents: &[LoggedIncident],
 ) -> Option<ExplainedLines> {
-    // Lines without a time, and lines that were dropped to save memory, have no context.
+    // Lines without a time, and lines that were dropped to save memory, are counted but missing
+    // from `logs`. They cannot be checked, so their topic is always reported.
     let entries = logs.iter().flat_map(|log| entries_about(log, topic));
-    let has_context = entries.map(|entry| entry.count).sum::<u64>() == lines.count();
+    let are_all_in_logs = entries.map(|entry| entry.count).sum::<u64>() == lines.count();
 
-    let are_all_covered = logs
+    let are_all_in_incidents = logs
         .iter()
         .all(|log| entries_about(log, topic).all(|entry| is_covered(incidents, topic, log, entry)));
-    if has_context && are_all_covered {
+    if are_all_in_logs && are_all_in_incidents {
         return None;
     }
 
-    let has_ended = has_context && logs.iter().all(|log| has_ended(log, topic));
+    let has_ended = are_all_in_logs && logs.iter().all(|log| has_ended(log, topic));
     if has_ended && logs.iter().all(|log| is_only_joining(log, topic)) {
         return None;
     }

@@ -267,20 +267,20 @@ impl<'a> IncidentContext<'a> {
     /// Derives the cause and the outcome of an episode. Returns `None` if it shows no failure.
     fn incident(&self, episode: &Episode<'a>) -> Option<LoggedIncident> {
         let IncidentContext { logs, all, listing, .. } = *self;
-        let cause = cause::find(episode, logs);
+        let finding = cause::find(episode, logs);
 
         // A master also steps down when its last slot is migrated, so that alone shows no failover.
         let has_failover = episode.is_flagged() || !episode.election.is_empty();
-        if cause.cause == FailureCause::Unknown && !has_failover && !episode.is_majority_loss() {
+        if finding.cause == FailureCause::Unknown && !has_failover && !episode.is_majority_loss() {
             return None;
         }
 
-        let finder = OutcomeFinder { episode, all, cause: &cause, logs, listing };
+        let finder = OutcomeFinder { episode, all, cause: &finding, logs, listing };
         let (outcome, mut evidence) = finder.find();
         let wipe = finder.resync_from_empty_master();
         let recovery = episode.fails.iter().find_map(|fail| finder.recovery(fail));
 
-        evidence.extend(&cause.evidence);
+        evidence.extend(&finding.evidence);
         evidence.extend(milestones(episode));
         evidence.extend(wipe);
         if outcome == FailoverOutcome::Unknown {
@@ -295,11 +295,11 @@ impl<'a> IncidentContext<'a> {
         Some(LoggedIncident {
             node: self.node(&episode.node),
             is_master: episode.is_master(logs),
-            cause: cause.cause,
+            cause: finding.cause,
             outcome,
             successor,
             at: episode.onset(),
-            exited_at: exited_at(&cause.evidence),
+            exited_at: exited_at(&finding.evidence),
             flagged_at: episode.fails.first().map(|sign| sign.entry.at),
             promoted_at: promoted_at(episode),
             back_at: finder.back_at(),
@@ -309,8 +309,8 @@ impl<'a> IncidentContext<'a> {
             is_majority_loss: episode.is_majority_loss(),
             lacks_earlier_lines: self.lacks_earlier_lines(episode),
             is_matched_by_time: episode.is_matched_by_time,
-            needs_whole_log: cause.needs_whole_log,
-            has_survived: cause.has_survived,
+            needs_whole_log: finding.needs_whole_log,
+            has_survived: finding.has_survived,
             evidence: self.sorted_quotes(evidence),
         })
     }

@@ -128,7 +128,7 @@ impl<'l> EpisodeFinder<'l> {
             let master = self.identities.complete(NodeKey::of_address(log.master_at(refusal.at)));
             let index = match self.episode_of_link_loss(lost, &master) {
                 Some(index) => index,
-                None => self.begin(master.clone(), lost.entry.at),
+                None => self.begin_episode(master.clone(), lost.entry.at),
             };
             self.identify(index, &master);
 
@@ -141,17 +141,20 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Returns the episode in which a replica lost its link to `master`.
     fn episode_of_link_loss(&self, lost: Sign<'_>, master: &NodeKey) -> Option<usize> {
+        const LATE_FLAG_GRACE_MS: i64 = 30_000;
+
         // The episode must begin while the link is down.
         let lost_at = lost.entry.at;
-        let horizon = lost_at + DETECTION_MAX;
-        let later = self.logs[lost.log].between(lost_at, horizon);
+        let detection_deadline = lost_at + DETECTION_MAX;
+        let later = self.logs[lost.log].between(lost_at, detection_deadline);
         let resync = later.iter().find(|entry| entry.fact == LogFact::Synced);
-        let down_until = resync.map_or(horizon, |entry| entry.at);
+        let down_until = resync.map_or(detection_deadline, |entry| entry.at);
 
         for (index, episode) in self.episodes.iter().enumerate() {
             // The old ID of a master that came back with a new one is flagged after the resync.
-            let grace = if episode.is_flagged() { 30_000 } else { 0 };
-            if !episode.may_follow_link_loss(lost_at, horizon.min(down_until + grace)) {
+            let grace = if episode.is_flagged() { LATE_FLAG_GRACE_MS } else { 0 };
+            let latest_start = detection_deadline.min(down_until + grace);
+            if !episode.may_follow_link_loss(lost_at, latest_start) {
                 continue;
             }
             if episode.node.is(master) || episode.replicas.contains(&lost.log) {
@@ -160,10 +163,10 @@ impl<'l> EpisodeFinder<'l> {
         }
 
         // No episode is known to be about this master, so accept the only one that may be.
-        self.only(|episode| {
+        self.sole_episode(|episode| {
             episode.is_flagged()
                 && episode.may_follow_link_loss(lost_at, down_until)
-                && episode.node.same(master).is_none()
+                && !episode.node.is_comparable_to(master)
                 && episode.may_be_master(self.logs)
         })
     }
@@ -209,10 +212,10 @@ impl<'l> EpisodeFinder<'l> {
                 self.episodes.iter().any(|episode| episode.node.log == Some(rival.start.log))
             });
 
-            let is_matched = self.match_outage(exit, is_alone);
+            let is_matched = self.try_attach_outage(exit, is_alone);
             if !is_matched {
                 let at = if exit.is_start_logged { exit.start.entry.at } else { exit.end };
-                self.begin(NodeKey::of_log(exit.start.log), at);
+                self.begin_episode(NodeKey::of_log(exit.start.log), at);
             }
         }
     }
@@ -222,7 +225,7 @@ impl<'l> EpisodeFinder<'l> {
             minorities.iter().filter(|outage| outage.start.entry.writer == Writer::Master);
         for outage in of_masters.clone() {
             let is_alone = !of_masters.clone().any(|other| other.coincides_with(outage));
-            self.match_outage(outage, is_alone);
+            self.try_attach_outage(outage, is_alone);
         }
     }
 
@@ -243,7 +246,7 @@ impl<'l> EpisodeFinder<'l> {
                     outage.start.log == demotion.log && outage.end == demotion.entry.at
                 });
                 let start = minority.map_or(demotion, |outage| outage.start);
-                self.begin(NodeKey::of_log(demotion.log), start.entry.at)
+                self.begin_episode(NodeKey::of_log(demotion.log), start.entry.at)
             }
         };
 
@@ -278,11 +281,12 @@ impl<'l> EpisodeFinder<'l> {
     fn add_minority(&mut self, sign: Sign<'l>) {
         let at = sign.entry.at;
         let lead = MINORITY_LAG + self.logs[sign.log].slack();
-        let nearby =
-            self.latest(|episode| episode.onset() - lead <= at && at <= episode.at + DETECTION_MAX);
+        let nearby = self.latest_episode(|episode| {
+            episode.onset() - lead <= at && at <= episode.at + DETECTION_MAX
+        });
         let index = match nearby {
             Some(index) => index,
-            None => self.begin(NodeKey::default(), at),
+            None => self.begin_episode(NodeKey::default(), at),
         };
         self.episodes[index].minority.push(sign);
     }
@@ -302,10 +306,11 @@ impl<'l> EpisodeFinder<'l> {
 
         // Prefer an episode with the same successor. Otherwise, accept the only failover whose
         // winner may be that node.
-        let mut found = self
-            .latest(|episode| may_be_about_old_master(episode) && episode.successor.is(&successor));
+        let mut found = self.latest_episode(|episode| {
+            may_be_about_old_master(episode) && episode.successor.is(&successor)
+        });
         if found.is_none() {
-            found = self.only(|episode| {
+            found = self.sole_episode(|episode| {
                 may_be_about_old_master(episode)
                     && episode.promotion.is_some()
                     && episode.successor.may_be(&successor)
@@ -317,12 +322,15 @@ impl<'l> EpisodeFinder<'l> {
         }
     }
 
-    /// Returns true if `outage` belongs to an episode. If `is_alone`, no other log has a similar
-    /// outage, so an episode without a log may adopt this one.
-    fn match_outage(&mut self, outage: &OwnOutage<'l>, is_alone: bool) -> bool {
+    /// Finds the episode for an outage that a node's own log shows, and returns true on success.
+    ///
+    /// If `is_alone`, no other log has a similar outage. The timing is then enough to record this
+    /// log as that of an episode's unidentified node.
+    fn try_attach_outage(&mut self, outage: &OwnOutage<'l>, is_alone: bool) -> bool {
         let log = outage.start.log;
-        let mut of_node = self.episodes.iter().filter(|episode| episode.node.log == Some(log));
-        if of_node.any(|episode| outage.overlaps(episode, self.logs)) {
+        let mut episodes_of_node =
+            self.episodes.iter().filter(|episode| episode.node.log == Some(log));
+        if episodes_of_node.any(|episode| outage.overlaps(episode, self.logs)) {
             return true;
         }
         if !is_alone {
@@ -330,9 +338,9 @@ impl<'l> EpisodeFinder<'l> {
         }
 
         let node = self.identities.complete(NodeKey::of_log(log));
-        let found = self.only(|episode| {
+        let found = self.sole_episode(|episode| {
             episode.may_adopt(log)
-                && episode.node.same(&node).is_none()
+                && !episode.node.is_comparable_to(&node)
                 && outage.may_explain(episode, self.logs)
         });
         let Some(index) = found else { return false };

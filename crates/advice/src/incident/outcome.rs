@@ -68,7 +68,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     fn forgotten(&self) -> Option<Explained<'l>> {
         let id = self.episode.node.id?;
-        let sign = self.first(0..self.logs.len(), |entry| entry.fact == LogFact::Forgot(id))?;
+        let sign =
+            self.first_line_in(0..self.logs.len(), |entry| entry.fact == LogFact::Forgot(id))?;
         Some((FailoverOutcome::Forgotten, vec![sign]))
     }
 
@@ -120,7 +121,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
     }
 
     /// Returns the first matching line of these logs during the episode.
-    fn first(
+    fn first_line_in(
         &self,
         logs: impl IntoIterator<Item = usize>,
         test: impl Fn(&LogEntry) -> bool,
@@ -139,7 +140,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
         use LogFact::{Follows, FullSync, Synced, Won};
 
         let replicas = self.episode.replicas.iter().copied();
-        let sign = self.first(replicas, |entry| {
+        let sign = self.first_line_in(replicas, |entry| {
             matches!(entry.fact, Synced | FullSync | Follows(_) | Won(_))
         })?;
         if matches!(sign.entry.fact, Follows(_) | Won(_)) {
@@ -221,7 +222,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
         !self.logs[start.log].between(start.entry.at + 1_000, i64::MAX).is_empty()
     }
 
-    /// Explains why a master that went down was never flagged as FAIL.
+    /// Explains why a master that went down was never flagged as FAIL. Returns the outcome with the
+    /// lines that show it, or `None` if the logs do not decide it.
     fn not_flagged(&self) -> Option<Explained<'l>> {
         if !self.episode.election.is_empty() || self.cause.cause == FailureCause::Manual {
             return None;
@@ -231,28 +233,30 @@ impl<'l> OutcomeFinder<'_, 'l> {
             return Some((FailoverOutcome::Stranger, vec![new_id]));
         }
 
-        // The flag was due before the master came back.
-        let ready = self.ready_again();
-        let resync = self.resync();
-        let mut deadline = self.episode.at + DETECTION_MAX;
-        if let Some(back) = ready.or(resync) {
-            deadline = deadline.min(back.entry.at);
+        // The master could only have been flagged until it came back.
+        let master_ready = self.ready_again();
+        let replica_resync = self.resync();
+        let mut flag_deadline = self.episode.at + DETECTION_MAX;
+        if let Some(back) = master_ready.or(replica_resync) {
+            flag_deadline = flag_deadline.min(back.entry.at);
         }
-        if self.may_be_flagged_in_other_episode(deadline) {
+        if self.may_be_flagged_in_other_episode(flag_deadline) {
             return None;
         }
-        if let Some(explained) = self.no_quorum(deadline) {
+        if let Some(explained) = self.no_quorum(flag_deadline) {
             return Some(explained);
         }
 
         // A replica that resyncs was running, so it would normally have logged the FAIL flag.
-        let Some(resync) = resync else { return self.overdue_flag() };
-        Some(match ready {
-            Some(ready) => (FailoverOutcome::BackTooSoon, vec![ready, resync]),
-            None if resync.entry.fact == LogFact::Synced => {
-                (FailoverOutcome::BackTooSoon, vec![resync])
+        let Some(replica_resync) = replica_resync else { return self.overdue_flag() };
+        Some(match master_ready {
+            Some(master_ready) => {
+                (FailoverOutcome::BackTooSoon, vec![master_ready, replica_resync])
             }
-            None => (FailoverOutcome::NotFlagged, vec![resync]),
+            None if replica_resync.entry.fact == LogFact::Synced => {
+                (FailoverOutcome::BackTooSoon, vec![replica_resync])
+            }
+            None => (FailoverOutcome::NotFlagged, vec![replica_resync]),
         })
     }
 
@@ -280,12 +284,13 @@ impl<'l> OutcomeFinder<'_, 'l> {
             .take(QUOTES_MAX)
             .copied()
             .collect();
-        let first = evidence.first()?;
+        let first_loss = evidence.first()?;
 
-        // In Redis, the same line follows CLUSTER FORGET, which leaves slots without an owner.
-        let is_explicit =
-            self.first([first.log], |entry| entry.fact == LogFact::Minority).is_some();
-        if is_explicit || self.is_other_master_down(first.entry.at) {
+        // In Redis, the state also changes to `fail` when CLUSTER FORGET leaves slots without an
+        // owner, so a lost quorum needs further proof.
+        let has_logged_minority =
+            self.first_line_in([first_loss.log], |entry| entry.fact == LogFact::Minority).is_some();
+        if has_logged_minority || self.is_other_master_down(first_loss.entry.at) {
             Some((FailoverOutcome::NoQuorum, evidence))
         } else {
             Some((FailoverOutcome::NotFlagged, evidence))
@@ -306,8 +311,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
     fn overdue_flag(&self) -> Option<Explained<'l>> {
         let due = self.episode.at + 2 * DEFAULT_NODE_TIMEOUT;
         let replicas = self.episode.replicas.iter().copied();
-        let refusal =
-            self.first(replicas, |entry| entry.fact == LogFact::Refused && entry.until > due)?;
+        let refusal = self
+            .first_line_in(replicas, |entry| entry.fact == LogFact::Refused && entry.until > due)?;
         Some((FailoverOutcome::NotFlagged, vec![refusal]))
     }
 
@@ -341,11 +346,15 @@ impl<'l> OutcomeFinder<'_, 'l> {
         None
     }
 
-    /// Returns true if a replica's log rules out the other reasons for not starting an election.
+    /// Infers `cluster-replica-no-failover` by elimination: returns true if the log with the index
+    /// `replica` rules out the other reasons for not starting an election.
     fn has_failover_disabled(&self, replica: usize) -> bool {
+        const MARGIN_MS: i64 = 200;
+        const REACTION_TIME_MS: i64 = 1_000;
+
         let episode = self.episode;
         let while_flagged =
-            self.logs[replica].between(episode.at, episode.cleared_at().saturating_add(200));
+            self.logs[replica].between(episode.at, episode.cleared_at().saturating_add(MARGIN_MS));
         let restart = while_flagged.iter().position(|entry| entry.fact == LogFact::Starting);
         let same_process = &while_flagged[..restart.unwrap_or(while_flagged.len())];
         let Some(running_until) = same_process.iter().map(|entry| entry.until).max() else {
@@ -353,13 +362,14 @@ impl<'l> OutcomeFinder<'_, 'l> {
         };
 
         // By this time, the replica would have logged any other reason.
-        let complaint_due = episode.at + self.estimated_node_timeout() + COMPLAINT_DELAY + 200;
+        let complaint_due =
+            episode.at + self.estimated_node_timeout() + COMPLAINT_DELAY + MARGIN_MS;
         if running_until > complaint_due {
             return true;
         }
 
         // A replica's data cannot be too old if its link was up until the failure.
-        let had_time_to_react = restart.is_none() && running_until > episode.at + 1_000;
+        let had_time_to_react = restart.is_none() && running_until > episode.at + REACTION_TIME_MS;
         had_time_to_react && self.was_in_sync(replica)
     }
 
@@ -389,7 +399,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
     }
 
     fn had_slots(&self) -> bool {
-        let cluster_down = self.first(0..self.logs.len(), |entry| entry.fact == LogFact::StateFail);
+        let cluster_down =
+            self.first_line_in(0..self.logs.len(), |entry| entry.fact == LogFact::StateFail);
         cluster_down.is_some() || self.kept_slots()
     }
 
@@ -400,12 +411,17 @@ impl<'l> OutcomeFinder<'_, 'l> {
             .any(|clear| matches!(clear.entry.fact, LogFact::FailCleared { kept_slots: true, .. }))
     }
 
-    /// Returns the evidence if the master's log shows since its start that it had no replica left.
+    /// Returns the lines in which the master lost each of its replicas before it failed. Returns
+    /// `None` unless its log goes back to its startup and shows that no replica was left.
     fn lost_replicas(&self) -> Option<Vec<Sign<'l>>> {
+        /// Lines this close to the failure may be part of it.
+        const MARGIN_MS: i64 = 400;
+
         let log = self.episode.node.log?;
 
         // Take the lines from just before the failure back to the startup, the latest first.
-        let mut lines: Vec<&LogEntry> = self.logs[log].before(self.episode.onset() - 400).collect();
+        let mut lines: Vec<&LogEntry> =
+            self.logs[log].before(self.episode.onset() - MARGIN_MS).collect();
         let startup = lines.iter().position(|entry| entry.fact == LogFact::Ready)?;
         lines.truncate(startup);
         if lines.iter().any(|entry| entry.writer != Writer::Master) {

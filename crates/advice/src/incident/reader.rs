@@ -93,16 +93,16 @@ impl LogSource {
     fn push(&mut self, entry: LogEntry) {
         self.track_direction(entry.at);
 
-        if let Some(run) = self.run_of(&entry) {
-            run.at = run.at.min(entry.at);
-            run.until = run.until.max(entry.at);
-            run.count += 1;
+        if let Some(repeated) = self.run_of(&entry) {
+            repeated.at = repeated.at.min(entry.at);
+            repeated.until = repeated.until.max(entry.at);
+            repeated.count += 1;
             return;
         }
 
         // A signal handler's line takes its time and role from the next line of the same process.
-        let pending = self.signal.take_if(|signal| signal.pid == entry.pid);
-        if let Some(signal) = pending
+        let pending_signal = self.signal.take_if(|signal| signal.pid == entry.pid);
+        if let Some(signal) = pending_signal
             && entry.fact != LogFact::Starting
         {
             let LogEntry { at, writer, .. } = entry;
@@ -258,7 +258,7 @@ impl LogReader {
     }
 
     /// Counts a record under its topic, or as not understood.
-    fn account(
+    fn count_by_topic(
         &mut self,
         file: usize,
         line: u64,
@@ -286,7 +286,7 @@ impl LogReader {
         line: u64,
         record: &ServerLine<'_>,
     ) {
-        let topic = self.account(file, line, record);
+        let topic = self.count_by_topic(file, line, record);
         let Some(source) = source else { return };
 
         let message = &record.message;
@@ -294,6 +294,7 @@ impl LogReader {
         let writer = if record.writer == Writer::Unstated { fact.writer() } else { record.writer };
         let last_pid = self.sources[source].entries.last().map(|entry| entry.pid);
 
+        // A startup is always kept, since it begins a new process.
         if fact != LogFact::Starting {
             // In a format without roles, only the message and the pid can rule out a forked child.
             let is_same_process = record.pid.is_none() || record.pid == last_pid;
@@ -321,6 +322,7 @@ impl LogReader {
             text: printable(message),
             topic,
             count: 1,
+            // `order::normalise` numbers the entries later.
             position: 0,
             follows_gap: self.sources[source].gaps != self.gaps,
         };

@@ -30,6 +30,8 @@ pub struct Reenactment {
 
 impl Reenactment {
     /// Builds a scenario for the latest incident of a master whose fault is known.
+    ///
+    /// If no attempt reproduces the incident, returns the first one, with `is_reproduced` unset.
     #[must_use]
     pub fn of(
         analysis: &LogAnalysis,
@@ -42,7 +44,8 @@ impl Reenactment {
             .rposition(|incident| incident.is_master != Some(false) && fault(incident).is_some())?;
         let incident = &analysis.incidents[index];
         let listed_nodes = listing.iter().flat_map(|cluster| &cluster.nodes);
-        let masters = listed_nodes.filter(|node| node.slots().is_some()).count().clamp(3, 30);
+        let listed_masters = listed_nodes.filter(|node| node.slots().is_some()).count();
+        let masters = listed_masters.clamp(3, 30);
 
         // The logs do not state the node timeout, so try the plausible ones.
         let mut first_attempt = None;

@@ -16,12 +16,12 @@ use crate::incident::tally::{LineGroup, LineTally};
 #[derive(Debug, Default)]
 pub(super) struct FileScan {
     file: usize,
-    number: u64,
+    line_number: u64,
     section: Option<String>,
     last_source: Option<usize>,
     has_log: bool,
     /// The last record had the prefix of a collector.
-    is_collected: bool,
+    has_collector_prefix: bool,
     is_in_bug_report: bool,
     stack: StackScan,
     creation: CreationScan,
@@ -51,15 +51,17 @@ impl FileScan {
     ) -> io::Result<Remainder> {
         let mut scan = FileScan { file, ..FileScan::default() };
         let mut chunks = LineChunks::default();
+
+        // Whether the file is a log is only known at its end, so collect both possible results.
         let mut original = Vec::new();
-        let mut without_log = Vec::new();
+        let mut without_log_lines = Vec::new();
         let mut is_log_line = false;
 
         while let Some(kind) = chunks.advance(input)? {
             let text = chunks.text();
             let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
             match kind {
-                ChunkKind::Line => is_log_line = scan.line(reader, text),
+                ChunkKind::Line => is_log_line = scan.consume_line(reader, text),
                 ChunkKind::Overflow if is_log_line && !text.trim().is_empty() => {
                     let group = scan.group(reader, "(the rest of a line of more than 8 kB)");
                     reader.unknown.add(group);
@@ -68,12 +70,13 @@ impl FileScan {
             }
 
             // Log lines become empty, which keeps the line numbers of a listing in the same file.
-            if without_log.len() <= limit && kind != ChunkKind::Terminator {
+            if without_log_lines.len() <= limit && kind != ChunkKind::Terminator {
                 if !is_log_line {
-                    without_log.extend_from_slice(text.as_bytes());
+                    without_log_lines.extend_from_slice(text.as_bytes());
                 }
-                if !chunks.is_open {
-                    without_log.push(b'\n');
+                let is_line_complete = !chunks.is_open;
+                if is_line_complete {
+                    without_log_lines.push(b'\n');
                 }
             }
 
@@ -93,17 +96,17 @@ impl FileScan {
             scan.finish(reader, chunks.is_open);
         }
 
-        let remainder = if has_log { without_log } else { original };
+        let remainder = if has_log { without_log_lines } else { original };
         let text = if remainder.len() <= limit { Some(remainder) } else { None };
         Ok(Remainder { file, has_log, has_other_text, text })
     }
 
     /// Accounts for a line. Returns false if it may belong to a listing.
-    fn line(&mut self, reader: &mut LogReader, text: &str) -> bool {
-        self.number += 1;
+    fn consume_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
+        self.line_number += 1;
         let text = line::without_colours(text.trim_end());
         let Some(mut record) = line::parse(&text) else {
-            return self.other_line(reader, &line::unwrapped(&text));
+            return self.consume_other_line(reader, &line::unwrapped(&text));
         };
         while let Some(next) = record.split_off_next() {
             self.record(reader, &record);
@@ -113,13 +116,13 @@ impl FileScan {
         true
     }
 
-    /// Accounts for a line in a server's format.
+    /// Passes a parsed server line to `reader`. The lines of a bug report are only counted.
     fn record(&mut self, reader: &mut LogReader, record: &ServerLine<'_>) {
         let message = &record.message;
         self.follow_stack(reader, message);
         self.has_log = true;
         self.is_in_other_text = false;
-        self.is_collected = !record.label.is_empty();
+        self.has_collector_prefix = !record.label.is_empty();
 
         // A restart ends a bug report that was cut short.
         if self.is_in_bug_report && LogFact::of(message) == LogFact::Starting {
@@ -133,7 +136,7 @@ impl FileScan {
 
         let source = reader.source(self.file, self.section.as_deref(), &record.label);
         self.last_source = source.or(self.last_source);
-        reader.add(source, self.file, self.number, record);
+        reader.add(source, self.file, self.line_number, record);
     }
 
     fn is_part_of_bug_report(&self, record: &ServerLine<'_>) -> bool {
@@ -149,9 +152,9 @@ impl FileScan {
         self.is_in_bug_report && catalogue::classify(message, record.level) == MessageClass::Unknown
     }
 
-    /// Accounts for a line that is not in a server's format. Returns false if it may belong to a
-    /// listing.
-    fn other_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
+    /// Processes a line that is not in a server's log format. Returns true if it is part of the
+    /// log, and false if it must be passed on because it may belong to a node listing.
+    fn consume_other_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
         self.follow_stack(reader, text);
         self.follow_creation(text);
         if self.creation.is_plan(text) {
@@ -202,7 +205,7 @@ impl FileScan {
         let class = surroundings::classify(text);
         // The two lines after a parser's error are the bad input and the reason.
         if let Some((topic, error_line)) = self.parse_error
-            && self.number <= error_line + 2
+            && self.line_number <= error_line + 2
             && class == OtherLine::Unknown
         {
             return OtherLine::Known(topic);
@@ -215,7 +218,7 @@ impl FileScan {
             self.is_in_bug_report = !text.contains("REPORT END");
         }
         if text.contains(" file, at line ") {
-            self.parse_error = Some((topic, self.number));
+            self.parse_error = Some((topic, self.line_number));
         }
 
         let may_be_from_a_tool = creation::is_wait(&topic.name) || text.starts_with("[ERR]");
@@ -227,7 +230,7 @@ impl FileScan {
 
     fn unknown_line(&mut self, reader: &mut LogReader, text: &str) {
         // In a paste, the text may stand for omitted lines or introduce another log.
-        if !self.is_collected {
+        if !self.has_collector_prefix {
             reader.gaps += 1;
         }
         self.is_in_other_text = true;
@@ -247,7 +250,7 @@ impl FileScan {
     }
 
     fn follow_stack(&mut self, reader: &mut LogReader, text: &str) {
-        self.stack.line(&reader.files[self.file], self.number, text, &mut reader.stack_traces);
+        self.stack.line(&reader.files[self.file], self.line_number, text, &mut reader.stack_traces);
     }
 
     fn count(&mut self, reader: &LogReader, topic: &'static str, text: &str) {
@@ -256,11 +259,11 @@ impl FileScan {
     }
 
     fn group(&self, reader: &LogReader, text: &str) -> LineGroup {
-        reader.group(self.file, self.number, LogLevel::Unstated, text)
+        reader.group(self.file, self.line_number, LogLevel::Unstated, text)
     }
 
     /// Hands the counted lines to `reader`, once the file is known to be a log.
-    fn finish(mut self, reader: &mut LogReader, ends_in_line: bool) {
+    fn finish(mut self, reader: &mut LogReader, ends_mid_line: bool) {
         self.stack.finish(&mut reader.stack_traces);
 
         // Any line of a server shows that the setup script has finished.
@@ -273,12 +276,12 @@ impl FileScan {
         }
         reader.other_text.insert(self.file, self.unknown);
 
-        if ends_in_line && let Some(source) = self.last_source {
+        if ends_mid_line && let Some(source) = self.last_source {
             reader.sources[source].is_truncated = true;
             reader.notes.push(format!(
                 "{} ends in the middle of line {}, so it may be truncated. No cause is concluded \
                  from the absence of later lines.",
-                reader.files[self.file], self.number
+                reader.files[self.file], self.line_number
             ));
         }
     }

@@ -27,50 +27,51 @@ pub(super) fn find<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Vec<TopicLine
     found
 }
 
-/// Returns the last startup if it did not lead to a working member of the cluster.
+/// Returns the topic and the line to report if the last startup did not lead to a working member of
+/// the cluster.
 fn unfinished_start(log: &NodeLog) -> Option<TopicLine<'_>> {
     // A node first starts up and then joins. These are the topics to report while a phase is open.
-    let mut startup = None;
-    let mut join = None;
-    let mut is_ok = false;
+    let mut pending_startup = None;
+    let mut pending_join = None;
+    let mut has_reached_state_ok = false;
 
     for entry in &log.entries {
         let has_exited = entry.is_fatal() || matches!(entry.fact, LogFact::Exit | LogFact::Crash);
         let is_serving =
             matches!(entry.fact, LogFact::StateOk | LogFact::Won(_) | LogFact::Takeover);
         if has_exited || is_serving {
-            startup = None;
-            join = None;
+            pending_startup = None;
+            pending_join = None;
         }
 
         match entry.fact {
             LogFact::Starting => {
-                startup = Some(("not-ready", entry));
-                join = None;
-                is_ok = false;
+                pending_startup = Some(("not-ready", entry));
+                pending_join = None;
+                has_reached_state_ok = false;
             }
-            LogFact::StateOk => is_ok = true,
-            LogFact::Myself { is_new: true, .. } => join = Some(("not-joined", entry)),
-            LogFact::Myself { .. } => join = Some(("not-rejoined", entry)),
+            LogFact::StateOk => has_reached_state_ok = true,
+            LogFact::Myself { is_new: true, .. } => pending_join = Some(("not-joined", entry)),
+            LogFact::Myself { .. } => pending_join = Some(("not-rejoined", entry)),
             // Without `cluster-require-full-coverage`, the state can be `ok` before the nodes meet.
-            LogFact::EpochAssigned if !is_ok => {
-                startup = None;
-                join = Some(("creation-unfinished", entry));
+            LogFact::EpochAssigned if !has_reached_state_ok => {
+                pending_startup = None;
+                pending_join = Some(("creation-unfinished", entry));
             }
-            LogFact::Ready => startup = None,
+            LogFact::Ready => pending_startup = None,
             LogFact::Connecting(_) | LogFact::ReplicaAsks(_) => {
-                startup = None;
+                pending_startup = None;
                 // Replication shows that a new node has met a peer.
-                if let Some(("not-joined" | "creation-unfinished", line)) = join {
-                    join = Some(("not-serving", line));
+                if let Some(("not-joined" | "creation-unfinished", line)) = pending_join {
+                    pending_join = Some(("not-serving", line));
                 }
             }
             // At `loglevel warning`, old versions log the banner but not the end of the startup.
-            LogFact::StateFail | LogFact::Fail(_) | LogFact::MasterLost => startup = None,
+            LogFact::StateFail | LogFact::Fail(_) | LogFact::MasterLost => pending_startup = None,
             _ => {}
         }
     }
-    startup.or(join)
+    pending_startup.or(pending_join)
 }
 
 fn unfinished_sync(log: &NodeLog) -> Option<TopicLine<'_>> {

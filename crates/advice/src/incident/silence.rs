@@ -54,39 +54,43 @@ fn outlasts_resume(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) 
     time_without_contact > threshold
 }
 
-/// Recognises a process that continued after the incident.
+/// Returns a stall or an unexplained silence as the cause, if the failed node's `log` shows that
+/// the same process continued after the incident.
 pub(super) fn survival<'l>(
     episode: &Episode<'l>,
     log: &'l NodeLog,
-    index: usize,
+    log_index: usize,
 ) -> Option<CauseFinding<'l>> {
     // Find the lines on either side of the silence.
-    let back = if episode.is_flagged() {
+    let first_after = if episode.is_flagged() {
         return_after_flag(episode, log)?
     } else {
         return_before_demotion(episode, log)?
     };
-    let previous = log.before(episode.at.min(back.at - 1)).next();
-    let meanwhile = log.between(episode.at.min(back.at) - log.slack(), back.at);
+    let last_before = log.before(episode.at.min(first_after.at - 1)).next();
+    let meanwhile = log.between(episode.at.min(first_after.at) - log.slack(), first_after.at);
 
-    let has_just_started = !episode.is_flagged() && previous.is_some_and(is_startup);
+    let has_just_started = !episode.is_flagged() && last_before.is_some_and(is_startup);
     if has_just_started || meanwhile.iter().any(is_startup) {
         return None;
     }
 
-    // The log must exclude a restart: by an earlier line, or by a request that was sent before.
-    let is_continuous = previous.is_some() && meanwhile.iter().all(|entry| !entry.follows_gap);
-    let around_return = log.between(back.at - CATCH_UP, back.at + CATCH_UP);
-    let request = around_return.iter().find(|entry| is_vote_request(entry));
-    if !is_continuous && request.is_none() {
+    // Rule out a restart: either the log has no gaps, or the node handled a vote request that was
+    // sent during its silence.
+    let is_continuous = last_before.is_some() && meanwhile.iter().all(|entry| !entry.follows_gap);
+    let around_return = log.between(first_after.at - CATCH_UP, first_after.at + CATCH_UP);
+    let vote_request = around_return.iter().find(|entry| is_vote_request(entry));
+    if !is_continuous && vote_request.is_none() {
         return None;
     }
 
     // The kernel of a stalled master accepts the request for a vote, which is then handled late.
-    let is_stall = is_continuous && request.is_some() && was_frozen(episode, log, previous, back);
+    let is_stall = is_continuous
+        && vote_request.is_some()
+        && was_frozen(episode, log, last_before, first_after);
     let cause = if is_stall { FailureCause::Stalled } else { FailureCause::Silent };
-    let evidence = [previous, Some(back), request].into_iter().flatten();
-    Some(CauseFinding { has_survived: true, ..CauseFinding::new(cause, index, evidence) })
+    let evidence = [last_before, Some(first_after), vote_request].into_iter().flatten();
+    Some(CauseFinding { has_survived: true, ..CauseFinding::new(cause, log_index, evidence) })
 }
 
 /// Returns the node's first reaction to the cluster after its peers had flagged it as FAIL.

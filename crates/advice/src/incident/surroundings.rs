@@ -16,6 +16,7 @@ pub(super) enum OtherLine<'t> {
     Unknown,
 }
 
+/// Classifies a line that is not in a server's log format, such as a pasted command or a heading.
 pub(super) fn classify(line: &str) -> OtherLine<'_> {
     let text = line.trim();
 
@@ -26,8 +27,8 @@ pub(super) fn classify(line: &str) -> OtherLine<'_> {
     if is_gap(text) {
         return OtherLine::Gap;
     }
-    let is_rule = text.len() > 2 && text.chars().all(|c| matches!(c, '-' | '='));
-    if is_rule || text.starts_with("```") {
+    let is_horizontal_rule = text.len() > 2 && text.chars().all(|c| matches!(c, '-' | '='));
+    if is_horizontal_rule || text.starts_with("```") {
         return OtherLine::Heading(None);
     }
     if !text.contains(char::is_alphanumeric) && !text.contains(['_', '#', '^']) {
