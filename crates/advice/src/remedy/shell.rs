@@ -54,6 +54,7 @@ fn port_argument(port: u16) -> String {
 }
 
 impl Shell {
+    /// Collects the addresses, pods and node IDs that printed commands may use for `cluster`.
     #[must_use]
     pub fn of(cluster: &ListedCluster) -> Shell {
         let mut shell = Shell {
