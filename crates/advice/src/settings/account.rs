@@ -29,10 +29,12 @@ impl SettingsAccount {
 
         let listed = cluster.nodes.len();
         let running = cluster.nodes.iter().filter(|node| node.is_up).count();
-        if let Some((size, key)) = self.size
-            && !(running..=listed).contains(&size)
+        if let Some((configured_pods, key)) = self.size
+            && !(running..=listed).contains(&configured_pods)
         {
-            account.not_understood.insert(format!("{key} ({size} pods, but {listed} are listed)"));
+            account
+                .not_understood
+                .insert(format!("{key} ({configured_pods} pods, but {listed} are listed)"));
         }
 
         let Some(node) = plan.nodes.first() else { return account };

@@ -29,16 +29,18 @@ const ERRORS: [&str; 7] = [
 pub(super) fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
     let lines = reply_lines(text)?;
     let mut content = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line));
-    let Some(first) = content.find(|line| !matches!(*line, "{}" | "[]" | "null")) else {
+    // Skip empty JSON replies.
+    let Some(first_line) = content.find(|line| !matches!(*line, "{}" | "[]" | "null")) else {
         return Err(SettingsError::Empty);
     };
-    let second = content.next();
+    let second_line = content.next();
 
-    let pairs = if first.starts_with("{\"") || first.starts_with("[\"") {
+    let pairs = if first_line.starts_with("{\"") || first_line.starts_with("[\"") {
         parse_json(&lines)?
-    } else if unnumbered(first).is_some() {
+    } else if unnumbered(first_line).is_some() {
         parse_numbered(&lines)?
-    } else if is_known(first) && !second.is_some_and(is_directive_line) {
+    } else if is_known(first_line) && !second_line.is_some_and(is_directive_line) {
+        // Raw output has names and values on alternating lines.
         parse_raw(&lines)?
     } else if has_name(&lines, "slave-read-only") && has_name(&lines, "replica-read-only") {
         // With RESP3, each line is `name value` as in redis.conf, but only CONFIG GET lists aliases.

@@ -36,6 +36,7 @@ pub(super) fn is_yaml(text: &str) -> bool {
     is_key || first == "---" || first.ends_with(" VALUES:")
 }
 
+/// Detects which Helm chart a values file is for, and converts it to simulation settings.
 pub(super) fn convert(text: &str) -> Result<Converted, SettingsError> {
     let documents = parse(text)?;
     let mut documents = documents.iter().filter(|document| document.is_hash());

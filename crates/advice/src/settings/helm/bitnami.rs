@@ -40,9 +40,9 @@ pub(super) fn convert(mut values: Values<'_>, server: &str) -> Converted {
     let (chart, tag) = if server == "valkey" { ("3.0", "8.1.3") } else { ("13.0", "8.2.1") };
     values.assume(&format!("the defaults of Bitnami's {server}-cluster chart {chart}"));
     values.image("image.repository", "image.tag", server, tag);
-    values.irrelevant("", IRRELEVANT);
-    values.irrelevant("persistence.", IRRELEVANT_FOR_VOLUMES);
-    values.irrelevant(&format!("{server}."), IRRELEVANT_FOR_PODS);
+    values.ignore(IRRELEVANT);
+    values.ignore_under("persistence.", IRRELEVANT_FOR_VOLUMES);
+    values.ignore_under(&format!("{server}."), IRRELEVANT_FOR_PODS);
     values.require("diagnosticMode.enabled", "false");
     let size = values.parse("cluster.nodes", |text| text.parse().ok());
     values.result.account.size = size.map(|size| (size, "cluster.nodes"));
@@ -53,6 +53,7 @@ pub(super) fn convert(mut values: Values<'_>, server: &str) -> Converted {
     values.finish(&lines)
 }
 
+/// Reads the environment variables that make the Bitnami image change the server's configuration.
 fn environment(values: &mut Values<'_>, server: &str) -> Environment {
     let mut environment = Environment {
         has_aof: values.parse(&format!("{server}.useAOFPersistence"), boolean).unwrap_or(true),
@@ -72,6 +73,7 @@ fn environment(values: &mut Values<'_>, server: &str) -> Environment {
             (Some("RDB_POLICY_DISABLED"), Some(is_on), _) => environment.disables_rdb = is_on,
             (Some("CLUSTER_DYNAMIC_IPS"), Some(is_on), _) => environment.has_dynamic_ips = is_on,
             (Some("RDB_POLICY"), _, Some(policy)) => environment.rdb_policy = policy,
+            // These do not affect the simulation.
             (Some("IO_THREADS" | "IO_THREADS_DO_READS"), ..) => {}
             _ if matches!(name, "TZ" | "BITNAMI_DEBUG") => {}
             _ => values.not_understood(&format!("{name} in {path}")),
@@ -88,6 +90,7 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
+/// Returns the lines of the redis.conf that the Bitnami image generates at startup.
 fn conf(values: &mut Values<'_>, server: &str, environment: &Environment) -> Vec<String> {
     let base = values.directives(&format!("{server}.defaultConfigOverride"));
     let mut lines = base.unwrap_or_else(|| DEFAULT_CONF.map(str::to_owned).to_vec());
@@ -105,7 +108,7 @@ fn conf(values: &mut Values<'_>, server: &str, environment: &Environment) -> Vec
         }
     }
 
-    // It replaces the password with its own, and appends save points.
+    // The image also replaces the password with its own, and appends save points.
     lines.retain(|line| !line.starts_with("requirepass "));
     for point in environment.rdb_policy.split_whitespace() {
         lines.push(format!("save {}", point.replace('#', " ")));
@@ -116,6 +119,7 @@ fn conf(values: &mut Values<'_>, server: &str, environment: &Environment) -> Vec
     lines
 }
 
+/// Reads how the chart's pods are replaced. `server` is the prefix of its keys, such as `redis`.
 fn pods(values: &mut Values<'_>, server: &str, environment: &Environment) -> PodOptions {
     let key = |name: &str| format!("{server}.{name}");
     let mut pods = PodAction::Delete.defaults();
@@ -135,13 +139,15 @@ fn pods(values: &mut Values<'_>, server: &str, environment: &Environment) -> Pod
     values.require(&key("updateStrategy.rollingUpdate.partition"), "0");
     // The Valkey chart lacks this value.
     if server == "redis" {
-        pods.grace = values.seconds(&key("terminationGracePeriodSeconds"), 1).unwrap_or(pods.grace);
+        pods.grace =
+            values.seconds_at_least(&key("terminationGracePeriodSeconds"), 1).unwrap_or(pods.grace);
     }
 
     read_probes(values, server, is_external, &mut pods);
     pods
 }
 
+/// Sets the readiness probe of `pods` from the chart's values.
 fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &mut PodOptions) {
     let key = |name: &str| format!("{server}.{name}");
 
@@ -151,16 +157,17 @@ fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &
         pods.readiness = if is_external { Readiness::Ping } else { Readiness::ClusterOk };
     }
     pods.probe_period =
-        values.seconds(&key("readinessProbe.periodSeconds"), 1).unwrap_or(Span::secs(5));
-    pods.probe_delay =
-        values.seconds(&key("readinessProbe.initialDelaySeconds"), 0).unwrap_or(Span::secs(5));
+        values.seconds_at_least(&key("readinessProbe.periodSeconds"), 1).unwrap_or(Span::secs(5));
+    pods.probe_delay = values
+        .seconds_at_least(&key("readinessProbe.initialDelaySeconds"), 0)
+        .unwrap_or(Span::secs(5));
     values.require(&key("readinessProbe.successThreshold"), "1");
 
     // A startup probe is reported once, rather than once for each of its keys.
     if values.flag(&key("startupProbe.enabled")) == Some(true) {
         values.not_understood(&key("startupProbe"));
     }
-    values.irrelevant("", &key("startupProbe"));
+    values.ignore(&key("startupProbe"));
 }
 
 fn budget(values: &mut Values<'_>) -> Option<Budget> {
@@ -168,7 +175,7 @@ fn budget(values: &mut Values<'_>) -> Option<Budget> {
     // selector decides which pods it covers.
     let is_created = values.flag("pdb.create").unwrap_or(true);
     if !is_created || !is_empty(values.at("podDisruptionBudget")) {
-        values.irrelevant("", "pdb");
+        values.ignore("pdb");
         return None;
     }
 

@@ -30,13 +30,14 @@ struct Role {
     probe_delay: Option<Span>,
 }
 
+/// Converts the values of OT-CONTAINER-KIT's Redis Cluster chart to simulation settings.
 pub(super) fn convert(mut values: Values<'_>) -> Converted {
     values.assume("the defaults of OT-CONTAINER-KIT's chart and image");
     values.assume("the operator neither generates redis.conf nor repairs the cluster");
     values.result.account.has_operator = true;
     values.image("redisCluster.image", "redisCluster.tag", "redis", "7.0.15");
-    values.irrelevant("", IRRELEVANT);
-    values.irrelevant("redisCluster.", IRRELEVANT_FOR_CLUSTER);
+    values.ignore(IRRELEVANT);
+    values.ignore_under("redisCluster.", IRRELEVANT_FOR_CLUSTER);
     values.require("redisCluster.serviceType", "ClusterIP");
     values.require("redisCluster.maxMemoryPercentOfLimit", "0");
     values.require("initContainer.enabled", "false");
@@ -44,18 +45,20 @@ pub(super) fn convert(mut values: Values<'_>) -> Converted {
     let has_storage = !values.at("storageSpec").is_null();
     let is_persistent =
         values.flag("redisCluster.persistenceEnabled").unwrap_or(true) && has_storage;
-    let keeps_id = values.flag("storageSpec.nodeConfVolume").unwrap_or(has_storage);
-    if is_persistent && !keeps_id {
+    let keeps_nodes_conf = values.flag("storageSpec.nodeConfVolume").unwrap_or(has_storage);
+    if is_persistent && !keeps_nodes_conf {
         values.not_understood("a data volume without storageSpec.nodeConfVolume");
     }
 
     let pods = pods(&mut values);
-    values.result.pods =
-        Some(PodOptions { keeps_volume: keeps_id, keeps_data: is_persistent || !keeps_id, ..pods });
+    // `keeps_data` is only cleared for a volume that holds nodes.conf but no dataset.
+    let keeps_data = is_persistent || !keeps_nodes_conf;
+    values.result.pods = Some(PodOptions { keeps_volume: keeps_nodes_conf, keeps_data, ..pods });
     let lines = conf(&mut values, is_persistent);
     values.finish(&lines)
 }
 
+/// Returns the redis.conf lines that are equivalent to the chart's configuration.
 fn conf(values: &mut Values<'_>, is_persistent: bool) -> Vec<String> {
     let mut lines = CLUSTER_CONF.map(str::to_owned).to_vec();
     if is_persistent {
@@ -64,7 +67,7 @@ fn conf(values: &mut Values<'_>, is_persistent: bool) -> Vec<String> {
     if values.flag("externalConfig.enabled") == Some(true) {
         lines.extend(values.directives("externalConfig.data").unwrap_or_default());
     } else {
-        values.irrelevant("", "externalConfig.data");
+        values.ignore("externalConfig.data");
     }
 
     // The operator applies these with CONFIG SET whenever the cluster is healthy.
@@ -95,11 +98,12 @@ fn dynamic_setting(entry: &str) -> Option<(&str, &str)> {
     Some((name, value))
 }
 
+/// Reads how the operator's pods are replaced. Leaders and followers share one set of options.
 fn pods(values: &mut Values<'_>) -> PodOptions {
     let mut pods = PodAction::Delete.defaults();
     pods.readiness = Readiness::Ping;
     pods.is_ordered = values.is_ordered("podManagementPolicy").unwrap_or(true);
-    pods.min_ready = values.seconds("redisCluster.minReadySeconds", 0).unwrap_or_default();
+    pods.min_ready = values.seconds_at_least("redisCluster.minReadySeconds", 0).unwrap_or_default();
 
     // The operator's hook ends as soon as the replica has accepted CLUSTER FAILOVER.
     pods.fails_over = true;
@@ -120,7 +124,7 @@ fn pods(values: &mut Values<'_>) -> PodOptions {
 
 fn role(values: &mut Values<'_>, path: &str) -> Role {
     let key = |name: &str| format!("{path}.{name}");
-    values.irrelevant(&key(""), IRRELEVANT_FOR_ROLES);
+    values.ignore_under(&key(""), IRRELEVANT_FOR_ROLES);
     values.require(&key("readinessProbe.successThreshold"), "1");
 
     // Both limits default to 1, and the operator prefers `maxUnavailable` unless it is deleted.
@@ -132,7 +136,7 @@ fn role(values: &mut Values<'_>, path: &str) -> Role {
 
     Role {
         budget: is_enabled.then_some(budget),
-        probe_period: values.seconds(&key("readinessProbe.periodSeconds"), 1),
-        probe_delay: values.seconds(&key("readinessProbe.initialDelaySeconds"), 0),
+        probe_period: values.seconds_at_least(&key("readinessProbe.periodSeconds"), 1),
+        probe_delay: values.seconds_at_least(&key("readinessProbe.initialDelaySeconds"), 0),
     }
 }

@@ -67,7 +67,7 @@ impl<'y> Values<'y> {
         })
     }
 
-    pub(super) fn seconds(&mut self, path: &str, min: u64) -> Option<Span> {
+    pub(super) fn seconds_at_least(&mut self, path: &str, min: u64) -> Option<Span> {
         const ONE_DAY: u64 = 86_400;
         let valid = min..=ONE_DAY;
         let secs =
@@ -131,7 +131,12 @@ impl<'y> Values<'y> {
     }
 
     /// Marks space-separated keys, and all keys below them, as having no effect on any fault.
-    pub(super) fn irrelevant(&mut self, prefix: &str, keys: &str) {
+    pub(super) fn ignore(&mut self, keys: &str) {
+        self.ignore_under("", keys);
+    }
+
+    /// Ignores each of `keys` with `prefix` prepended.
+    pub(super) fn ignore_under(&mut self, prefix: &str, keys: &str) {
         self.irrelevant.extend(keys.split_whitespace().map(|key| format!("{prefix}{key}")));
     }
 
