@@ -85,7 +85,8 @@ impl HistoryTree {
         }
     }
 
-    /// Follows a node's dataset, and starts a history if its replication ID is new.
+    /// Records the state of a node's dataset. A history is the stream of writes under one
+    /// replication ID, so an unknown ID starts a new one, usually forked from an earlier history.
     pub(super) fn update(&mut self, at: Time, node: NodeNo, state: &DatasetState) {
         let dataset = self.nodes.entry(node).or_default();
         if dataset.is_starting && !state.is_serving {
@@ -109,7 +110,8 @@ impl HistoryTree {
         self.nodes.insert(node, NodeDataset { served, ..NodeDataset::default() });
     }
 
-    /// Returns the parent of a node's new history, and the writes that it inherits.
+    /// Returns the replication history that a node's new replication ID forks from, and which of
+    /// its writes the node still has. Returns `None` if there is no known parent.
     fn origin(
         &mut self,
         before: &NodeDataset,
@@ -126,16 +128,19 @@ impl HistoryTree {
         }
 
         // Otherwise the parent is the history that the node last served.
-        let (parent, last) = before.served?;
-        if !before.is_starting && last.is_master {
+        let (parent, last_served) = before.served?;
+        if !before.is_starting && last_served.is_master {
             // A master changes its ID when it creates or frees its backlog.
             return Some((parent, ALL));
         }
 
-        let is_disk_complete = last.is_master && last.is_persisted && !before.lost_power;
+        // A restart without a file keeps nothing. A file without an offset is only known to be
+        // complete if the node persisted every write as a master.
+        let is_disk_complete =
+            last_served.is_master && last_served.is_persisted && !before.lost_power;
         let inherits = match before.on_disk {
             None if before.is_starting => Inheritance::Nothing,
-            Some((Some(id), _)) if id == last.id && is_disk_complete => ALL,
+            Some((Some(id), _)) if id == last_served.id && is_disk_complete => ALL,
             _ => Inheritance::Unknown,
         };
         Some((parent, inherits))
@@ -183,13 +188,18 @@ impl HistoryTree {
     }
 
     /// Decides whether the history `head` contains the write at `offset` of a related history.
-    pub(super) fn fate(&self, written: HistoryNo, offset: u64, mut head: HistoryNo) -> WriteFate {
-        let mut fate = WriteFate::Kept;
+    pub(super) fn fate(
+        &self,
+        write_history: HistoryNo,
+        offset: u64,
+        mut head: HistoryNo,
+    ) -> WriteFate {
+        let mut fate_if_inherited = WriteFate::Kept;
         let mut oldest_fork = None;
 
         // Walk both histories up to their common ancestor. A parent has a lower index than its
         // children, so the history with the higher index takes the next step.
-        let mut ancestor = written;
+        let mut ancestor = write_history;
         while head != ancestor {
             let younger = head.max(ancestor);
             let Some(fork) = self.forks[younger.0] else { return WriteFate::Unknown };
@@ -198,22 +208,25 @@ impl HistoryTree {
                 continue;
             }
 
+            // Every fork on the way to `head` may have dropped the data.
             head = fork.parent;
             oldest_fork = Some(fork);
             if fork.inherits == Inheritance::Nothing {
-                fate = WriteFate::Lost(Some(fork));
-            } else if fork.inherits == Inheritance::Unknown && matches!(fate, WriteFate::Kept) {
-                fate = WriteFate::Unknown;
+                fate_if_inherited = WriteFate::Lost(Some(fork));
+            } else if fork.inherits == Inheritance::Unknown
+                && matches!(fate_if_inherited, WriteFate::Kept)
+            {
+                fate_if_inherited = WriteFate::Unknown;
             }
         }
 
-        let is_on_other_branch = ancestor != written;
+        let is_on_other_branch = ancestor != write_history;
         let is_after_fork = oldest_fork
             .is_some_and(|fork| matches!(fork.inherits, Inheritance::UpTo(end) if end < offset));
         if is_on_other_branch || is_after_fork {
             return WriteFate::Lost(oldest_fork);
         }
-        fate
+        fate_if_inherited
     }
 }
 

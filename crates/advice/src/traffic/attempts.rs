@@ -106,8 +106,9 @@ impl TrafficAudit {
                     next_success.insert(command.digest, command.sent);
                 }
                 AttemptOutcome::Refused(_) | AttemptOutcome::Abandoned => {
-                    let resolved = next_success.get(&command.digest).unwrap_or(&window.ended);
-                    if resolved.since(command.sent) < IN_PROGRESS {
+                    let succeeded_or_ended_at =
+                        next_success.get(&command.digest).unwrap_or(&window.ended);
+                    if succeeded_or_ended_at.since(command.sent) < IN_PROGRESS {
                         continue;
                     }
                 }

@@ -90,29 +90,30 @@ impl TrafficAudit {
         is_closed || command.is_unconfirmed || at.since(command.sent) >= SHORTEST_TIMEOUT
     }
 
-    /// Registers a command that may write, and returns true if its effect should be measured.
+    /// Registers a command that may write. Returns true if it should be rehearsed, that is, run on
+    /// a copy of the node to measure its effect. Only possible retries are, within a budget.
     pub(super) fn plan_rehearsal(&mut self, index: usize) -> bool {
         let command = &self.commands[index];
         let is_repeated = self.effects.open.contains_key(&command.digest);
 
         // Find the oldest identical command whose result the client does not know.
-        let open = self.effects.open.entry(command.digest).or_default();
-        while open.front().is_some_and(|&earlier| !self.commands[earlier].is_in_doubt()) {
-            open.pop_front();
+        let in_doubt = self.effects.open.entry(command.digest).or_default();
+        while in_doubt.front().is_some_and(|&earlier| !self.commands[earlier].is_in_doubt()) {
+            in_doubt.pop_front();
         }
-        let oldest = open.front().map(|&earlier| &self.commands[earlier]);
-        open.push_back(index);
+        let oldest = in_doubt.front().map(|&earlier| &self.commands[earlier]);
+        in_doubt.push_back(index);
 
         // Rehearsals are expensive, so the likeliest retries get the highest limit.
         let limit = if oldest.is_some_and(|oldest| self.may_have_given_up(oldest, command.sent)) {
             UNANSWERED_MAX
         } else if is_repeated && self.is_disturbed {
             ANSWERED_MAX
-        } else if let Some(left) = self.effects.following.get_mut(&command.operation)
-            && *left > 0
+        } else if let Some(remaining) = self.effects.following.get_mut(&command.operation)
+            && *remaining > 0
         {
             // This closely follows an abandoned reply, so it may be a retry with new arguments.
-            *left -= 1;
+            *remaining -= 1;
             ANSWERED_MAX
         } else {
             return false;

@@ -216,17 +216,21 @@ impl TrafficAudit {
         self.connections.get_mut(*self.numbers.get(&client)?)
     }
 
-    /// Records a command that a client has sent on connection `number`.
-    fn sent(&mut self, at: Time, number: usize, args: &[Vec<u8>]) {
+    /// Records a command that a client has sent on connection `connection_index`.
+    fn sent(&mut self, at: Time, connection_index: usize, args: &[Vec<u8>]) {
         let (name, key) = name_and_audited_key(args);
         let key = key.map(|key| (self.keys.number(key), Slot::of_key(key)));
 
-        let connection = &mut self.connections[number];
+        let connection = &mut self.connections[connection_index];
         if name == "client" {
             connection.apply_client_command(args);
         }
         if connection.is_muted {
-            self.muted += u64::from(key.is_some());
+            // After CLIENT REPLY, replies cannot be matched with commands, so these are only
+            // counted.
+            if key.is_some() {
+                self.muted += 1;
+            }
             return;
         }
         if matches!(name, "wait" | "waitaof") && connection.transaction.is_none() {
@@ -241,7 +245,7 @@ impl TrafficAudit {
         }
         self.commands.push(SentCommand {
             name,
-            connection: number as u32,
+            connection: connection_index as u32,
             key: signature.key,
             digest: signature.digest,
             ids: signature.ids,
@@ -257,15 +261,16 @@ impl TrafficAudit {
             is_unconfirmed: false,
         });
 
+        // A real client's write may be a retry, whose effect is measured on a copy of the node.
         let command = &self.commands[index];
         if connection.is_real && command.is_work() && !command.is_blocking && may_write(args) {
             self.wants_rehearsal = self.plan_rehearsal(index);
         }
     }
 
-    /// Records an event that has reached the client of connection `number`.
-    fn received(&mut self, at: Time, number: usize, event: &ClientEvent) {
-        let connection = &mut self.connections[number];
+    /// Records an event that has reached the client of connection `connection_index`.
+    fn received(&mut self, at: Time, connection_index: usize, event: &ClientEvent) {
+        let connection = &mut self.connections[connection_index];
         if connection.closed.is_some() || self.is_over {
             return;
         }
@@ -281,17 +286,19 @@ impl TrafficAudit {
         };
 
         // A pushed message answers no command, so it has no index.
-        let index = connection.in_flight.pop_front().flatten();
+        let command_index = connection.in_flight.pop_front().flatten();
         if connection.is_real {
             self.effects.client_received(&reply);
-            if index.is_none_or(|index| self.commands[index].name.ends_with("subscribe")) {
-                self.subscriptions.received(at, number, &reply, &mut self.keys);
+            if command_index.is_none_or(|command_index| {
+                self.commands[command_index].name.ends_with("subscribe")
+            }) {
+                self.subscriptions.received(at, connection_index, &reply, &mut self.keys);
             }
         }
 
-        if let Some(index) = index {
-            self.record_reply(at, index, &reply);
-            self.finish_wait(number, index, &reply);
+        if let Some(command_index) = command_index {
+            self.record_reply(at, command_index, &reply);
+            self.finish_wait(connection_index, command_index, &reply);
         }
     }
 
@@ -329,6 +336,7 @@ impl TrafficAudit {
         }
     }
 
+    /// Updates the audit with a connection, reply, write or dataset change from the simulation.
     fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
         match record {
             // Workloads have their own audit.
@@ -426,8 +434,12 @@ impl Observer for TrafficAudit {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        // A rehearsal request only applies to the record that caused it.
         self.wants_rehearsal = false;
-        self.is_disturbed |= matches!(record.what, RecordPayload::Fault(_));
+        if matches!(record.what, RecordPayload::Fault(_)) {
+            self.is_disturbed = true;
+        }
+
         match record.what {
             RecordPayload::Reply { reply, .. } => {
                 if let Some(index) = self.answered_write.take() {
@@ -437,13 +449,13 @@ impl Observer for TrafficAudit {
             RecordPayload::Traffic(traffic) => self.record_traffic(record.at, traffic),
             // A node does not answer an empty command.
             RecordPayload::ClientSends { client, args } if !args.is_empty() => {
-                if let Some(&number) = self.numbers.get(&client) {
-                    self.sent(record.at, number, args);
+                if let Some(&connection) = self.numbers.get(&client) {
+                    self.sent(record.at, connection, args);
                 }
             }
             RecordPayload::ClientHears { client, event } => {
-                if let Some(&number) = self.numbers.get(&client) {
-                    self.received(record.at, number, event);
+                if let Some(&connection) = self.numbers.get(&client) {
+                    self.received(record.at, connection, event);
                 }
             }
             RecordPayload::Started { node, .. } => self.histories.started(node),

@@ -134,6 +134,9 @@ impl WorkProfile {
     }
 
     /// Compares each kind of work in this run with the same kind in the baseline.
+    ///
+    /// A kind of work is one operation within a scope: all keys, a shard, a key pattern or a key.
+    /// The baseline is a run without a fault.
     fn judge_kinds(&self, baseline: &WorkProfile, has_finished: bool) -> WorkJudgements {
         let usual = baseline.records_by_kind();
         let pattern_counts = baseline.pattern_counts();
@@ -141,27 +144,27 @@ impl WorkProfile {
         let with_new_keys = self.operations_with_new_keys(&usual);
 
         // Keys may differ between runs, but operations do not, so a missing one is judged too.
-        let unseen = WorkRecord::default();
+        let empty_record = WorkRecord::default();
         let mut records = self.records_by_kind();
         for &kind in usual.keys().filter(|kind| kind.scope == WorkScope::All) {
-            records.entry(kind).or_insert(&unseen);
+            records.entry(kind).or_insert(&empty_record);
         }
 
         let mut judgements = WorkJudgements::default();
         for (kind, found) in records {
             let operation = &kind.operation;
             let last_failure = found.last_failure.as_ref();
-            let patterns = pattern_counts.get(operation).copied().unwrap_or(0);
+            let pattern_count = pattern_counts.get(operation).copied().unwrap_or(0);
             let comparison = Comparison {
                 scope: &kind.scope,
                 found,
-                usual: usual.get(kind).copied().unwrap_or(&unseen),
+                usual: usual.get(kind).copied().unwrap_or(&empty_record),
                 new_failure: last_failure
                     .filter(|&failure| !routine_failures.contains(&(operation, failure))),
                 run: self,
                 baseline,
                 has_finished,
-                has_few_patterns: patterns <= PATTERNS_MAX,
+                has_few_patterns: pattern_count <= PATTERNS_MAX,
                 has_new_keys: with_new_keys.contains(operation),
             };
             judgements.add(kind, &comparison);
@@ -230,6 +233,8 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    /// Decides whether the client resumed this kind of work after the fault, compared to the
+    /// baseline run.
     fn judge(&self) -> Judgement {
         if let Some(failure) = self.lasting_failure() {
             let symptom = Symptom::KeepsFailing(failure.clone());
@@ -246,6 +251,7 @@ impl Comparison<'_> {
         if self.found.resumed.is_none() {
             return self.judge_absence();
         }
+        // The work has resumed. If it is irregular anyway, a later pause proves nothing.
         if !self.is_steady() {
             return Judgement::Fine;
         }
@@ -271,24 +277,24 @@ impl Comparison<'_> {
             return self.judge_silence(symptom);
         }
 
-        // Chance does not explain an error reply, however rare the work is. Only a repeated setup
-        // may expect one.
-        let usual = &self.usual.successes;
-        let outlasts_setup = usual.last > SETUP_TIME.0;
+        // Chance does not explain an error reply, however rare the work is. The exception is work
+        // that only occurs during the program's setup, which may expect an error when repeated.
+        let baseline_successes = &self.usual.successes;
+        let outlasts_setup = baseline_successes.last > SETUP_TIME.0;
         let has_new_error = matches!(self.new_failure, Some(WorkFailure::Error(_)));
         if has_new_error && outlasts_setup && self.found.failures.count > 0 {
             return Judgement::Doubtful(symptom);
         }
 
         // Rare work may be absent from some keys by chance, and a batch may have run to its end.
-        let is_broad = match self.scope {
+        let has_broad_scope = match self.scope {
             WorkScope::All => true,
             WorkScope::Pattern(_) => self.has_few_patterns,
             WorkScope::Shard(_) | WorkScope::Key(_) => false,
         };
-        let is_due = self.is_ongoing() && !self.is_fading();
+        let should_continue = self.is_ongoing() && !self.is_fading();
         let is_cut_short = outlasts_setup && self.is_less_than_half_done();
-        if is_broad && (is_cut_short || is_due || self.found.is_stuck) {
+        if has_broad_scope && (is_cut_short || should_continue || self.found.is_stuck) {
             return Judgement::Doubtful(symptom);
         }
         Judgement::Fine
@@ -305,7 +311,8 @@ impl Comparison<'_> {
         usual >= 2 * SERIES_MIN && 2 * self.found.successes.count < usual
     }
 
-    /// Judges steady work that has ceased.
+    /// Judges work that is regular in the baseline run, but has ceased after the fault. The result
+    /// is `Doubtful` if the silence may be harmless, and `Failing` otherwise.
     fn judge_silence(&self, symptom: Symptom) -> Judgement {
         let may_be_usual_pause = self.run.watched() < 2 * self.usual.successes.longest_gap;
         if may_be_usual_pause {
@@ -316,14 +323,14 @@ impl Comparison<'_> {
             return Judgement::Failing(symptom);
         }
 
-        // A key may be named after the minute, or after the worker that holds a lock.
-        let may_have_moved = match self.scope {
+        // A key may be named after the current minute, or after the worker that holds a lock.
+        let may_use_other_keys = match self.scope {
             WorkScope::All => false,
             WorkScope::Pattern(_) | WorkScope::Shard(_) => self.has_new_keys,
             WorkScope::Key(_) => self.usual.concurrent_listeners == 0,
         };
         // A client that insists on WAIT cannot go on while the new master has no replica.
-        if may_have_moved || !self.has_work_left() || self.run.lacks_replicas {
+        if may_use_other_keys || !self.has_work_left() || self.run.lacks_replicas {
             return Judgement::Doubtful(symptom);
         }
         Judgement::Failing(symptom)

@@ -127,19 +127,19 @@ struct KeyWrites {
     /// The sum of the writes' differences, which identifies the state of the key.
     state: u64,
     /// The last command that started from each state.
-    left_by: BTreeMap<u64, usize>,
+    last_write_from_state: BTreeMap<u64, usize>,
 }
 
 impl KeyWrites {
     fn apply(&mut self, command: usize, difference: u64) {
         self.uncancelled.push(command);
-        self.left_by.insert(self.state, command);
+        self.last_write_from_state.insert(self.state, command);
         self.state = self.state.wrapping_add(difference);
     }
 
     /// Returns the first of a cycle of writes that has brought the key back to an earlier state.
     fn cycle_start(&self) -> Option<usize> {
-        self.left_by.get(&self.state).copied()
+        self.last_write_from_state.get(&self.state).copied()
     }
 
     /// Removes and returns the writes from `start` on.
@@ -179,13 +179,16 @@ impl TrafficAudit {
     }
 
     /// Finds the harmful retries among the writes of each kind.
-    fn harmful_retries(&self, kinds: impl Iterator<Item = Vec<SurvivingWrite>>) -> HarmfulRetries {
+    fn harmful_retries(
+        &self,
+        writes_by_kind: impl Iterator<Item = Vec<SurvivingWrite>>,
+    ) -> HarmfulRetries {
         let failures = self.failures();
         let cancelled = self.cancelled_writes();
         let undelivered = self.effects.undelivered();
 
         let mut harmful = HarmfulRetries::default();
-        for writes in kinds {
+        for writes in writes_by_kind {
             harmful.maybe_twice.extend(self.rewritten_retries(&writes));
 
             let (repetitions, is_unique) = self.repetitions(&writes, &failures);
@@ -202,6 +205,7 @@ impl TrafficAudit {
                     }
                     continue;
                 }
+                // Together with the rest of its pipeline, this write left the key unchanged.
                 if cancelled.contains(&second.command) {
                     continue;
                 }
@@ -242,6 +246,7 @@ impl TrafficAudit {
         }
 
         // The weaker the reason to retry, the more evidence is needed that this is not new work.
+        // `is_unique` means that the client never repeats such a write without a reason to retry.
         let is_cumulative = change == Some(DataChange::Cumulative);
         let may_be_retry = match suspicion {
             Suspicion::NoReply => true,
@@ -256,15 +261,16 @@ impl TrafficAudit {
             return Duplication::None;
         }
 
-        let is_retry = match suspicion {
+        let is_certainly_retry = match suspicion {
             Suspicion::NoReply | Suspicion::LateReply => habits.is_unique,
             Suspicion::NearbyFailure => {
                 habits.is_unique && failures.is_same_batch(original.sent, repeated.sent)
             }
         };
-        // A script that takes another path may have recognised the retry, and just count it.
-        let is_same_path = repeated.name == "exec" || repeated.changes == original.changes;
-        if is_retry && is_cumulative && is_same_path && first.is_kept && second.is_kept {
+        // A script that makes a different number of changes may have detected the retry.
+        let has_same_effect = repeated.name == "exec" || repeated.changes == original.changes;
+        if is_certainly_retry && is_cumulative && has_same_effect && first.is_kept && second.is_kept
+        {
             Duplication::Certain
         } else {
             Duplication::Possible
@@ -280,83 +286,89 @@ impl TrafficAudit {
     ) -> (Vec<Repetition>, bool) {
         let mut by_digest: BTreeMap<u64, EarlierExecutions> = BTreeMap::new();
         let mut repetitions = Vec::new();
-        let mut repeats_anyway = false;
+        let mut repeats_without_cause = false;
         let mut is_still_repeating = false;
-        for &second in writes {
-            let command = &self.commands[second.command];
+        for &write in writes {
+            let command = &self.commands[write.command];
             let earlier = by_digest.entry(command.digest).or_default();
             let suspect = self.suspect(earlier, command, failures);
             if let Some((first, suspicion)) = suspect {
                 if suspicion == Suspicion::NoReply {
+                    // Each unanswered write explains only one retry.
                     earlier.unacknowledged.pop_front();
                 }
-                repetitions.push(Repetition { first, second, suspicion });
+                repetitions.push(Repetition { first, second: write, suspicion });
             } else if earlier.last.is_some() {
-                repeats_anyway = true;
+                repeats_without_cause = true;
             }
-            // Only the value for the final write counts.
+            // Repetitions that last until the final write may be routine work rather than retries.
             is_still_repeating = matches!(suspect, Some((_, Suspicion::NearbyFailure)));
 
-            earlier.last = Some(second);
+            earlier.last = Some(write);
             earlier.is_last_suspect = suspect.is_some();
             if command.is_in_doubt() {
-                earlier.unacknowledged.push_back(second);
+                earlier.unacknowledged.push_back(write);
             }
         }
 
-        let is_unique = !repeats_anyway && !is_still_repeating && by_digest.len() >= DISTINCT_MIN;
+        let is_unique =
+            !repeats_without_cause && !is_still_repeating && by_digest.len() >= DISTINCT_MIN;
         (repetitions, is_unique)
     }
 
-    /// Returns the earlier execution that `command` may be a retry of.
+    /// Returns the earlier, identical write that `command` may be a retry of, and the client's
+    /// reason to retry it.
     fn suspect(
         &self,
         earlier: &EarlierExecutions,
         command: &SentCommand,
         failures: &Failures,
     ) -> Option<(SurvivingWrite, Suspicion)> {
-        if let Some(&first) = earlier.unacknowledged.front()
-            && self.may_have_given_up(&self.commands[first.command], command.sent)
+        if let Some(&unanswered) = earlier.unacknowledged.front()
+            && self.may_have_given_up(&self.commands[unanswered.command], command.sent)
         {
-            return Some((first, Suspicion::NoReply));
+            return Some((unanswered, Suspicion::NoReply));
         }
 
-        let write = earlier.last?;
-        let last = &self.commands[write.command];
-        let was_awaiting_reply = last.acknowledged()? > command.sent;
+        let previous_write = earlier.last?;
+        let previous = &self.commands[previous_write.command];
+        let was_awaiting_reply = previous.acknowledged()? > command.sent;
         if was_awaiting_reply {
-            return last.is_answered_late().then_some((write, Suspicion::LateReply));
+            return previous.is_answered_late().then_some((previous_write, Suspicion::LateReply));
         }
 
         // Refused connections are invisible, so one visible failure explains a series of retries.
-        let is_explained = earlier.is_last_suspect || failures.is_near(last.sent, command.sent);
-        is_explained.then_some((write, Suspicion::NearbyFailure))
+        let follows_failure =
+            earlier.is_last_suspect || failures.is_near(previous.sent, command.sent);
+        follows_failure.then_some((previous_write, Suspicion::NearbyFailure))
     }
 
     /// Returns true if the client sent these writes at unusual intervals while a reply was overdue.
     /// A client that sends on a timer keeps its pace. One that retries pauses or sends extra writes.
     fn changes_pace_while_waiting(&self, writes: &[SurvivingWrite]) -> bool {
-        let mut usual = Vec::new();
-        let mut waiting = Vec::new();
+        let mut usual_intervals = Vec::new();
+        let mut overdue_intervals = Vec::new();
         for pair in writes.windows(2) {
             let previous = &self.commands[pair[0].command];
             let sent = self.commands[pair[1].command].sent;
             let interval = sent.since(previous.sent).0;
             let Some(acknowledged) = previous.acknowledged() else { continue };
             if !previous.is_answered_late() {
-                usual.push(interval);
+                usual_intervals.push(interval);
             } else if acknowledged > sent {
-                waiting.push(interval);
+                overdue_intervals.push(interval);
             }
         }
 
         // Without a usual pace, a change cannot be ruled out.
-        let Some(shortest) = usual.iter().min() else { return true };
-        let longest = usual.iter().max().unwrap_or(shortest);
+        let Some(shortest) = usual_intervals.iter().min() else { return true };
+        let longest = usual_intervals.iter().max().unwrap_or(shortest);
 
-        let hasty = waiting.iter().filter(|&&interval| interval < shortest / 2).count();
-        let has_paused = waiting.iter().any(|&interval| interval > longest + SHORTEST_TIMEOUT.0);
-        hasty >= HASTY_MIN || has_paused
+        let early_sends =
+            overdue_intervals.iter().filter(|&&interval| interval < shortest / 2).count();
+        let has_paused =
+            overdue_intervals.iter().any(|&interval| interval > longest + SHORTEST_TIMEOUT.0);
+        early_sends >= HASTY_MIN || has_paused
     }
 
     /// Collects the dropped connections, and the commands that failed or were answered late.
@@ -365,29 +377,30 @@ impl TrafficAudit {
         let connections = self.connections.iter().filter(|connection| connection.is_real);
         failures.all.extend(connections.filter_map(|connection| connection.dropped));
 
-        let mut failed: BTreeMap<u64, &SentCommand> = BTreeMap::new();
-        let mut served = BTreeSet::new();
+        let mut failed_by_digest: BTreeMap<u64, &SentCommand> = BTreeMap::new();
+        let mut served_digests = BTreeSet::new();
         for command in self.real_commands() {
             if !command.is_work() || command.is_blocking {
                 continue;
             }
 
-            if let Some(first) = failed.remove(&command.digest) {
-                failures.resent.insert((first.sent, command.sent));
-                // A client follows a redirection with that command alone.
+            if let Some(failed_attempt) = failed_by_digest.remove(&command.digest) {
+                failures.resent.insert((failed_attempt.sent, command.sent));
+                // A redirection does not count, because the client then resends only that
+                // command, and not the rest of its batch.
                 let is_interrupted =
-                    matches!(first.received, None | Some((_, ReplyClass::Unavailable(_))));
-                if is_interrupted && !served.contains(&command.digest) {
-                    failures.retried.insert((first.sent, command.sent));
+                    matches!(failed_attempt.received, None | Some((_, ReplyClass::Unavailable(_))));
+                if is_interrupted && !served_digests.contains(&command.digest) {
+                    failures.retried.insert((failed_attempt.sent, command.sent));
                 }
             }
 
             if command.is_served() {
-                served.insert(command.digest);
+                served_digests.insert(command.digest);
             }
             if !command.is_served() || command.is_answered_late() {
                 failures.all.insert(command.sent);
-                failed.insert(command.digest, command);
+                failed_by_digest.insert(command.digest, command);
             }
         }
         failures
@@ -399,7 +412,7 @@ impl TrafficAudit {
         let mut by_key: BTreeMap<_, KeyWrites> = BTreeMap::new();
         let mut cancelled = BTreeSet::new();
         for (&index, rehearsal) in &self.effects.rehearsals {
-            // New work that removes a duplicate does not excuse it.
+            // Only repeated writes can cancel out. A duplicate that new work removes still counts.
             if !self.effects.repeated.contains(&index) {
                 continue;
             }
@@ -408,15 +421,17 @@ impl TrafficAudit {
             let writes = by_key.entry((command.connection, command.key)).or_default();
             writes.apply(index, rehearsal.difference);
 
-            // A consumer that pops a duplicate restores the list, but the harm is done.
+            // A consumer that pops a duplicate restores the list, but the harm is done. Forget the
+            // earlier states, so that this does not count as a cycle.
             if !rehearsal.adds_data && self.effects.returning_data.contains(&index) {
-                writes.left_by.clear();
+                writes.last_write_from_state.clear();
             }
 
-            let Some(start) = writes.cycle_start() else { continue };
-            let is_one_pipeline = command.sent.since(self.commands[start].sent) < SHORTEST_TIMEOUT;
+            let Some(cycle_start) = writes.cycle_start() else { continue };
+            let is_one_pipeline =
+                command.sent.since(self.commands[cycle_start].sent) < SHORTEST_TIMEOUT;
             if is_one_pipeline {
-                cancelled.extend(writes.cancel_from(start));
+                cancelled.extend(writes.cancel_from(cycle_start));
             }
         }
         cancelled

@@ -31,7 +31,8 @@ pub enum ClientRecovery {
 }
 
 impl TrafficAudit {
-    /// Returns when the work on the victim's shard, and any work that failed, succeeded again.
+    /// Returns how long after the cluster's recovery the clients succeeded again, both on the
+    /// failed node's shard and on every shard where they still had failures.
     #[must_use]
     pub fn recovery(&self, window: &FaultWindow<'_>) -> ClientRecovery {
         let FaultWindow { shards, victim, began, recovered, ended } = *window;
@@ -44,17 +45,19 @@ impl TrafficAudit {
             ended,
         });
 
-        let mut slowest = work.recovered;
+        let mut last_settled = work.recovered;
         for (kind, record) in &work.kinds {
             if record.failures.count == 0 || !matches!(kind.scope, WorkScope::Shard(_)) {
                 continue;
             }
             let Some(settled) = record.settled else { return ClientRecovery::Failing };
-            slowest = slowest.max(settled);
+            last_settled = last_settled.max(settled);
         }
 
         match work.victim_resumed {
-            Some(resumed) => ClientRecovery::After(Span(slowest.max(resumed) - work.recovered)),
+            Some(resumed) => {
+                ClientRecovery::After(Span(last_settled.max(resumed) - work.recovered))
+            }
             None => ClientRecovery::Silent,
         }
     }

@@ -27,6 +27,7 @@ pub(super) struct Subscriptions {
 }
 
 impl Subscriptions {
+    /// Updates the subscriptions of `connection` from a pub/sub reply. Ignores any other reply.
     pub(super) fn received(
         &mut self,
         at: Time,

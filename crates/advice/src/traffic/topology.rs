@@ -75,13 +75,14 @@ impl ShardLayout {
     /// `cluster_state:ok` and name that master as the owner.
     #[must_use]
     pub fn is_healthy(&self, world: &World) -> bool {
-        let runs = self.owners.runs();
-        let covered: usize = runs.iter().map(|run| run.first.up_to(run.last).len()).sum();
+        let slot_ranges = self.owners.runs();
+        let covered: usize =
+            slot_ranges.iter().map(|range| range.first.up_to(range.last).len()).sum();
         if covered != usize::from(SLOTS) {
             return false;
         }
 
-        // A spare node that has not joined knows only itself.
+        // Skip spare nodes that have not joined: they know no master with slots (`size` is 0).
         let nodes: Vec<_> = members(world)
             .filter(|&(node, bus)| is_responsive(world, node) && bus.size > 0)
             .collect();
@@ -89,13 +90,15 @@ impl ShardLayout {
             return false;
         }
 
-        for run in runs.iter() {
-            let Some((_, owner_bus)) = nodes.iter().find(|(node, _)| *node == run.owner) else {
+        for range in slot_ranges.iter() {
+            let Some((_, owner_bus)) = nodes.iter().find(|(node, _)| *node == range.owner) else {
                 return false;
             };
             let owner = Some(name_of(owner_bus));
             for (_, bus) in &nodes {
-                if owner_in_view(bus, run.first) != owner || owner_in_view(bus, run.last) != owner {
+                if owner_in_view(bus, range.first) != owner
+                    || owner_in_view(bus, range.last) != owner
+                {
                     return false;
                 }
             }

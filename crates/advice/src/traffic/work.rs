@@ -182,19 +182,21 @@ pub struct WorkProfile {
 }
 
 /// Lists each attempt under all of its scopes. `keys` and `patterns` are indexed by key number.
+///
+/// To bound the number of groups, only the first `NAMES_MAX` patterns and keys get their own.
 fn group_by_kind<'a>(
     attempts: &'a [Attempt],
     keys: &'a [Cow<'_, str>],
     patterns: &'a [String],
 ) -> BTreeMap<(Activity, WorkScope<&'a str>), Vec<&'a Attempt>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let mut followed_patterns = BTreeSet::new();
+    let mut tracked_patterns = BTreeSet::new();
     for attempt in attempts {
         let key_number = attempt.key as usize;
         let key = &*keys[key_number];
         let pattern = patterns[key_number].as_str();
-        if followed_patterns.len() < NAMES_MAX {
-            followed_patterns.insert(pattern);
+        if tracked_patterns.len() < NAMES_MAX {
+            tracked_patterns.insert(pattern);
         }
 
         let mut add_to = |scope| groups.entry((attempt.activity, scope)).or_default().push(attempt);
@@ -202,7 +204,7 @@ fn group_by_kind<'a>(
         if let Some(shard) = attempt.shard {
             add_to(WorkScope::Shard(shard.0));
         }
-        if followed_patterns.contains(pattern) {
+        if tracked_patterns.contains(pattern) {
             add_to(WorkScope::Pattern(pattern));
         }
         if key != pattern && key_number < NAMES_MAX {
@@ -267,15 +269,16 @@ impl TrafficAudit {
 
     /// Summarises the attempts at one kind of work, which are in chronological order.
     fn work_record(&self, attempts: &[&Attempt], window: &WorkWindow<'_>) -> WorkRecord {
+        // "Late" is the second half of the time from the cluster's recovery to the end of the run.
         let late_from = Time(window.recovered.0.midpoint(window.ended.0));
         let mut record = WorkRecord::default();
         let mut last_failure = None;
         let mut late_listeners = Listeners::default();
 
         for attempt in attempts {
-            let until = match attempt.outcome {
+            let succeeded_until = match attempt.outcome {
                 AttemptOutcome::Served => attempt.at,
-                AttemptOutcome::Listened(until) => until,
+                AttemptOutcome::Listened(succeeded_until) => succeeded_until,
                 failure => {
                     last_failure = Some(failure);
                     record.add_failure(attempt, window);
@@ -283,16 +286,17 @@ impl TrafficAudit {
                 }
             };
 
-            record.add_success(attempt.at, until, window);
+            record.add_success(attempt.at, succeeded_until, window);
             // A success only clears a failure from before the cluster's recovery.
-            if record.failures.count == 0 {
+            let has_failed_since_recovery = record.failures.count > 0;
+            if !has_failed_since_recovery {
                 last_failure = None;
             }
 
-            if until >= late_from {
+            if succeeded_until >= late_from {
                 record.late_successes += 1;
                 if matches!(attempt.outcome, AttemptOutcome::Listened(_)) {
-                    late_listeners.add(attempt.connection, attempt.at, until);
+                    late_listeners.add(attempt.connection, attempt.at, succeeded_until);
                 }
             }
         }

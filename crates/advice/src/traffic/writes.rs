@@ -53,7 +53,8 @@ pub struct WriteFindings {
 }
 
 impl TrafficAudit {
-    /// Judges all writes against the current state of the cluster.
+    /// Finds the writes that were lost or applied twice, given the current state of the cluster.
+    /// The totals only count the writes of real (external) clients.
     #[must_use]
     pub fn writes(&self, world: &World) -> WriteFindings {
         let layout = ShardLayout::of(world);
@@ -108,23 +109,24 @@ impl TrafficAudit {
         findings
     }
 
+    /// Decides whether the current owner of `slot` still has `write`, from its replication history.
     fn fate(&self, layout: &ShardLayout, write: AppliedWrite, slot: Slot) -> WriteFate {
         let tree = &self.histories;
-        let Some(owner) = layout.owner(slot).and_then(|owner| tree.current(owner)) else {
+        let Some(owner_history) = layout.owner(slot).and_then(|owner| tree.current(owner)) else {
             return WriteFate::Unknown;
         };
-        if tree.are_related(write.history, owner) {
-            return tree.fate(write.history, write.offset, owner);
+        if tree.are_related(write.history, owner_history) {
+            return tree.fate(write.history, write.offset, owner_history);
         }
 
         // The slot has migrated. The time at which the key moved is not recorded, so the write is
         // only known to be safe if neither shard can have dropped it.
         let mut heads = layout.masters.iter().rev().filter_map(|&master| tree.current(master));
-        let Some(source) = heads.find(|&head| tree.are_related(write.history, head)) else {
+        let Some(source_history) = heads.find(|&head| tree.are_related(write.history, head)) else {
             return WriteFate::Unknown;
         };
-        match tree.fate(write.history, write.offset, source) {
-            WriteFate::Kept if !tree.has_forked_since(owner, write.at) => WriteFate::Kept,
+        match tree.fate(write.history, write.offset, source_history) {
+            WriteFate::Kept if !tree.has_forked_since(owner_history, write.at) => WriteFate::Kept,
             _ => WriteFate::Unknown,
         }
     }
