@@ -104,7 +104,7 @@ impl KeyCensus {
         self.0.extend(keys.filter(|key| key.starts_with(PREFIX.as_bytes())).map(<[u8]>::to_vec));
     }
 
-    /// Counts the keys of each of `masters`' shards.
+    /// Counts for each shard how many of the trial's keys were written, kept and stranded.
     pub(super) fn count(&self, masters: &[FormedMaster], world: &World) -> Vec<KeyCount> {
         let record = world.data_record();
         let lost = record.lost();
@@ -117,7 +117,8 @@ impl KeyCensus {
 
             let count = &mut counts[shard];
             count.written += 1;
-            let name = KeyName::new(0, key);
+            let database = 0;
+            let name = KeyName::new(database, key);
             if record.stranded.contains(&name) {
                 count.stranded += 1;
             } else if !lost.contains(&name) {

@@ -79,7 +79,9 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
     };
 
     let observer = Box::new(Rc::clone(&probe.activity));
-    let finished = runner::run_sampled(plan, &options, &mut &marks, observer, &mut probe);
+    // The runner's output sets the phase times, which the probe reads during the run.
+    let mut sink = &marks;
+    let finished = runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
     let run = Run { failure: finished.summary.failure, ..probe.result(&finished.world) };
     (run, finished.world)
 }
@@ -97,7 +99,7 @@ impl Sampler for TrialProbe<'_> {
         self.next_sample = now + INTERVAL;
 
         // Until the fault, the cluster is filled with keys.
-        let Some(fault) = self.marks.fault.get() else {
+        let Some(fault_at) = self.marks.fault.get() else {
             self.roles.update(&stage.world, Time::ZERO);
             self.fill(&mut stage.world);
             return ControlFlow::Continue(());
@@ -109,9 +111,9 @@ impl Sampler for TrialProbe<'_> {
             // The script may have added keys since the trial wrote its own.
             self.census.collect(&stage.world);
         }
-        self.roles.update(&stage.world, fault);
-        self.pace_workloads(stage, fault);
-        self.finish_if_settled(stage, fault, is_idle)
+        self.roles.update(&stage.world, fault_at);
+        self.pace_workloads(stage, fault_at);
+        self.finish_if_settled(stage, fault_at, is_idle)
     }
 }
 
@@ -120,18 +122,21 @@ impl TrialProbe<'_> {
     fn finish_if_settled(
         &mut self,
         stage: &mut Stage,
-        fault: Time,
+        fault_at: Time,
         is_idle: bool,
     ) -> ControlFlow<()> {
-        let Some(finish) = self.marks.finish.get() else { return ControlFlow::Continue(()) };
+        let Some(final_wait_start) = self.marks.finish.get() else {
+            return ControlFlow::Continue(());
+        };
         let now = stage.now();
-        let is_last_sample = self.is_at_horizon(finish, now);
+        let is_last_sample = self.is_at_horizon(final_wait_start, now);
         if now < self.next_slow_check && !is_last_sample {
             return ControlFlow::Continue(());
         }
         self.next_slow_check = now + SLOW_INTERVAL;
 
-        let has_settled = is_idle && self.activity.borrow_mut().has_settled(stage, fault, finish);
+        let has_settled =
+            is_idle && self.activity.borrow_mut().has_settled(stage, fault_at, final_wait_start);
         if !is_last_sample && !has_settled {
             return ControlFlow::Continue(());
         }
@@ -149,7 +154,8 @@ impl TrialProbe<'_> {
         }
     }
 
-    /// Writes the keys, saves them once they have replicated, and takes the census.
+    /// Advances the setup of the test data by one phase: writes the keys, saves them once they have
+    /// replicated, and then records which keys exist.
     fn fill(&mut self, world: &mut World) {
         let now = world.now();
         match self.filling {
@@ -176,7 +182,7 @@ impl TrialProbe<'_> {
     /// Runs the workloads only while their writes could be lost, because they dominate the cost of
     /// a run. A write is safe once no fault is about to happen, the network is intact, no process
     /// is paused and every slot has a single master.
-    fn pace_workloads(&mut self, stage: &mut Stage, fault: Time) {
+    fn pace_workloads(&mut self, stage: &mut Stage, fault_at: Time) {
         let Stage { world, crew, .. } = stage;
         if crew.is_empty() {
             return;
@@ -186,7 +192,7 @@ impl TrialProbe<'_> {
         let last_risk = if self.are_writes_at_risk(world) {
             now
         } else {
-            let last_scheduled_fault = fault + self.last_delay;
+            let last_scheduled_fault = fault_at + self.last_delay;
             self.activity.borrow().last_fault.max(last_scheduled_fault)
         };
         self.writes_until = self.writes_until.max(last_risk + WRITES_LINGER);
@@ -210,11 +216,12 @@ impl TrialProbe<'_> {
         absent.iter().any(|&node| world.status(node) != ProcessStatus::Down)
     }
 
+    /// Builds the result of the run from the samples and the final state of `world`.
     fn result(mut self, world: &World) -> Run {
-        let fault = self.marks.fault.get().unwrap_or(Time::ZERO);
-        self.roles.update(world, fault);
+        let fault_at = self.marks.fault.get().unwrap_or(Time::ZERO);
+        self.roles.update(world, fault_at);
         let record = self.activity.borrow().service.to_record(world.now());
-        let downtime = TrialDowntime::new(&record, fault);
+        let downtime = TrialDowntime::new(&record, fault_at);
 
         let mut nodes = Vec::new();
         let mut down = Vec::new();
@@ -226,7 +233,7 @@ impl TrialProbe<'_> {
         }
 
         Run {
-            shards: self.shard_outcomes(world, &downtime, fault),
+            shards: self.shard_outcomes(world, &downtime, fault_at),
             lost_writes: self.lost_writes,
             down,
             nodes,
@@ -244,9 +251,9 @@ impl TrialProbe<'_> {
         &self,
         world: &World,
         downtime: &TrialDowntime<'_>,
-        fault: Time,
+        fault_at: Time,
     ) -> Vec<ShardOutcome> {
-        let remedy = self.marks.remedy.get().map(|at| at.since(fault));
+        let remedy_after = self.marks.remedy.get().map(|at| at.since(fault_at));
         let key_counts = self.census.count(&self.plan.masters, world);
 
         let mut outcomes = Vec::new();
@@ -259,10 +266,11 @@ impl TrialProbe<'_> {
             outcome.keys = key_counts[shard];
 
             if outcome.served
-                && let Some(remedy) = remedy
+                && let Some(remedy_after) = remedy_after
             {
-                let recovered = outcome.recovered_after();
-                outcome.mitigated_after = Some(Span(recovered.0.saturating_sub(remedy.0)));
+                let recovered_after = outcome.recovered_after();
+                outcome.mitigated_after =
+                    Some(Span(recovered_after.0.saturating_sub(remedy_after.0)));
             }
             outcomes.push(outcome);
         }

@@ -90,7 +90,8 @@ impl<'a> ShardRoles<'a> {
         }
     }
 
-    /// Collects the slots that each master claims in its own view.
+    /// Compares the slots that each master claims in its own view. Returns the winning claimant of
+    /// each shard, and the slots with more than one claim.
     fn slot_claims(&self, world: &World) -> SlotClaims {
         let mut claimed = SlotSet::default();
         let mut contested = SlotSet::default();

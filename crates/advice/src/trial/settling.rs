@@ -25,7 +25,7 @@ pub(super) struct ActivityWatch {
     terminating: Vec<NodeNo>,
     pub(super) service: ServiceLog,
     /// The outages that are going on, unless a record has arrived since they were computed.
-    ongoing: Option<Downtime>,
+    cached_outages: Option<Downtime>,
     pub(super) cuts_clients: bool,
 }
 
@@ -40,7 +40,7 @@ impl Observer for ActivityWatch {
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         self.service.absorb(record.at, &record.what);
-        self.ongoing = None;
+        self.cached_outages = None;
         if View::BRIEF.covers(&record.what) {
             self.last_event = record.at;
         }
@@ -67,25 +67,30 @@ impl Observer for ActivityWatch {
 impl ActivityWatch {
     /// Returns true if the cluster has been quiet for long enough to rule out further changes.
     /// Time before `since` does not count.
-    pub(super) fn has_settled(&mut self, stage: &Stage, fault: Time, since: Time) -> bool {
+    ///
+    /// Only mutates `self` to cache the ongoing outages.
+    pub(super) fn has_settled(&mut self, stage: &Stage, fault_at: Time, since: Time) -> bool {
         let quiet_for = stage.now().since(self.last_event.max(since));
         if quiet_for < QUIESCENT_FOR || !self.terminating.is_empty() {
             return false;
         }
 
-        let ongoing = self.ongoing.get_or_insert_with(|| {
-            since_fault(&self.service.clients(stage.now()), fault).filter(|period| period.lasts)
+        let ongoing_outages = self.cached_outages.get_or_insert_with(|| {
+            since_fault(&self.service.clients(stage.now()), fault_at).filter(|period| period.lasts)
         });
-        // A pause or a stall ends without any further event.
+        // A pause or a stall will end by itself, however quiet the cluster is until then.
         let mut obstacles =
-            ongoing.periods().iter().filter_map(|period| period.service.access.obstacle());
+            ongoing_outages.periods().iter().filter_map(|period| period.service.access.obstacle());
         if obstacles.any(|obstacle| matches!(obstacle, Obstacle::Pause(_) | Obstacle::Blocked)) {
             return false;
         }
 
         // A healthy cluster has settled as soon as it is quiescent.
         let world = &stage.world;
-        if !ongoing.lasts() && stage.is_quiescent_ignoring_workloads() && !awaits_pong(world) {
+        if !ongoing_outages.lasts()
+            && stage.is_quiescent_ignoring_workloads()
+            && !awaits_pong(world)
+        {
             return true;
         }
 
