@@ -17,7 +17,7 @@ use std::net::IpAddr;
 use crate::remedy::Action;
 use crate::whatif::question::Mitigation;
 use crate::whatif::{
-    Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion, roles_at,
+    Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion, roles_at_end,
 };
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
@@ -124,7 +124,7 @@ pub(super) fn of(
     answer: &Answer,
 ) -> (Vec<Advice>, Vec<Rejected>) {
     let Some(run) = answer.trial.witness() else { return (Vec::new(), Vec::new()) };
-    let after = roles_at(&answer.plan, run, None);
+    let after = roles_at_end(&answer.plan, run);
     let advisor = Advisor { question, bench, answer, after, untested: RefCell::default() };
 
     let advice = match &answer.verdict {
@@ -176,14 +176,14 @@ impl Advisor<'_> {
     fn limit_impact(&self, reason: &Reason) -> Vec<Advice> {
         let mut advice = Vec::new();
         match reason {
-            Reason::NoMajority { of, .. } => {
+            Reason::NoMajority { of: all_masters, .. } => {
                 // If some masters are empty, suggest rebalancing. A failover would only move the
                 // single point of failure elsewhere.
                 if let Some(spread) = self.spread_slots() {
                     return vec![spread];
                 }
                 advice.extend(self.fail_over_first());
-                advice.extend(self.move_masters(*of));
+                advice.extend(self.move_masters(*all_masters));
             }
             Reason::NoHeir(masters) => {
                 advice.extend(self.serve_the_rest());

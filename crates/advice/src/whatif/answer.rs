@@ -155,19 +155,19 @@ impl WhatifQuestion<'_> {
         }
 
         // Network settings can make the latency depend on where a node is.
-        let is_uniform = !self.set.iter().any(|set| set.trim().starts_with("network"));
+        let is_network_uniform = !self.set.iter().any(|set| set.trim().starts_with("network"));
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
         let mut answers: Vec<Answer> = Vec::new();
         for (index, plan) in plans.into_iter().enumerate() {
-            let form = if is_uniform { CanonicalForm::of(&plan) } else { None };
+            let form = if is_network_uniform { CanonicalForm::of(&plan) } else { None };
 
             // Reuse the results of an equivalent case, if there is one.
             if let Some(form) = &form
-                && let Some((known, earlier)) =
-                    simulated.iter().find(|(known, _)| known.is_equivalent(form))
+                && let Some((earlier_form, earlier_index)) =
+                    simulated.iter().find(|(earlier_form, _)| earlier_form.is_equivalent(form))
             {
-                let trial = known.translate(&answers[*earlier].trial, form, &plan);
-                let same_as = Some(cases[*earlier].name.clone());
+                let trial = earlier_form.translate(&answers[*earlier_index].trial, form, &plan);
+                let same_as = Some(cases[*earlier_index].name.clone());
                 answers.push(Answer { same_as, ..self.answer_of(plan, trial) });
                 continue;
             }
@@ -183,6 +183,7 @@ impl WhatifQuestion<'_> {
         Ok(answers)
     }
 
+    /// Summarises the simulated runs of `plan` as an answer, which has no advice yet.
     fn answer_of(&self, plan: Plan, trial: Trial) -> Answer {
         let (hit, others) = split_by_impact(&plan, &trial);
         let lasts = Extent::of(&plan).last_end;

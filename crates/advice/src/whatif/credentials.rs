@@ -51,7 +51,8 @@ impl WhatifQuestion<'_> {
         self.cluster.deployment.needs_password || self.credential(&[PASSWORD]).is_some()
     }
 
-    /// Returns the last value of a directive, unless it is empty. Overrides follow the redis.conf.
+    /// Returns the last value of the directive with one of `names`, unless it is empty. A `--set`
+    /// override takes precedence over redis.conf.
     fn credential(&self, names: &[&str]) -> Option<Credential> {
         let conf = self.redis_conf.as_deref().and_then(|name| (self.files)(name).ok());
         let conf = String::from_utf8_lossy(conf.as_deref().unwrap_or_default());

@@ -52,6 +52,7 @@ pub(super) fn add_hints(
     rejected
 }
 
+/// Suggests how to correct the `fault` that caused `diagnostic`, using names from the cluster.
 fn hint(
     question: &WhatifQuestion<'_>,
     source: &Source,
@@ -59,29 +60,29 @@ fn hint(
     diagnostic: &Diagnostic,
 ) -> Option<String> {
     let verb = step::from_verb(fault).next().unwrap_or_default();
-    let host = question.host_names().into_iter().next()?;
-    let word = source.text(&diagnostic.span);
+    let example_host = question.host_names().into_iter().next()?;
+    let rejected_word = source.text(&diagnostic.span);
 
     if !is_verb(verb) {
-        return Some(unknown_verb_hint(verb, &host));
+        return Some(unknown_verb_hint(verb, &example_host));
     }
     if diagnostic.topic == Topic::UnknownNode {
-        return unknown_node_hint(question, fault, word, &host);
+        return unknown_node_hint(question, fault, rejected_word, &example_host);
     }
 
     // The remaining hints are for incomplete faults. An empty span marks the end of the input.
-    if !word.is_empty() {
+    if !rejected_word.is_empty() {
         return None;
     }
     let is_short = fault.split_whitespace().count() <= 2;
     match verb {
-        "partition" => {
-            Some(format!("quote the whole fault, for example \"partition host {host} | rest\""))
-        }
+        "partition" => Some(format!(
+            "quote the whole fault, for example \"partition host {example_host} | rest\""
+        )),
         "kill" | "stop" | "restart" | "reboot" | "power-off" | "pause" if is_short => {
             let node =
                 question.cluster.nodes.first().map(ListedNode::display_name).unwrap_or_default();
-            Some(format!("for example `{verb} host {host}` or `{verb} {node}`"))
+            Some(format!("for example `{verb} host {example_host}` or `{verb} {node}`"))
         }
         _ => None,
     }

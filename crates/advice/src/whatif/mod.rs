@@ -30,3 +30,4 @@ pub use crate::whatif::each::{Case, Each};
 pub use crate::whatif::faults::as_typed;
 pub use crate::whatif::question::WhatifQuestion;
 pub use crate::whatif::verdict::{FaultOutcome, Reason, roles_at, without_eligible_replica};
+pub(crate) use verdict::roles_at_end;

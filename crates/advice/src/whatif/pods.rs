@@ -128,7 +128,8 @@ fn outage_with(bench: &TrialRunner<'_>, answer: &Answer, settings: &[PodSetting]
     outage_if_safe(&plan, &trial)
 }
 
-/// Simulates the fault with all settings, and then drops those that make no difference.
+/// Recommends pod settings that mitigate the fault, if any do. Simulates it with all settings, and
+/// then greedily drops those that make no difference.
 pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvice> {
     // Leave out the settings that the pods already have.
     let mut settings = PodSetting::ALL.to_vec();
@@ -136,6 +137,7 @@ pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvi
         steps(&answer.plan).any(|step| setting.applied_to(step, step.options) != step.options)
     });
 
+    // The baseline is `None` if the fault does lasting damage.
     let baseline = outage_if_safe(&answer.plan, &answer.trial);
     let is_harmless = baseline.is_some_and(|outage| outage <= TOLERANCE);
     if settings.is_empty() || is_harmless {
@@ -143,21 +145,21 @@ pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvi
     }
 
     // Unless they prevent lasting damage, the settings have to more than halve the outage.
-    let best = outage_with(bench, answer, &settings)?;
-    if baseline.is_some_and(|outage| best.times(2) >= outage) {
+    let best_outage = outage_with(bench, answer, &settings)?;
+    if baseline.is_some_and(|outage| best_outage.times(2) >= outage) {
         return None;
     }
 
-    let mut advice = PodAdvice { settings: settings.clone(), outage: best };
+    let mut advice = PodAdvice { settings: settings.clone(), outage: best_outage };
     for setting in settings {
-        let mut fewer = advice.settings.clone();
-        fewer.retain(|&other| other != setting);
-        if fewer.is_empty() {
+        let mut without_setting = advice.settings.clone();
+        without_setting.retain(|&other| other != setting);
+        if without_setting.is_empty() {
             continue;
         }
-        let Some(outage) = outage_with(bench, answer, &fewer) else { continue };
-        if outage <= best + TOLERANCE {
-            advice = PodAdvice { settings: fewer, outage };
+        let Some(outage) = outage_with(bench, answer, &without_setting) else { continue };
+        if outage <= best_outage + TOLERANCE {
+            advice = PodAdvice { settings: without_setting, outage };
         }
     }
     Some(advice)

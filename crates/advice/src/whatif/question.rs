@@ -165,10 +165,10 @@ impl WhatifQuestion<'_> {
 
         // The clients only serve to count lost writes, so they do not retry.
         let clients = CLIENTS.min(self.rate);
-        let rate = (self.rate + clients / 2) / clients;
+        let rate_per_client = (self.rate + clients / 2) / clients;
         format!(
             "limit = \"{LIMIT}\"\n{conf}[cluster]\n{zones}[[workload]]\nname = \"clients\"\nclients = {clients}\n\
-             rate = {rate}\npipeline = 20\nretries = 0\nstarted = true\n[script]\nsteps = []\n"
+             rate = {rate_per_client}\npipeline = 20\nretries = 0\nstarted = true\n[script]\nsteps = []\n"
         )
     }
 

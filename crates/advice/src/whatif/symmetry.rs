@@ -138,6 +138,9 @@ impl Renumbering {
 }
 
 impl CanonicalForm {
+    /// Describes the shards by how the faults affect their nodes, in a sorted order, so that plans
+    /// which differ only in node numbering can share one simulation.
+    ///
     /// Returns `None` if the faults are of a kind whose equivalence cannot be established.
     pub(super) fn of(plan: &Plan) -> Option<CanonicalForm> {
         let node_parts = node_parts(plan)?;

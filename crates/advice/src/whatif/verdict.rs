@@ -73,22 +73,24 @@ impl Reason {
         trial.witness().map_or(Reason::Unclear, |run| Reason::of_run(plan, run))
     }
 
+    /// Returns the first reason that explains why slots are still unavailable at the end of `run`.
     fn of_run(plan: &Plan, run: &Run) -> Reason {
-        let plan = &roles_at(plan, run, None);
+        let plan = &roles_at_end(plan, run);
         let obstacle = Reason::of(plan, &run.down);
         if obstacle != Reason::Unclear {
             return obstacle;
         }
 
-        let strangers = unserved_masters(plan, run, |node| run.nodes[node.index()].is_stranger);
-        if !strangers.is_empty() {
-            return Reason::Strangers(strangers);
+        let with_new_id = unserved_masters(plan, run, |node| run.nodes[node.index()].is_stranger);
+        if !with_new_id.is_empty() {
+            return Reason::Strangers(with_new_id);
         }
 
         let running = plan.roster.members().filter(|node| !run.down.contains(node));
         let moved: Vec<NodeNo> = running
             .filter(|&node| run.nodes[node.index()].address != plan.roster.address(node))
             .collect();
+        // A single node that moves can still reach its peers at their old addresses.
         if moved.len() > 1 {
             return Reason::Moved(moved);
         }
@@ -131,6 +133,11 @@ fn unserved_masters(plan: &Plan, run: &Run, predicate: impl Fn(NodeNo) -> bool) 
         .filter(|(master, shard)| !shard.served && predicate(master.node))
         .map(|(master, _)| master.node)
         .collect()
+}
+
+/// Returns `plan` with the masters and replicas that `run` ends with.
+pub(crate) fn roles_at_end(plan: &Plan, run: &Run) -> Plan {
+    roles_at(plan, run, None)
 }
 
 /// Returns `plan` with the masters and replicas that a run has at `time` after the fault, or at its

@@ -97,6 +97,7 @@ impl DiagnosisReport<'_> {
         texts.join(" ")
     }
 
+    /// Returns the advice for a finding that has no tested fix, or an empty string if none is due.
     fn without_remedy(&self, finding: &Finding) -> String {
         if let Some(error) = &finding.error {
             return format!("No fix could be tested in simulation ({error}).");
@@ -191,6 +192,7 @@ impl DiagnosisReport<'_> {
         }
     }
 
+    /// Returns the instruction to restart `ids`, with a warning for nodes whose pods are gone.
     fn restart(&self, ids: &[NodeId]) -> String {
         let names: Vec<String> = ids.iter().map(|id| self.diagnosis.name(*id)).collect();
         let mut text = format!("restart {}", names.join(", "));
@@ -212,18 +214,22 @@ impl DiagnosisReport<'_> {
         text
     }
 
+    /// Returns the instruction for `branch` as a lowercase clause. If the branch repairs a shard,
+    /// `master` is the name of its failed master.
     fn action(&self, problem: &Problem, branch: &AdviceBranch, master: &str) -> String {
         let (affected_nodes, _) = self.affected(problem);
         let pronoun = if affected_nodes.len() == 1 { "it" } else { "them" };
+        let repairs_shard = branch.master.is_some();
+
         let text = match (branch.way, problem) {
-            (RemedyKind::Wait, _) if branch.master.is_some() => {
+            (RemedyKind::Wait, _) if repairs_shard => {
                 return format!(
                     "wait a minute: a replica that was in sync with {master} is normally elected \
                      without help. Go on only if that does not happen, because the replicas may \
                      then be stale or empty"
                 );
             }
-            (RemedyKind::TakeOver | RemedyKind::Promote, _) if branch.master.is_some() => {
+            (RemedyKind::TakeOver | RemedyKind::Promote, _) if repairs_shard => {
                 if branch.case != Some(BranchCase::NoCopy) {
                     return format!("promote this replica, and do not restart {master} first");
                 }
@@ -239,6 +245,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Forget, _) if branch.case == Some(BranchCase::IsGone) => {
                 "remove it instead. There is one command for each node, in the same order"
             }
+            // Of the two steps that close an open slot, only the second has safeguards.
             (RemedyKind::Fix, _) if branch.safeguards.is_empty() => {
                 "mark the slot as importing wherever moved keys may be. A target can lose its mark \
                     in a failover, and redis-cli may then overlook its keys"
@@ -270,7 +277,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Start, _) if !branch.commands.is_empty() => {
                 "start it, and run these commands with its host and port"
             }
-            (RemedyKind::Start, _) if branch.master.is_some() => "start it",
+            (RemedyKind::Start, _) if repairs_shard => "start it",
             (RemedyKind::Start, _) => return self.restart(&branch.starts),
             (RemedyKind::StartReplica, _) => {
                 return format!(

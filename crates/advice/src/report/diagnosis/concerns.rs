@@ -39,6 +39,7 @@ impl ConcernRecord {
         ConcernRecord { kind, text: text.to_owned(), quote, count, nodes: Vec::new() }
     }
 
+    /// Describes `concern` for the text and JSON reports.
     pub(super) fn new(diagnosis: &Diagnosis, concern: &Concern) -> ConcernRecord {
         match concern {
             Concern::Signal(signal, count) => {
@@ -91,6 +92,7 @@ fn node_names(diagnosis: &Diagnosis, ids: &[NodeId]) -> Vec<String> {
     ids.iter().map(|&id| diagnosis.name(id)).collect()
 }
 
+/// Returns the name in JSON and the explanation of a gap in the evidence.
 fn explain_gap(gap: EvidenceGap) -> (&'static str, &'static str) {
     match gap {
         EvidenceGap::CurrentState => (

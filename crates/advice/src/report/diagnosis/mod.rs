@@ -104,7 +104,7 @@ impl DiagnosisReport<'_> {
         }
 
         if !concerns.is_empty() {
-            let has_only_gaps = concerns.iter().all(|it| matches!(it, Concern::Gap(_)));
+            let has_only_gaps = concerns.iter().all(|concern| matches!(concern, Concern::Gap(_)));
             let heading = if troubles.is_empty() && has_only_gaps {
                 "The listing shows no problem, but that is not enough for an all-clear:"
             } else if troubles.is_empty() {
@@ -242,8 +242,9 @@ impl DiagnosisReport<'_> {
         }
 
         let replicas = cluster.nodes.iter().filter(|node| node.is_up && node.master().is_some());
-        let links = Vec::from_iter(replicas.map(|node| node.facts.info.as_ref()?.is_link_up));
-        if links.contains(&None) {
+        let mut link_states = replicas.map(|node| node.facts.info.as_ref()?.is_link_up);
+        let has_unknown_link = link_states.any(|state| state.is_none());
+        if has_unknown_link {
             if cluster.nodes.iter().any(|node| node.facts.info.is_some()) {
                 unchecked.push("whether the replicas without their own INFO are in sync");
             } else {
@@ -255,6 +256,8 @@ impl DiagnosisReport<'_> {
         unchecked
     }
 
+    /// Returns the closing paragraph: the deferred findings, and the limits of the tests and
+    /// checks.
     fn footer(&self) -> String {
         let mut sentences = Vec::new();
         if let Some(numbers) = self.deferred_numbers(Deferral::Covered) {

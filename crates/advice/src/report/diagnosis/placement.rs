@@ -21,6 +21,7 @@ pub fn caveats(cluster: &ListedCluster) -> Vec<String> {
     caveats
 }
 
+/// Returns warnings about the hosts and zones that the input does not show reliably.
 fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
     if let Some(service) = cluster.deployment.managed {
         return vec![format!(
@@ -32,21 +33,21 @@ fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
     let mut caveats = Vec::new();
     if !cluster.is_placement_known() && cluster.nodes.len() > 1 {
         let kubernetes = cluster.deployment.kubernetes.as_ref();
-        let namespace = kubernetes.and_then(|it| it.namespace.as_ref());
-        let namespace = namespace.map_or_else(String::new, |name| format!(" -n {name}"));
-        let add = format!("add the output of `kubectl get pods{namespace} -o wide`");
+        let namespace = kubernetes.and_then(|kubernetes| kubernetes.namespace.as_ref());
+        let namespace_flag = namespace.map_or_else(String::new, |name| format!(" -n {name}"));
+        let suggestion = format!("add the output of `kubectl get pods{namespace_flag} -o wide`");
         caveats.push(match lacking(cluster, |node| node.facts.worker.is_some()) {
             Some(names) => format!(
                 "Placement is partly unknown: no pod table shows the worker of {names}, so each \
-                 such address counts as a separate host. To check, {add}."
+                 such address counts as a separate host. To check, {suggestion}."
             ),
             None if kubernetes.is_some() => format!(
                 "Placement is unknown: each pod address counts as a host, but pods may share a \
-                 worker. To check, {add}."
+                 worker. To check, {suggestion}."
             ),
             None => format!(
                 "Placement is unknown: each address counts as a host, but the nodes may share a \
-                 machine. On Kubernetes, {add}."
+                 machine. On Kubernetes, {suggestion}."
             ),
         });
     }

@@ -142,15 +142,16 @@ impl DiagnosisReport<'_> {
         }
     }
 
+    /// Describes a problem and its consequences for the operator.
     pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
-        let (ids, all) = self.affected(trouble);
+        let (ids, affected_slots) = self.affected(trouble);
         let names = self.names(&ids);
-        let slots = slots(&all);
+        let slots = slots(&affected_slots);
         let is_one = ids.len() == 1;
         let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
 
         match trouble {
-            Problem::Lone(_) if all.is_empty() => {
+            Problem::Lone(_) if affected_slots.is_empty() => {
                 "This node knows no other node and has no slots. If every node looks like this, \
                  the cluster was never created, or all nodes lost their state: run `redis-cli \
                  --cluster create` with all their addresses. If a CLUSTER MEET had no effect, \
@@ -176,7 +177,7 @@ impl DiagnosisReport<'_> {
                 "{} unavailable: a master was probably forgotten before a failover. Its \
                     replica ({names}, listed as `slave -`) may have the only copy of the keys, so do \
                     not assign the slots to another master.",
-                slots_are(&all)
+                slots_are(&affected_slots)
             ),
             Problem::OpenOnReplica(..) => {
                 format!(
@@ -207,33 +208,34 @@ impl DiagnosisReport<'_> {
             ),
             Problem::Skewed(_) => format!(
                 "{names} owns {} % of the slots, far more than the other masters.",
-                usize::from(all.len()) * 100 / usize::from(SLOTS)
+                usize::from(affected_slots.len()) * 100 / usize::from(SLOTS)
             ),
             Problem::NoMajority { down, of } => format!(
                 "{} unavailable: {names} {is} down. With {} of {of} slot-owning \
                     masters left, there is no quorum for a failover.",
-                slots_are(&all),
+                slots_are(&affected_slots),
                 of - down.len()
             ),
             Problem::NoHeir(masters) => {
                 // The output of `redis-cli --cluster check` does not show which unreachable node is
                 // the master.
-                let why = match (masters.len(), ids.len() - masters.len()) {
+                let replica_count = ids.len() - masters.len();
+                let why = match (masters.len(), replica_count) {
                     (_, 0) => ", and no replica is listed".to_owned(),
                     (1, 1) => " (a master and its replica)".to_owned(),
                     (1, _) => " (a master and its replicas)".to_owned(),
                     (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} unavailable: {names} {is} down{why}.", slots_are(&all))
+                format!("{} unavailable: {names} {is} down{why}.", slots_are(&affected_slots))
             }
             Problem::NotReplacedYet(_) => format!(
                 "{} unavailable: {names} {is} down, and no replica is listed as \
                  promoted yet.",
-                slots_are(&all)
+                slots_are(&affected_slots)
             ),
             Problem::HeldBack(masters) => format!(
                 "{} unavailable: {names} {is} down, and {}.",
-                slots_are(&all),
+                slots_are(&affected_slots),
                 self.describe_nofailover(masters)
             ),
             Problem::NoFailover(masters) => format!(
@@ -241,14 +243,14 @@ impl DiagnosisReport<'_> {
                 self.describe_nofailover(masters),
                 if is_one { "" } else { "one of " }
             ),
-            Problem::LostAddress(id) => self.describe_lost_address(*id, &all),
+            Problem::LostAddress(id) => self.describe_lost_address(*id, &affected_slots),
             Problem::Unowned(_) => format!(
                 "{} unavailable{}: no listed node owns {}. Unless \
                  cluster-require-full-coverage is set to no, a node with this view returns \
                  CLUSTERDOWN for every key.",
-                slots_are(&all),
+                slots_are(&affected_slots),
                 if self.diagnosis.may_lack_lines() { " if the listing is complete" } else { "" },
-                if all.len() == 1 { "it" } else { "them" },
+                if affected_slots.len() == 1 { "it" } else { "them" },
             ),
             Problem::TwoOwners { claims, .. } => {
                 let claims: Vec<String> = claims
@@ -259,7 +261,7 @@ impl DiagnosisReport<'_> {
             }
             Problem::Suspected { asked, suspects } => {
                 let them = if is_one { "it" } else { "them" };
-                let then = if self.are_half_of_the_masters(suspects) {
+                let interpretation = if self.are_half_of_the_masters(suspects) {
                     "Either the queried node is isolated, or the masters have lost quorum, \
                         in which case no replica can be elected."
                         .to_owned()
@@ -267,7 +269,7 @@ impl DiagnosisReport<'_> {
                     format!("If other nodes can still reach {them}, this is not an outage.")
                 };
                 format!(
-                    "{} cannot reach {names} (flagged `fail?`). {then}",
+                    "{} cannot reach {names} (flagged `fail?`). {interpretation}",
                     self.source_name(*asked)
                 )
             }
@@ -282,7 +284,7 @@ impl DiagnosisReport<'_> {
                     self.source_name(*asked)
                 )
             }
-            Problem::OpenSlots(moves) => self.describe_open_slots(moves, &all),
+            Problem::OpenSlots(moves) => self.describe_open_slots(moves, &affected_slots),
             Problem::Zone(problem) => placement::text(self.diagnosis, problem),
             Problem::OneHost(ip) => self.describe_single_host(*ip),
             Problem::FewMasters(_) if is_one => {
@@ -298,10 +300,10 @@ impl DiagnosisReport<'_> {
             Problem::MastersOnOneHost { masters, of, .. } => {
                 let host = placement::machine(self.diagnosis, masters.first());
                 let nodes = &self.diagnosis.cluster().nodes;
-                let is_exact = nodes
+                let are_all_hosts_known = nodes
                     .iter()
                     .all(|node| node.slots().is_none() || self.diagnosis.has_host(node));
-                let bound = if is_exact { "" } else { "At least " };
+                let bound = if are_all_hosts_known { "" } else { "At least " };
                 format!(
                     "{bound}{} of {of} slot-owning masters are on host {host}: if it fails, the \
                         cluster loses quorum and cannot fail over.",

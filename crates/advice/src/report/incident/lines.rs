@@ -15,9 +15,10 @@ const EXPLAINED_QUOTES: usize = 4;
 const FUNCTIONS_SHOWN: usize = 5;
 const UNKNOWN_QUOTES: usize = 20;
 
+/// Writes the messages outside of incidents: problems, stack traces, unknown lines and remarks.
 pub(super) fn text(analysis: &LogAnalysis, out: &mut dyn Write) -> io::Result<()> {
     let (remarks, problems): (Vec<_>, Vec<_>) =
-        analysis.explained.iter().partition(|it| it.topic.weight == TopicWeight::Remark);
+        analysis.explained.iter().partition(|lines| lines.topic.weight == TopicWeight::Remark);
     let title = if analysis.incidents.is_empty() { "The logs show" } else { "The logs also show" };
     section(title, &problems, out)?;
     for trace in &analysis.stack_traces {
@@ -34,8 +35,8 @@ pub(super) fn text(analysis: &LogAnalysis, out: &mut dyn Write) -> io::Result<()
         quotes(unknown, UNKNOWN_QUOTES, out)?;
     }
     for remark in remarks {
-        let Some(first) = remark.lines.groups().first().copied() else { continue };
-        let text = format!("{} See {}:{}.", remark.topic.meaning, first.file, first.line);
+        let Some(example) = remark.lines.groups().first().copied() else { continue };
+        let text = format!("{} See {}:{}.", remark.topic.meaning, example.file, example.line);
         write!(out, "{}", Width::default().paragraph(&text))?;
     }
     Ok(())

@@ -69,6 +69,7 @@ fn joint_failure(flags: &[(NodeId, i64)]) -> Option<String> {
     ))
 }
 
+/// Returns the next step for investigating why the node failed, if there is one.
 fn for_cause(incident: &LoggedIncident) -> Option<&'static str> {
     Some(match incident.cause {
         _ if incident.is_majority_loss => {
@@ -107,6 +108,7 @@ fn for_cause(incident: &LoggedIncident) -> Option<&'static str> {
     })
 }
 
+/// Returns the next step after data loss or a failover that did not happen, if there is one.
 fn for_outcome(incident: &LoggedIncident) -> Option<&'static str> {
     Some(match incident.outcome {
         _ if incident.wiped_replica => {

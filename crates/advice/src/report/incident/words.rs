@@ -79,6 +79,7 @@ fn duration(millis: i64) -> String {
     durations::duration(durations::round(span, step))
 }
 
+/// Describes why the node failed, or which further evidence would show it.
 pub(super) fn cause(incident: &LoggedIncident) -> String {
     if incident.is_majority_loss {
         return "The cluster state changed to `fail`, and these logs show no FAIL flag at that time. \
@@ -90,7 +91,7 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
         incident.is_master.map_or("node", |is_master| if is_master { "master" } else { "replica" });
     let node = name(role, &incident.node);
     let subject = capitalize(&node);
-    let remedy = match incident.node.log {
+    let evidence_hint = match incident.node.log {
         Some(_) if incident.lacks_earlier_lines => {
             "Its log begins with the restart; add the earlier lines, as from `kubectl logs --previous`."
         }
@@ -120,7 +121,7 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
         FailureCause::Manual => format!("A manual failover of {node} was requested."),
         FailureCause::Exited => format!(
             "{subject} probably exited: its port refused connections. Cannot tell whether it \
-             crashed, was stopped or was blocked by a firewall. {remedy}"
+             crashed, was stopped or was blocked by a firewall. {evidence_hint}"
         ),
         FailureCause::Silent if incident.has_survived => format!(
             "{subject} stalled or was cut off, and the same process then continued. The logs do not \
@@ -128,23 +129,25 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
         ),
         FailureCause::Silent => format!(
             "{subject} stopped replying without closing its connections. Cannot tell whether it \
-             stalled, was cut off or lost its host. {remedy}"
+             stalled, was cut off or lost its host. {evidence_hint}"
         ),
         FailureCause::Unknown if incident.flagged_at.is_some() => {
             format!(
                 "{subject} was flagged FAIL, which normally means that a majority of the masters \
-                 had no reply from it within `cluster-node-timeout`. Cannot tell why. {remedy}"
+                 had no reply from it within `cluster-node-timeout`. Cannot tell why. \
+                 {evidence_hint}"
             )
         }
         FailureCause::Unknown if incident.outcome == FailoverOutcome::Promoted => {
             format!("{subject} lost its slots. Cannot tell why: add the logs of the other nodes.")
         }
         FailureCause::Unknown => {
-            format!("A failover of {node} was due or requested. Cannot tell why. {remedy}")
+            format!("A failover of {node} was due or requested. Cannot tell why. {evidence_hint}")
         }
     }
 }
 
+/// Describes whether a failover happened, and what became of the failed node.
 pub(super) fn outcome(incident: &LoggedIncident) -> String {
     let mut text = match incident.outcome {
         FailoverOutcome::Promoted => {
@@ -159,9 +162,8 @@ pub(super) fn outcome(incident: &LoggedIncident) -> String {
         other => format!("These logs show no promotion: {}", obstacle(other)),
     };
 
-    if incident.outcome != FailoverOutcome::Stranger
-        && let Some(delay) = delay_clause(incident, incident.back_at)
-    {
+    let has_new_id = incident.outcome == FailoverOutcome::Stranger;
+    if !has_new_id && let Some(delay) = delay_clause(incident, incident.back_at) {
         text += &format!(" The failed node was reachable again{delay}.");
     }
     if incident.wiped_replica {
@@ -197,6 +199,7 @@ fn open_outcome(incident: &LoggedIncident) -> &'static str {
     }
 }
 
+/// Completes the sentence "These logs show no promotion:" with the reason.
 fn obstacle(outcome: FailoverOutcome) -> &'static str {
     match outcome {
         FailoverOutcome::BackTooSoon => "the master was back before an election could start.",
@@ -256,11 +259,14 @@ pub(super) fn caveats(incident: &LoggedIncident) -> String {
     caveats.into_iter().filter(|it| it.0).map(|it| it.1).collect::<Vec<_>>().join(" ")
 }
 
+/// Returns the caveats about the logs themselves, such as clock skew or mixed files.
 pub(super) fn notes(analysis: &LogAnalysis) -> Vec<String> {
+    const REPORTED_SHIFT_MIN_MS: i64 = 100;
+
     let mut notes = analysis.notes.clone();
 
     let mut shifts = Vec::new();
-    for log in analysis.logs.iter().filter(|log| log.shift.abs() >= 100) {
+    for log in analysis.logs.iter().filter(|log| log.shift.abs() >= REPORTED_SHIFT_MIN_MS) {
         let sign = if log.shift < 0 { "-" } else { "+" };
         shifts.push(format!("{} by {sign}{}", log.name, duration(log.shift)));
     }

@@ -8,7 +8,7 @@ use crate::report::whatif::words::{
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
-use crate::whatif::{self, Advice, FaultOutcome, SortedSample, roles_at};
+use crate::whatif::{self, Advice, FaultOutcome, SortedSample, roles_at_end};
 use sim_engine::network::NodeNo;
 use sim_runner::story::narration::capitalize;
 use sim_runner::story::narration::count;
@@ -16,11 +16,12 @@ use sim_store::rules::Rule;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
+    /// Writes all advice, followed by a reminder if its commands need a password or TLS.
     pub(super) fn advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let all = &self.answer.advice;
+        let all_advice = &self.answer.advice;
         let is_stuck =
             matches!(self.answer.verdict, FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_));
-        if is_stuck && !all.iter().any(is_remedy) {
+        if is_stuck && !all_advice.iter().any(is_remedy) {
             let text = "None of the simulated remedies restores all slots. If this happens, save \
                 CLUSTER NODES from every running node and pass the files to `sim diagnose`.";
             wrapped(out, "Do", text)?;
@@ -28,14 +29,14 @@ impl WhatifReport<'_> {
 
         // `LosesKeys` is a warning about the advice that follows it.
         let mut lost_shards: &[usize] = &[];
-        for advice in all {
+        for advice in all_advice {
             self.write_advice(advice, lost_shards, out)?;
             lost_shards = if let Advice::LosesKeys(shards) = advice { shards } else { &[] };
         }
 
         let is_tls = self.question.cluster.deployment.is_tls;
         if let Some(reminder) = access_reminder(self.question.needs_password(), is_tls)
-            && all.iter().any(|advice| !self.answer.commands(advice).is_empty())
+            && all_advice.iter().any(|advice| !self.answer.commands(advice).is_empty())
         {
             wrapped(out, "Note", &reminder)?;
         }
@@ -175,15 +176,16 @@ impl WhatifReport<'_> {
     /// Counts the masters with slots that are down at the end of the witness run.
     fn failed_slot_owners(&self) -> usize {
         let Some(run) = self.answer.trial.witness() else { return 0 };
-        let roles = roles_at(&self.answer.plan, run, None);
+        let roles = roles_at_end(&self.answer.plan, run);
         let owners = roles.masters.iter().filter(|master| !master.slots.is_empty());
         owners.filter(|master| self.answer.down.contains(&master.node)).count()
     }
 
-    /// Returns the sentence that follows the label `Don't`.
+    /// Explains the data loss from restarting the failed nodes first. The text follows the label
+    /// `Don't`.
     fn restart_warning(
         &self,
-        lost: &SortedSample<u64>,
+        lost_writes: &SortedSample<u64>,
         is_fine_with_aof: bool,
         lost_shards: &[usize],
     ) -> String {
@@ -211,14 +213,15 @@ impl WhatifReport<'_> {
         format!(
             "{action}: {reload} resync from that stale data ({} acknowledged writes lost in \
              simulation).",
-            count(lost.median())
+            count(lost_writes.median())
         )
     }
 
+    /// Advises restarting the failed nodes, and warns of the keys or writes that this loses.
     fn write_restart(
         &self,
         served_after: &SortedSample<Span>,
-        lost: &SortedSample<u64>,
+        lost_writes: &SortedSample<u64>,
         is_fine_with_aof: bool,
         lost_shards: &[usize],
         out: &mut WrappingWriter<'_>,
@@ -232,7 +235,8 @@ impl WhatifReport<'_> {
             self.answer.advice.iter().any(|advice| matches!(advice, Advice::Force { .. }));
         wrapped(out, if is_alternative { "Or" } else { "Do" }, &text)?;
 
-        if lost.median() == 0 || !lost_shards.is_empty() || self.loses_keys() {
+        // Lost writes need no mention if the report already warns of lost keys.
+        if lost_writes.median() == 0 || !lost_shards.is_empty() || self.loses_keys() {
             return Ok(());
         }
 
@@ -245,6 +249,7 @@ impl WhatifReport<'_> {
         wrapped(out, "", &text)
     }
 
+    /// Writes the command that lets the intact shards serve their slots while others are down.
     fn write_partial_recovery(
         &self,
         advice: &Advice,
@@ -283,6 +288,7 @@ impl WhatifReport<'_> {
         format!("All slots are available again after {}, {losses}.", median_and_worst(after))
     }
 
+    /// Advises a manual failover to `replicas` before planned maintenance, and states its impact.
     fn fail_over_first(
         &self,
         advice: &Advice,
@@ -302,11 +308,11 @@ impl WhatifReport<'_> {
             format!("some slots are then unavailable for {}", median_and_worst(outage))
         };
 
-        let (these, reports) = match replicas {
+        let (targets, reports) = match replicas {
             [_] => ("a replica", "it reports"),
             _ => ("replicas", "they report"),
         };
-        wrapped(out, "Before", &format!("For planned maintenance, fail over to {these} first:"))?;
+        wrapped(out, "Before", &format!("For planned maintenance, fail over to {targets} first:"))?;
         self.write_commands(advice, out)?;
         let text = format!("Wait until {reports} `master` in `redis-cli … role`; {impact}.");
         wrapped(out, "", &text)

@@ -51,6 +51,7 @@ fn of_servers(answer: &Answer, has_restarts: bool) -> Vec<String> {
     assumed
 }
 
+/// Returns the assumptions that the simulation made about the faults, one clause each.
 fn of_faults(answer: &Answer) -> Vec<String> {
     let mut assumed = Vec::new();
     if answer.only_kills {

@@ -232,6 +232,7 @@ impl Cases<'_> {
         self.tried.iter().filter(|case| is_wanted(&case.answer)).collect()
     }
 
+    /// Summarises the cases: how many the cluster survives, and which lose keys or stay down.
     fn headline(&self) -> String {
         let mut text = match self.tried.first() {
             Some(first) if !is_down_already(self.tried) => self.survival_sentence(&first.answer),
@@ -248,10 +249,11 @@ impl Cases<'_> {
             text += &format!(" {}.", describe_outage(&stuck));
         }
 
-        let waiting = self.select(Answer::needs_a_return);
-        if !waiting.is_empty() {
-            let back = if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
-            text += &format!(" {} until {back}.", describe_outage(&waiting));
+        let down_until_return = self.select(Answer::needs_a_return);
+        if !down_until_return.is_empty() {
+            let back =
+                if down_until_return.len() == 1 { "it is back" } else { "the failed one is back" };
+            text += &format!(" {} until {back}.", describe_outage(&down_until_return));
         }
         text
     }
@@ -338,6 +340,7 @@ impl CaseColumns {
         Ok(())
     }
 
+    /// Writes the table row of one case: whether it recovers, the slots affected and the outage.
     fn row(self, case: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let WhatifCaseResult { name, answer } = case;
         let shards = answer.most_affected();
@@ -378,6 +381,7 @@ fn why(answer: &Answer) -> String {
     }
 }
 
+/// Returns a short explanation of the verdict, for the table's `details` column.
 fn cause(answer: &Answer) -> String {
     match &answer.verdict {
         FaultOutcome::Stuck(Reason::Strangers(_)) => "master back with a new ID".to_owned(),

@@ -24,16 +24,18 @@ impl WhatifReport<'_> {
             100 => "ALL keys".to_owned(),
             per_cent => format!("Up to {per_cent} % of the keys"),
         };
-        let which = match share(plan, &shards).as_str() {
+        let scope = match share(plan, &shards).as_str() {
             "100 %" => "the cluster".to_owned(),
             share => format!("{} ({share} of the slots)", slots_of(plan, &shards)),
         };
-        let loses = |run: &&Run| run.shards.iter().any(|shard| shard.lost_keys() > 0);
-        let when = match trial.results().iter().filter(loses).count() {
-            all if all == trial.runs() => String::new(),
-            some => format!(" in {some} of {} runs", trial.runs()),
+        let loses_keys = |run: &&Run| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+        let runs_with_loss = trial.results().iter().filter(loses_keys).count();
+        let frequency = if runs_with_loss == trial.runs() {
+            String::new()
+        } else {
+            format!(" in {runs_with_loss} of {} runs", trial.runs())
         };
-        format!(" {amount} of {which} are LOST{when}.")
+        format!(" {amount} of {scope} are LOST{frequency}.")
     }
 
     /// Explains the loss of keys from the state of the affected shards' nodes.
@@ -49,10 +51,10 @@ impl WhatifReport<'_> {
                 replicas.extend(&master.replicas);
             }
         }
-        let Some(first) = masters.first() else { return Ok(()) };
+        let Some(first_master) = masters.first() else { return Ok(()) };
 
         let mut text = String::new();
-        let config = &plan.nodes[first.index()].config;
+        let config = &plan.nodes[first_master.index()].config;
         if config.save.is_empty() && !config.appendonly {
             text += "Without RDB snapshots or AOF, a stopped process keeps no data. ";
         }

@@ -62,15 +62,17 @@ impl WhatifReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn text_about(&self, listing: &str, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let marked = format!("does {MARKED}NOT{MARKED:#} recover");
+        let highlighted = format!("does {MARKED}NOT{MARKED:#} recover");
         let answers = [self.answer];
         let verdict = pods::stall_sentence(self.answer) + &self.verdict() + &self.key_loss();
         let verdict = width.paragraph(&assumptions::qualified(verdict, &answers));
-        writeln!(out, "{}", verdict.replacen("does NOT recover", &marked, 1))?;
+        writeln!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
         if matches!(self.answer.verdict, FaultOutcome::Recovers | FaultOutcome::Sometimes(_)) {
             self.write_table(out)?;
             writeln!(out)?;
         }
+
+        // The explanations come first, and then the advice.
         self.pod_problems(out)?;
         self.why(out)?;
         self.why_writes_fail(out)?;
@@ -89,6 +91,7 @@ impl WhatifReport<'_> {
         )
     }
 
+    /// Returns the report's opening sentences, which state whether the cluster recovers.
     fn verdict(&self) -> String {
         let Answer { plan, trial, .. } = self.answer;
         let still_down = self.answer.unserved();
@@ -111,10 +114,11 @@ impl WhatifReport<'_> {
                     self.lasting_outage(&still_down)
                 )
             }
-            FaultOutcome::Sometimes(some) => {
+            FaultOutcome::Sometimes(recovered_runs) => {
                 let runs = trial.runs();
                 format!(
-                    "{server} recovers on its own in {some} of {runs} runs. In the other runs, {unserved}."
+                    "{server} recovers on its own in {recovered_runs} of {runs} runs. In the other \
+                     runs, {unserved}."
                 )
             }
             FaultOutcome::Recovers => self.recovery(),
@@ -123,18 +127,20 @@ impl WhatifReport<'_> {
 
     /// Describes the outage of the `stuck` shards, and the other outages of the same runs.
     fn lasting_outage(&self, stuck: &[usize]) -> String {
+        const NEGLIGIBLE_DELAY: Span = Span::secs(1);
+
         let plan = &self.answer.plan;
         let mut text = format!("{} until you intervene.", unserved(plan, stuck));
-        let begins = self.answer.stuck_after(stuck);
-        if begins > Span::secs(1) {
-            text = format!("After {}, {text}", approx_duration(begins));
+        let stuck_after = self.answer.stuck_after(stuck);
+        if stuck_after > NEGLIGIBLE_DELAY {
+            text = format!("After {}, {text}", approx_duration(stuck_after));
         }
 
-        if let Some((first, shards)) = self.answer.first_outage(stuck)
-            && first + Span::secs(1) < begins
+        if let Some((first_outage_after, shards)) = self.answer.first_outage(stuck)
+            && first_outage_after + NEGLIGIBLE_DELAY < stuck_after
         {
-            let when = if first > Span::secs(1) {
-                format!("after {}", approx_duration(first))
+            let when = if first_outage_after > NEGLIGIBLE_DELAY {
+                format!("after {}", approx_duration(first_outage_after))
             } else {
                 "at once".to_owned()
             };
@@ -203,14 +209,16 @@ impl WhatifReport<'_> {
         let starts = affected.iter().map(|&shard| trial.begins_after(&[shard]).median());
         let first_start = starts.clone().min().unwrap_or_default();
         let last_start = starts.max().unwrap_or_default();
-        if down_at_once.len() < affected.len() || last_start > first_start + Span::secs(3) {
+        let are_starts_staggered = last_start > first_start + Span::secs(3);
+        if down_at_once.len() < affected.len() || are_starts_staggered {
             return format!(
                 "Shards are unavailable at different times, for up to {longest}. At worst, \
                  {unserved} at once"
             );
         }
 
-        if trial.begins_after(&affected).median() > Span::secs(1) {
+        let starts_with_delay = trial.begins_after(&affected).median() > Span::secs(1);
+        if starts_with_delay {
             return format!("During that time, {unserved} for up to {longest}");
         }
         format!("Until then, {unserved}")
@@ -225,6 +233,7 @@ impl WhatifReport<'_> {
             return format!("{} already down", with_verb(&names, "is", "are"));
         }
 
+        // If all nodes are running again at the end, describe those that were stopped or paused.
         let mut failed = if down.is_empty() { away.clone() } else { down.clone() };
         failed.retain(|node| !already_down.contains(node));
         let includes_slot_owner = plan
@@ -268,6 +277,8 @@ impl WhatifReport<'_> {
         write!(out, "{}", table(&columns, &lines))
     }
 
+    /// Returns a table row for each group of shards with similar outages, followed by the rows for
+    /// particular clients, such as those on one side of a partition.
     fn affected_shard_rows(&self) -> Vec<ImpactRow> {
         let Answer { plan, trial, hit, .. } = self.answer;
         let mut rows = Vec::new();
@@ -290,7 +301,7 @@ impl WhatifReport<'_> {
         }
 
         for figure in sides::figures(self.answer) {
-            // An indented label refers to the row above it.
+            // An indented label refers to the row above it, so add that row even without an outage.
             if rows.is_empty() && figure.label.starts_with(' ') {
                 let label = format!("{} unavailable", slots_of(plan, hit));
                 rows.push(ImpactRow::of_times(&label, &trial.outage(hit)));
@@ -356,14 +367,16 @@ impl ImpactRow {
 /// host's name is used instead.
 fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     let ip = |node| plan.roster.address(node).ip();
+    // A host is identified by its name (`Ok`) or, without one, by its IP address (`Err`).
     let machine = |node| plan.roster.machine(node).ok_or_else(|| ip(node));
-    let is_whole = |node: NodeNo| {
-        let all = || plan.roster.all().filter(|&other| machine(other) == machine(node));
-        all().count() > 1 && all().all(|other| nodes.contains(&other))
+    let is_whole_host_listed = |node: NodeNo| {
+        let nodes_on_host = || plan.roster.all().filter(|&other| machine(other) == machine(node));
+        nodes_on_host().count() > 1 && nodes_on_host().all(|other| nodes.contains(&other))
     };
+
     let mut places: Vec<String> = Vec::new();
     for &node in nodes {
-        let place = if is_whole(node) {
+        let place = if is_whole_host_listed(node) {
             whatif::names::machine(plan, ip(node))
         } else {
             whatif::names::node(plan, node)

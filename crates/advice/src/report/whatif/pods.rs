@@ -41,16 +41,16 @@ impl WhatifReport<'_> {
             .iter()
             .filter_map(|run| run.pods.iter().find(|event| is_wanted(event.change)))
             .collect();
-        let Some(first) = events.first() else { return Ok(()) };
+        let Some(example) = events.first() else { return Ok(()) };
 
         let is_same_in_all_runs =
-            events.len() == trial.runs() && events.iter().all(|event| event.text == first.text);
+            events.len() == trial.runs() && events.iter().all(|event| event.text == example.text);
         let text = if is_same_in_all_runs {
             // Capitalises the leading "pod".
-            format!("P{}.", &first.text[1..])
+            format!("P{}.", &example.text[1..])
         } else {
             let runs = plural(trial.runs(), "run");
-            format!("In {} of {runs}, for example: {}.", events.len(), first.text)
+            format!("In {} of {runs}, for example: {}.", events.len(), example.text)
         };
         wrapped(out, label, &text)
     }
@@ -108,6 +108,7 @@ impl WhatifReport<'_> {
         causes
     }
 
+    /// Writes the recommended changes to the pod spec, and the fault options that simulate them.
     pub(super) fn pod_advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Some(advice) = &self.answer.pod_advice else { return Ok(()) };
         let Some(step) = pods::steps(&self.answer.plan).next() else { return Ok(()) };
@@ -124,7 +125,8 @@ impl WhatifReport<'_> {
             outage => format!("no outage lasts longer than {}", approx_duration(outage)),
         };
 
-        // The flag leaves no trace in the options, but overrides any budget that is added to them.
+        // `--disable-eviction` overrides any disruption budget. The parsed options do not record
+        // it, so search the text of the faults.
         let bypasses_budget = advice.settings.contains(&PodSetting::DisruptionBudget)
             && self.question.faults.iter().any(|fault| fault.contains("--disable-eviction"));
         let removal = if bypasses_budget { " and remove `--disable-eviction`" } else { "" };
@@ -263,7 +265,7 @@ fn lifecycle(options: &PodOptions) -> Vec<String> {
     assumed
 }
 
-/// Describes what the replacement of a pod waits for.
+/// Returns the assumptions about the order and pace in which `step` replaces its pods.
 fn sequencing(plan: &Plan, step: &PodStep) -> Vec<String> {
     let options = &step.options;
     let mut assumed = Vec::new();
@@ -279,14 +281,16 @@ fn sequencing(plan: &Plan, step: &PodStep) -> Vec<String> {
 
     let policy = if options.is_ordered { "OrderedReady" } else { "Parallel" };
     assumed.push(format!("podManagementPolicy {policy}"));
-    let lacks_names = step.nodes.iter().any(|&node| plan.roster.pod(node).is_none());
-    if lacks_names && options.is_ordered && !options.is_sequential {
+    let lacks_pod_names = step.nodes.iter().any(|&node| plan.roster.pod(node).is_none());
+    if lacks_pod_names && options.is_ordered && !options.is_sequential {
         assumed.push("a pod of unknown ordinal is created without waiting for others".to_owned());
     }
     if step.action == PodAction::Drain {
         assumed.push(match options.budget {
             _ if options.is_sequential => "a disruption budget of one pod".to_owned(),
-            Some(budget) if lacks_names => format!("a disruption budget of {budget} over all pods"),
+            Some(budget) if lacks_pod_names => {
+                format!("a disruption budget of {budget} over all pods")
+            }
             Some(budget) => format!("a disruption budget of {budget} per StatefulSet"),
             None => "no disruption budget".to_owned(),
         });
@@ -295,7 +299,7 @@ fn sequencing(plan: &Plan, step: &PodStep) -> Vec<String> {
     let is_order_unknown = match step.action {
         PodAction::Delete => false,
         PodAction::Drain => options.is_sequential || options.budget.is_some(),
-        PodAction::RollingRestart => lacks_names,
+        PodAction::RollingRestart => lacks_pod_names,
     };
     if is_order_unknown && step.nodes.len() > 1 {
         assumed.push("the pods go in the same order in every run".to_owned());

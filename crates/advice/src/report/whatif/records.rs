@@ -18,7 +18,8 @@ use sim_store::time::Span;
 pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
     for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
-        let advice: Vec<Value> = answer.advice.iter().map(|one| advice(answer, one)).collect();
+        let advice: Vec<Value> =
+            answer.advice.iter().map(|advice| advice_json(answer, advice)).collect();
         let mut record = object!({
             "v": VERSION,
             "type": "whatif",
@@ -66,11 +67,11 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
         let trial = &answer.trial;
         let mut numbers =
             vec![trial.runs() as u64, trial.recovered() as u64, slots(answer, &answer.hit)];
-        for spread in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
-            numbers.extend([50, 99, 100].map(|at| spread.percentile(at).as_micros()));
+        for outage in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
+            numbers.extend([50, 99, 100].map(|percent| outage.percentile(percent).as_micros()));
         }
         let lost = trial.lost();
-        numbers.extend([50, 99, 100].map(|at| lost.percentile(at)));
+        numbers.extend([50, 99, 100].map(|percent| lost.percentile(percent)));
         numbers.push(slots(answer, &trial.shards_losing_keys()));
 
         let labels = [name.clone(), verdict_id(answer).to_owned()];
@@ -107,7 +108,7 @@ fn numbers(spread: &SortedSample<u64>) -> Value {
     object!({ "median": at(50), "p99": at(99), "max": at(100) })
 }
 
-fn advice(answer: &Answer, advice: &Advice) -> Value {
+fn advice_json(answer: &Answer, advice: &Advice) -> Value {
     let plan = &answer.plan;
     let address = |node| names::node(plan, node);
     let commands = answer.commands(advice);
@@ -131,9 +132,9 @@ fn advice(answer: &Answer, advice: &Advice) -> Value {
             "do": "serve-the-rest", "served_after_us": spans(served_after),
             "commands": commands,
         }),
-        Advice::StartSoon(bare) => {
-            let bare: Vec<String> = bare.iter().map(|&node| address(node)).collect();
-            object!({ "do": "start-soon", "without_replica": bare })
+        Advice::StartSoon(unprotected) => {
+            let unprotected: Vec<String> = unprotected.iter().map(|&node| address(node)).collect();
+            object!({ "do": "start-soon", "without_replica": unprotected })
         }
         Advice::FailOverFirst { outage, lost, .. } => object!({
             "before": "fail-over", "commands": commands,

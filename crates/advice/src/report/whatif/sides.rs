@@ -17,7 +17,8 @@ pub(super) struct ClientFigure {
     pub(super) times: SortedSample<Span>,
 }
 
-/// Returns the figures that add something to the outage of the scenario's clients.
+/// Returns the extra rows of the outage table: for clients that switch master, for each side of a
+/// partition, and for the time in which writes are accepted but later lost ("doomed").
 pub(super) fn figures(answer: &Answer) -> Vec<ClientFigure> {
     let mut figures = Vec::new();
 

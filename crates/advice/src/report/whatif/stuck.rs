@@ -61,6 +61,8 @@ fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
 }
 
 /// Explains why a failed master has no replica that can be promoted.
+///
+/// `place` is either "down" or "on HOST", and completes "the master is ...".
 fn no_eligible_replica(
     plan: &Plan,
     master: NodeNo,

@@ -86,7 +86,8 @@ impl Varied<'_> {
         let statistics = pair_cell("median", "worst");
         let mut upper = padded_row(&columns, &[upper_name, affected, "other slots", "writes"]);
         let mut lower = padded_row(&columns, &[lower_name, &statistics, &statistics, "lost"]);
-        if self.hasty.iter().any(Option::is_some) {
+        let has_stall_results = self.hasty.iter().any(Option::is_some);
+        if has_stall_results {
             upper += "   failover after";
             lower += "   a 4 s stall";
         }
@@ -95,6 +96,7 @@ impl Varied<'_> {
         Ok(value_width)
     }
 
+    /// Writes the outages and lost writes for each value of the varied setting.
     fn write_rows(&self, value_width: usize, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let columns = columns(Column::right(value_width));
         for (case, &stall_failovers) in self.tried.iter().zip(self.hasty) {
@@ -147,6 +149,7 @@ impl Varied<'_> {
         format!("{extent} with {value}")
     }
 
+    /// Summarises in one sentence how the outage depends on the varied setting.
     fn headline(&self) -> String {
         if is_down_already(self.tried) {
             return DOWN_ALREADY.to_owned();

@@ -10,7 +10,7 @@ use crate::report::whatif::words::{
 };
 use crate::report::whatif::{WhatifReport, display_names, sides};
 use crate::trial::Run;
-use crate::whatif::{Answer, FaultOutcome, Reason, names, roles_at};
+use crate::whatif::{Answer, FaultOutcome, Reason, names, roles_at, roles_at_end};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, DownReason, Obstacle};
 use sim_runner::report::shell;
@@ -21,13 +21,14 @@ use sim_store::rules::majority;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
+    /// Writes the `Why` paragraph, which explains the verdict from a representative run.
     pub(super) fn why(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, down, .. } = self.answer;
         let Some(run) = trial.witness() else { return Ok(()) };
 
         match &self.answer.verdict {
             FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_) => {
-                let final_roles = roles_at(plan, run, None);
+                let final_roles = roles_at_end(plan, run);
                 let lead = earlier_failovers(plan, &final_roles, down);
                 explain_no_failover(&lead, &final_roles, &Reason::of_trial(plan, trial), down, out)
             }
@@ -36,7 +37,7 @@ impl WhatifReport<'_> {
                 self.explain_doomed_writes(run, out)
             }
             FaultOutcome::Recovers => {
-                let is_explained = self.explain_long_outage(run, out)?;
+                let is_explained = self.try_explain_long_outage(run, out)?;
                 if is_explained { Ok(()) } else { self.explain_failover(out) }
             }
             FaultOutcome::Unnoticed => Ok(()),
@@ -80,9 +81,9 @@ impl WhatifReport<'_> {
         wrapped(out, "Note", &format!("Reads still worked while {reason}{setting}."))
     }
 
-    /// Explains what prevents a failover during the longest outage, if it lasts longer than a
-    /// failover would take. Returns true if there is such a cause.
-    fn explain_long_outage(&self, run: &Run, out: &mut WrappingWriter<'_>) -> io::Result<bool> {
+    /// Writes what prevents a failover during the longest outage, if that exceeds the node timeout.
+    /// Returns false, without writing anything, if there is no such cause.
+    fn try_explain_long_outage(&self, run: &Run, out: &mut WrappingWriter<'_>) -> io::Result<bool> {
         let outages = run.shards.iter().flat_map(|shard| &shard.outages);
         let Some(longest) = outages.max_by_key(|outage| outage.length()) else { return Ok(false) };
         if longest.length() <= self.answer.node_timeout() {
@@ -94,14 +95,14 @@ impl WhatifReport<'_> {
         let down = run.absent_at(midpoint);
         let reason = Reason::of(&roles, down);
 
-        let duration = match reason {
+        let duration_note = match reason {
             Reason::NoMajority { .. } => {
                 "The outage lasts until enough masters are back to form a quorum. "
             }
             Reason::NoHeir(_) => "",
             _ => return Ok(false),
         };
-        let lead = format!("{duration}{}", earlier_failovers(&self.answer.plan, &roles, down));
+        let lead = format!("{duration_note}{}", earlier_failovers(&self.answer.plan, &roles, down));
         explain_no_failover(&lead, &roles, &reason, down, out)?;
         Ok(true)
     }

@@ -13,16 +13,16 @@ pub(super) const AOF: &str = "config.appendonly=yes";
 impl Advisor<'_> {
     /// Tries CLUSTER FAILOVER TAKEOVER on just enough replicas to restore the quorum.
     pub(super) fn take_over(&self, running_masters: usize, all_masters: usize) -> Vec<Advice> {
-        let missing = majority(all_masters) - running_masters;
+        let missing_votes = majority(all_masters) - running_masters;
         let replicas: Vec<NodeNo> = self
             .after
             .masters
             .iter()
             .filter(|master| !master.slots.is_empty() && self.is_down(master.node))
             .filter_map(|master| self.promotion_candidate(master))
-            .take(missing)
+            .take(missing_votes)
             .collect();
-        if replicas.len() < missing {
+        if replicas.len() < missing_votes {
             return Vec::new();
         }
 

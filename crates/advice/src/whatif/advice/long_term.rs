@@ -23,7 +23,7 @@ impl Advisor<'_> {
         let running = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
         let mut masters: Vec<&mut ListedNode> =
             running.filter(|node| node.master().is_none()).collect();
-        let entry_node = masters.iter().find(|node| node.slots().is_some())?.address;
+        let entry_address = masters.iter().find(|node| node.slots().is_some())?.address;
         if masters.iter().all(|node| node.slots().is_some()) {
             return None;
         }
@@ -39,7 +39,7 @@ impl Advisor<'_> {
         }
 
         let trial = self.attempt_on(&question, &Mitigation::default())?;
-        let entry_node = self.plan().roster.at(entry_node)?;
+        let entry_node = self.plan().roster.at(entry_address)?;
         trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
     }
 
@@ -54,12 +54,12 @@ impl Advisor<'_> {
             return None;
         }
 
-        let missing = quorum - surviving;
+        let missing_votes = quorum - surviving;
         let candidates = failed.iter().filter_map(|master| {
             master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
         });
-        let replicas: Vec<NodeNo> = candidates.take(missing).collect();
-        if replicas.len() < missing {
+        let replicas: Vec<NodeNo> = candidates.take(missing_votes).collect();
+        if replicas.len() < missing_votes {
             return None;
         }
 
@@ -72,6 +72,8 @@ impl Advisor<'_> {
 
     /// Tries placing a replica of the master on an unaffected host, either by moving an existing
     /// replica or by adding a new one.
+    ///
+    /// Returns `None` unless `masters` has exactly one element and the change works in simulation.
     pub(super) fn relocate_replica(&self, masters: &[NodeNo]) -> Option<Advice> {
         let &[master] = masters else { return None };
         let host = self.least_loaded_host()?;

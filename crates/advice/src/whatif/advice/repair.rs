@@ -74,18 +74,20 @@ impl Advisor<'_> {
         let Some(run) = self.answer.trial.witness() else { return Vec::new() };
         let meet = self.nodes_to_introduce(run);
         let promote = self.replicas_to_promote(run);
+        // These masters need `min-replicas-to-write` turned off.
         let unguard = self.masters_to_unguard(run, &promote);
 
         // Each repair is tried without CLUSTER MEET, and with it if there are nodes to introduce.
-        let mut meetings = vec![Vec::new()];
+        let mut meet_variants = vec![Vec::new()];
         if meet.len() > 1 {
-            meetings.push(meet);
+            meet_variants.push(meet);
         }
 
         let mut candidates = Vec::new();
-        for meet in meetings {
+        for meet in meet_variants {
             let base = Repair { meet, unguard: unguard.clone(), ..Repair::default() };
-            if base != Repair::default() {
+            let has_actions = base != Repair::default();
+            if has_actions {
                 candidates.push(base.clone());
             }
             if !promote.is_empty() {
