@@ -50,7 +50,8 @@ pub fn prepare_server(
     prepare_server_in(allowlist, group.directory(), program, port, files, settings)
 }
 
-/// Like [`prepare_server`], but takes the run's directory.
+/// Checks a server's files against the allowlist, and writes them to a subdirectory of
+/// `run_directory`. The server is not started.
 pub(super) fn prepare_server_in(
     allowlist: &Allowlist,
     run_directory: &Path,

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -47,7 +46,7 @@ pub struct SupervisedCommand {
 }
 
 impl SupervisedCommand {
-    /// Starts a command.
+    /// Starts a command in a process group of its own, so that its descendants can be ended too.
     ///
     /// # Errors
     /// Fails if the program cannot be run.
@@ -56,7 +55,7 @@ impl SupervisedCommand {
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
 
-        let group = GuardedGroup::new(Path::new(""))?;
+        let group = GuardedGroup::without_directory()?;
         let mut supervised = SupervisedCommand {
             // A placeholder until the command has started.
             pid: group.id(),
@@ -115,6 +114,7 @@ impl SupervisedCommand {
             self.end_within(Signal::TERM, LEFTOVER_GRACE);
         }
 
+        // Nothing more is due until termination has been requested.
         let (signal, deadline) = self.termination?;
         let alive = self.alive();
         if alive.is_empty() || Instant::now() >= deadline {

@@ -23,6 +23,11 @@ pub(super) struct GuardedGroup {
 }
 
 impl GuardedGroup {
+    /// Starts a guard process that has no directory to remove.
+    pub(super) fn without_directory() -> Result<GuardedGroup, RealError> {
+        GuardedGroup::new(Path::new(""))
+    }
+
     /// Starts the guard process, which removes `directory` if this process dies. An empty path
     /// disables the removal.
     pub(super) fn new(directory: &Path) -> Result<GuardedGroup, RealError> {
@@ -142,7 +147,7 @@ impl ProcessGroup {
             .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
         let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
         // With an empty path, the guard removes nothing.
-        let group = GuardedGroup::new(Path::new(""))?;
+        let group = GuardedGroup::without_directory()?;
         Ok(ProcessGroup { group, directory: GroupDirectory::Kept(kept) })
     }
 

@@ -200,8 +200,8 @@ impl SharedPaths {
         Some(())
     }
 
-    /// Retries with exponential backoff until `is_open` returns true. Returns the total backoff, or
-    /// `None` if the network shuts down.
+    /// Blocks as TCP retransmission with exponential backoff would, until `is_open` holds at the
+    /// time of a retry. Returns the total backoff, or `None` if the network shuts down.
     fn wait_for_retry(
         &self,
         initial_timeout: Duration,

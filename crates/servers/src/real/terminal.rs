@@ -44,16 +44,17 @@ impl TerminalProgram {
         command: &mut Command,
         is_piped: bool,
     ) -> io::Result<TerminalProgram> {
+        // `keyboard` is the master side, which both sends the input and receives the screen output.
         let keyboard = open_terminal()?;
-        let terminal = open_child_side(&keyboard)?;
+        let child_side = open_child_side(&keyboard)?;
 
         // Disable colours and line editing.
         command.env("TERM", "dumb");
-        command.stdin(terminal.try_clone()?).stderr(terminal.try_clone()?);
+        command.stdin(child_side.try_clone()?).stderr(child_side.try_clone()?);
         if is_piped {
             command.stdout(Stdio::piped());
         } else {
-            command.stdout(terminal);
+            command.stdout(child_side);
         }
         let mut child = group.spawn(command)?;
 

@@ -146,6 +146,7 @@ impl DryRun<'_> {
         resolve(self.plan, planned, &self.names, &id_and_port).ok()
     }
 
+    /// Reports the arguments and typed lines of a redis-cli step that the allowlist refuses.
     fn check_redis_cli(&mut self, cli: &RedisCli, span: &ByteSpan) {
         let cli = if matches!(cli.manner, CliRunMode::Direct(_)) {
             // A bare Redis command is routed at run time, so check it against an arbitrary node.

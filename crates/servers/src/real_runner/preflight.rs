@@ -99,7 +99,8 @@ fn foreign_announcements(plan: &Plan, node: &NodePlan) -> Vec<Diagnostic> {
         let value = value.trim_matches('"');
         let is_unset = matches!(value, "" | "0");
         if !is_unset && value != actual {
-            let span = directive_span(plan, name).unwrap_or(0..0);
+            let whole_file = 0..0;
+            let span = directive_span(plan, name).unwrap_or(whole_file);
             errors.push(refused(name, span, "a real server uses and announces its own address"));
         }
     }

@@ -120,14 +120,14 @@ impl EventSink for StoryEvents<'_, '_> {
         self.story.service(node, update);
     }
 
-    fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
+    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids) {
         // A timeline begins with the first action, and setting up the cluster does not count.
         let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
         if is_action && !self.is_in_script {
             return;
         }
 
-        let is_for_checker = matches!(
+        let is_only_for_checker = matches!(
             act,
             Act::Notice(
                 _,
@@ -138,8 +138,8 @@ impl EventSink for StoryEvents<'_, '_> {
                     | Notice::Serving
             )
         );
-        if !is_for_checker {
-            self.story.push(act, is_found, ids);
+        if !is_only_for_checker {
+            self.story.push(act, is_initial_state, ids);
         }
     }
 }

@@ -34,12 +34,14 @@ const PERIOD: Span = Span::millis(10);
 /// How long `expect` waits for a reply. The simulator instead waits until the scenario's time
 /// limit.
 const QUERY_TIMEOUT: Span = Span::secs(60);
+/// The job of every redis-cli that no step waits for.
+const DETACHED_JOB: Job = Job::Beside(0);
 
 /// A run of a scenario on real servers.
 pub(super) struct RealRun<'a, 's> {
     plan: &'a Plan,
     pub(super) cluster: RealCluster<'a>,
-    pub(super) watch: NodePoller,
+    pub(super) poller: NodePoller,
     pub(super) started: Instant,
     sink: &'s mut dyn Sink,
     script: ScriptState,
@@ -62,13 +64,18 @@ impl<'a, 's> RealRun<'a, 's> {
         let plan = cluster.plan;
         let started = Instant::now();
         let ports = plan.roster.all().map(|node| cluster.direct_port(node));
-        let watch = NodePoller::start(started, ports);
-        let sockets =
-            Sockets::new(started, cluster.addresses.clone(), cluster.allowlist.clone(), true);
+        let poller = NodePoller::start(started, ports);
+        let translates_addresses = true;
+        let sockets = Sockets::new(
+            started,
+            cluster.addresses.clone(),
+            cluster.allowlist.clone(),
+            translates_addresses,
+        );
 
         RealRun {
             plan,
-            watch,
+            poller,
             started,
             sink,
             script: ScriptState::new(plan, seed, None),
@@ -87,9 +94,9 @@ impl<'a, 's> RealRun<'a, 's> {
         let nodes = self.plan.roster.all();
         let running: Vec<NodeNo> =
             nodes.filter(|&node| self.status(node) == ProcessStatus::Running).collect();
-        self.watch.wait_for_first_polls(running.len());
+        self.poller.wait_for_first_polls(running.len());
         for node in running {
-            self.watch.add_at(Time::ZERO, TraceEvent::Fault(Fault::Start(node)));
+            self.poller.add_at(Time::ZERO, TraceEvent::Fault(Fault::Start(node)));
         }
 
         let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
@@ -131,7 +138,8 @@ impl<'a, 's> RealRun<'a, 's> {
 
     /// Updates the process states and services the terminals.
     fn poll(&mut self) -> RunResult {
-        self.cluster.poll().map_err(|error| self.cancel(error, 0..0))?;
+        let whole_file = 0..0;
+        self.cluster.poll().map_err(|error| self.cancel(error, whole_file))?;
         for node in std::mem::take(&mut self.launches) {
             self.start_when_down(node);
         }
@@ -145,13 +153,13 @@ impl<'a, 's> RealRun<'a, 's> {
         }
 
         // No step waits for a detached redis-cli, so its output is reported here.
-        while self.terminal(Job::Beside(0), |terminal| !terminal.is_running).is_some() {
-            self.finish_terminal(Job::Beside(0))?;
+        while self.find_terminal(DETACHED_JOB, |terminal| !terminal.is_running).is_some() {
+            self.finish_terminal(DETACHED_JOB)?;
         }
         self.check()
     }
 
-    fn terminal(&self, job: Job, is_wanted: impl Fn(&RealTerminal) -> bool) -> Option<usize> {
+    fn find_terminal(&self, job: Job, is_wanted: impl Fn(&RealTerminal) -> bool) -> Option<usize> {
         self.terminals.iter().position(|entry| entry.job == job && is_wanted(&entry.terminal))
     }
 
@@ -165,7 +173,7 @@ impl<'a, 's> RealRun<'a, 's> {
 
     /// Reports the output of a redis-cli that has exited.
     fn finish_terminal(&mut self, job: Job) -> RunResult {
-        let Some(index) = self.terminal(job, |terminal| !terminal.is_running) else {
+        let Some(index) = self.find_terminal(job, |terminal| !terminal.is_running) else {
             return Ok(());
         };
         let terminal = self.terminals.remove(index).terminal;
@@ -282,7 +290,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
             return Ok(());
         }
         self.cluster.check(fault)?;
-        if let Err(error) = self.cluster.apply(fault, &self.watch) {
+        if let Err(error) = self.cluster.apply(fault, &self.poller) {
             self.cancel(error, 0..0);
         }
         Ok(())
@@ -318,19 +326,21 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
         // A background job stays in the foreground until all its input has been typed.
         self.run_until(|run| {
-            let released = run.terminal(Job::Foreground, |terminal| {
+            let released = run.find_terminal(Job::Foreground, |terminal| {
                 !terminal.is_running || terminal.can_move_to_background()
             });
             released.is_some()
         })?;
-        if let Some(index) = self.terminal(Job::Foreground, RealTerminal::can_move_to_background) {
+        if let Some(index) =
+            self.find_terminal(Job::Foreground, RealTerminal::can_move_to_background)
+        {
             self.terminals[index].job = Job::Background;
         }
         self.finish_terminal(Job::Foreground)
     }
 
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.start_terminal(Job::Beside(0), cli, Span::ZERO)
+        self.start_terminal(DETACHED_JOB, cli, Span::ZERO)
     }
 
     fn background_is_running(&self) -> Option<bool> {

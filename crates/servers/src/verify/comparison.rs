@@ -105,6 +105,8 @@ impl Comparison {
     }
 }
 
+/// Compares the shares of real and simulated runs that completed the script, and notes the first
+/// failure on each side.
 fn completion_row(
     real_sample: &Sample<'_>,
     real: &[Evidence],

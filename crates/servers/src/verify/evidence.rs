@@ -156,9 +156,10 @@ impl Collector {
         }
     }
 
-    /// Returns the masked lines of every topic.
-    pub(super) fn into_lines(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
-        let mask = Mask { ids: &end.ids };
+    /// Returns the lines to compare for each command output, node table and log. Parts that vary
+    /// between runs, such as node IDs, are masked.
+    pub(super) fn into_lines(self, final_state: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
+        let mask = Mask { ids: &final_state.ids };
         let mut topics = BTreeMap::new();
 
         for (index, (command, output)) in self.outputs.iter().enumerate() {
@@ -166,7 +167,7 @@ impl Collector {
             topics.insert(Topic::Output(index, mask.with_names(command)), lines);
         }
 
-        for (name, table) in &end.tables {
+        for (name, table) in &final_state.tables {
             let lines = table.iter().map(|line| mask.node(line)).collect();
             topics.insert(Topic::Nodes(name.clone()), lines);
         }
@@ -177,7 +178,7 @@ impl Collector {
                 .filter(|(_, line)| !is_host_specific(line))
                 .map(|(_, line)| mask.log(line))
                 .collect();
-            topics.insert(Topic::Log(end.names[node].clone()), lines);
+            topics.insert(Topic::Log(final_state.names[node].clone()), lines);
         }
         topics
     }
@@ -232,7 +233,7 @@ fn is_host_specific(line: &str) -> bool {
     ];
     line.is_empty()
         || line.contains(" crashed by signal: ")
-        || PREFIXES.iter().any(|begin| line.starts_with(begin))
+        || PREFIXES.iter().any(|prefix| line.starts_with(prefix))
 }
 
 /// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns

@@ -90,11 +90,12 @@ impl Experiment<'_> {
     ///
     /// # Errors
     /// Fails if the real servers cannot be started or controlled.
-    pub fn sightings(&self, of: Invariant) -> Result<RealReproduction, VerifyError> {
-        let protocol = self.protocol(&[], Some(of));
+    pub fn sightings(&self, invariant: Invariant) -> Result<RealReproduction, VerifyError> {
+        let protocol = self.protocol(&[], Some(invariant));
+        let ignore_progress = || ();
 
         // Learn from the model how a violation shows in the logs and the final state.
-        let simulated = self.reference.take(&protocol, &|| ())?;
+        let simulated = self.reference.take(&protocol, &ignore_progress)?;
         let (violating, passing) = simulated.into_iter().partition(|run| run.is_violation);
         let violating = evidence_of(violating);
         let passing = evidence_of(passing);
@@ -106,7 +107,7 @@ impl Experiment<'_> {
         };
 
         // Look for the same symptoms on real servers.
-        let real = self.real.take(&protocol, &|| ())?;
+        let real = self.real.take(&protocol, &ignore_progress)?;
         let matching = real.iter().filter(|run| symptoms.matches(&run.evidence)).count();
         if symptoms.are_distinctive {
             Ok(RealReproduction::Seen(matching, real.len()))

@@ -107,12 +107,12 @@ impl<'a> Sample<'a> {
         Seed(self.first_seed.0.wrapping_add(index as u64))
     }
 
-    /// Executes the runs, and returns them in the order of their seeds. `done` is called after each
-    /// run on real servers.
+    /// Executes the runs, and returns them in the order of their seeds. `on_real_run_done` is
+    /// called after each run on real servers.
     pub(super) fn take(
         &self,
         protocol: &Protocol<'_>,
-        done: &(dyn Fn() + Sync),
+        on_real_run_done: &(dyn Fn() + Sync),
     ) -> Result<Vec<SampledRun>, VerifyError> {
         in_parallel(self.runs, self.threads, &|index| {
             let seed = self.seed(index);
@@ -129,7 +129,7 @@ impl<'a> Sample<'a> {
                     protocol.on_wall_clock(cluster, seed)?
                 }
             };
-            done();
+            on_real_run_done();
             Ok(Some(observed))
         })
     }
@@ -184,7 +184,7 @@ impl Protocol<'_> {
         let finished = real_runner::run(&plan, servers, &with_logs(seed), &mut collector)
             .map_err(|error| VerifyError::VirtualTime { seed, error })?;
 
-        let end = FinalState::of(&plan, &finished.view());
+        let final_state = FinalState::of(&plan, &finished.view());
         let mut instruments = Instruments::new(self.measures);
         finished.trace.replay(&plan, &mut instruments);
 
@@ -197,11 +197,12 @@ impl Protocol<'_> {
             }
         }
 
-        // A simulated node can crash as well, and the script then continues on both sides. The
-        // crash remains the run's failure, so the report shows it.
+        // Compare how the script itself ended, even if a server crashed, because a script also
+        // continues after a simulated node crashes. The report still shows the crash as the
+        // failure.
         let ending = finished.script_ending;
         let script = ScriptResult { ending, ..ScriptResult::of(&finished.summary, finished.began) };
-        Ok(self.observed(script, collector, &mut instruments, &end))
+        Ok(self.observed(script, collector, &mut instruments, &final_state))
     }
 
     /// Starts the servers of `cluster`, and runs the script on them in wall-clock time.
@@ -219,7 +220,7 @@ impl Protocol<'_> {
         let started = cluster::wall();
         let (ending, failure) = run.run()?;
         let took = run.started.elapsed();
-        let RealRun { cluster, watch: poller, .. } = run;
+        let RealRun { cluster, poller, .. } = run;
 
         // Capture the final state first, because the servers are still running.
         let final_state = FinalState::of(self.plan, &RealView::new(&cluster));
@@ -254,7 +255,7 @@ impl Protocol<'_> {
         script: ScriptResult<'_>,
         mut collector: Collector,
         instruments: &mut Instruments,
-        end: &FinalState,
+        final_state: &FinalState,
     ) -> SampledRun {
         if let Some(began) = script.began {
             collector.discard_logs_until(began);
@@ -266,7 +267,7 @@ impl Protocol<'_> {
             // All measures are durations, so the counters are not needed.
             times: instruments.read(self.measures, &WriteCounts::default(), &Stats::default()),
             outages: std::mem::take(&mut collector.outages),
-            said: collector.into_lines(end),
+            said: collector.into_lines(final_state),
         };
         SampledRun { evidence, took: script.took, is_violation: false }
     }

@@ -25,34 +25,35 @@ pub(super) struct RealTerminal {
     program: CheckedCli,
     pending_input: VecDeque<TypedLine>,
     /// The simulated time it takes to type one line.
-    typing: Span,
-    typed_at: Option<Time>,
+    typing_time: Span,
+    typing_ends_at: Option<Time>,
     /// The output offset just past the last answered prompt.
-    answered: usize,
+    answered_screen_len: usize,
     /// True if redis-cli is still waiting for EOF.
-    awaits_end: bool,
+    awaits_eof: bool,
     /// A prompt that appeared after the script ran out of input.
-    unanswered: Option<String>,
+    unanswered_prompt: Option<String>,
     pub(super) is_running: bool,
 }
 
 impl RealTerminal {
+    /// Starts redis-cli for the step at `span`. Each line of input takes `typing_time` to enter.
     pub(super) fn start(
         cluster: &RealCluster<'_>,
         cli: &RedisCli,
         span: ByteSpan,
-        typing: Span,
+        typing_time: Span,
     ) -> Result<RealTerminal, RealError> {
         let mut cli = cluster.addresses.redis_cli(cli);
         Ok(RealTerminal {
             span,
             program: cluster.start_client(&cli)?,
-            awaits_end: cli.is_session() || cli.reads_argument(),
+            awaits_eof: cli.is_session() || cli.reads_argument(),
             pending_input: std::mem::take(&mut cli.typed).into(),
-            typing,
-            typed_at: None,
-            answered: 0,
-            unanswered: None,
+            typing_time,
+            typing_ends_at: None,
+            answered_screen_len: 0,
+            unanswered_prompt: None,
             is_running: true,
             cli,
         })
@@ -63,9 +64,10 @@ impl RealTerminal {
         self.cli.manner == CliRunMode::Background && self.pending_input.is_empty()
     }
 
-    /// Answers a prompt, if there is one.
+    /// Updates `is_running`, and answers a new prompt with the next line of input or with EOF. A
+    /// prompt for which no input is left ends the session.
     pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
-        self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
+        self.is_running = self.program.exit_code().is_none() && self.unanswered_prompt.is_none();
         let screen = self.program.screen_text();
         if !self.is_running || !self.wants_input(&screen) {
             return Ok(());
@@ -73,39 +75,39 @@ impl RealTerminal {
 
         // Typing a line takes time, which counts from the first poll that sees the prompt.
         if !self.pending_input.is_empty() {
-            let typed_at = *self.typed_at.get_or_insert(now + self.typing);
-            if now < typed_at {
+            let typing_ends_at = *self.typing_ends_at.get_or_insert(now + self.typing_time);
+            if now < typing_ends_at {
                 return Ok(());
             }
         }
-        self.typed_at = None;
-        self.answered = screen.len();
+        self.typing_ends_at = None;
+        self.answered_screen_len = screen.len();
 
         if let Some(line) = self.pending_input.pop_front() {
             self.program.type_line(&line.text)?;
-        } else if self.awaits_end {
-            self.awaits_end = false;
+        } else if self.awaits_eof {
+            self.awaits_eof = false;
             self.program.end_input();
         } else {
             let prompt = screen.lines().last().unwrap_or_default();
-            self.unanswered = Some(prompt.to_owned());
+            self.unanswered_prompt = Some(prompt.to_owned());
         }
         Ok(())
     }
 
     fn wants_input(&self, screen: &str) -> bool {
         // redis-cli does not print a prompt when it reads an argument from stdin.
-        if self.cli.reads_argument() && self.awaits_end {
+        if self.cli.reads_argument() && self.awaits_eof {
             return true;
         }
-        let has_new_output = screen.len() > self.answered;
+        let has_new_output = screen.len() > self.answered_screen_len;
         has_new_output && is_prompt(screen, self.cli.is_session())
     }
 
     /// Returns the output, translated to the scenario's addresses, and the exit code of the
     /// pipeline.
     pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
-        if let Some(question) = self.unanswered {
+        if let Some(question) = self.unanswered_prompt {
             let failure = Diagnostic::new("an answer is missing", self.span, question);
             return Err(Halt::Failed(Ending::Impossible, failure));
         }

@@ -44,9 +44,9 @@ pub enum CliInput {
 struct CliLine<'a> {
     host: Option<&'a str>,
     port: Option<&'a str>,
-    reads_argument: bool,
+    reads_last_argument_from_stdin: bool,
     /// Whether redis-cli only prints its usage or version and exits.
-    only_prints: bool,
+    prints_help_or_version: bool,
     subcommand: Option<&'a str>,
     cluster_from: Option<&'a str>,
     /// The command, or the operands of `--cluster`.
@@ -62,8 +62,9 @@ impl Allowlist {
     pub fn cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
         let line = CliLine::parse(arguments)?;
 
-        let connects = line.subcommand.is_none() && !line.only_prints;
-        if connects || line.host.is_some() || line.port.is_some() {
+        // `--cluster` takes its addresses from its operands instead of `-h` and `-p`.
+        let uses_host_options = line.subcommand.is_none() && !line.prints_help_or_version;
+        if uses_host_options || line.host.is_some() || line.port.is_some() {
             self.host_and_port(line.host.unwrap_or("127.0.0.1"), line.port.unwrap_or("6379"))?;
         }
 
@@ -74,7 +75,7 @@ impl Allowlist {
             None => self.command(line.operands)?,
         }
 
-        if line.reads_argument && !line.has_unrestricted_command() {
+        if line.reads_last_argument_from_stdin && !line.has_unrestricted_command() {
             let reason = "its last argument cannot be checked; write it on the command line";
             return Err(NotAllowed::new("`-x` with this command", reason));
         }
@@ -147,6 +148,7 @@ impl Allowlist {
 }
 
 impl<'a> CliLine<'a> {
+    /// Splits the arguments of redis-cli into options and operands. Fails on an unlisted option.
     fn parse(mut unparsed: &'a [String]) -> Result<CliLine<'a>, NotAllowed> {
         let mut line = CliLine::default();
         while let Some((word, following)) = unparsed.split_first() {
@@ -178,7 +180,7 @@ impl<'a> CliLine<'a> {
         let value = following.first().map(String::as_str);
         match option {
             // As the last word, `-h` means `--help`.
-            "-h" if value.is_none() => self.only_prints = true,
+            "-h" if value.is_none() => self.prints_help_or_version = true,
             "-h" => self.host = value,
             "-p" => self.port = value,
             "--cluster" if self.subcommand.is_none() => {
@@ -193,8 +195,8 @@ impl<'a> CliLine<'a> {
             }
             _ if is_listed(OPTIONS, option) => {}
             flag if is_listed(FLAGS, flag) => {
-                self.reads_argument |= flag == "-x";
-                self.only_prints |= matches!(flag, "-v" | "--version" | "--help");
+                self.reads_last_argument_from_stdin |= flag == "-x";
+                self.prints_help_or_version |= matches!(flag, "-v" | "--version" | "--help");
                 return Ok(0);
             }
             _ => return Err(unlisted(option)),

@@ -99,7 +99,7 @@ impl Allowlist {
     /// an address that is not part of the run.
     pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
         let Some(name) = words.first() else { return Ok(()) };
-        if Allowlist::is_unrestricted(name.as_ref()) || restores_no_functions(words) {
+        if Allowlist::is_unrestricted(name.as_ref()) || is_empty_function_restore(words) {
             return Ok(());
         }
 
@@ -177,7 +177,7 @@ impl Allowlist {
 
 /// Returns true for a FUNCTION RESTORE of an empty dump, which `--cluster add-node` sends. Such a
 /// dump has only its RDB version and checksum, so it cannot contain code.
-fn restores_no_functions(words: &[impl AsRef<[u8]>]) -> bool {
+fn is_empty_function_restore(words: &[impl AsRef<[u8]>]) -> bool {
     const FOOTER_BYTES: usize = 10;
     let [name, subcommand, dump] = words else { return false };
     name.as_ref().eq_ignore_ascii_case(b"function")

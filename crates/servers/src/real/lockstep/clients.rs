@@ -181,6 +181,7 @@ impl Cluster {
         reply
     }
 
+    /// Runs the cluster until `client` has a complete reply, for at most `timeout` of virtual time.
     fn await_reply(
         &mut self,
         client: &ClientId,

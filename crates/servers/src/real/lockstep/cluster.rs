@@ -305,13 +305,14 @@ impl Cluster {
     }
 
     /// Gives a node a turn, and records its log and any exit. The node is killed if the turn fails.
+    /// `is_peek` marks an extra turn in which the node only has to answer a query of the driver.
     pub(super) fn run_turn(&mut self, number: NodeNo, is_peek: bool) -> Result<(), LockstepError> {
         let node = &mut self.nodes[number.index()];
         let now = self.now;
 
         // A peek only contributes to the run's fingerprint through the log.
-        let mut discarded = Fingerprint::default();
-        let fingerprint = if is_peek { &mut discarded } else { &mut self.fingerprint };
+        let mut scratch_fingerprint = Fingerprint::default();
+        let fingerprint = if is_peek { &mut scratch_fingerprint } else { &mut self.fingerprint };
         fingerprint.absorb(now.0);
         fingerprint.absorb(number.0.into());
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);

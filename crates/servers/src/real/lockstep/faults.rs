@@ -96,9 +96,9 @@ impl Cluster {
             | Fault::Heal
             | Fault::Delay(..)
             | Fault::Loss(..) => self.change_paths(|paths| fault.change_paths(paths)),
-            Fault::SlowDisk(node, takes) => {
-                self.nodes[node.index()].disk.sync_time = takes;
-                self.nodes[node.index()].notify(&DriverRecord::SyncTime(takes));
+            Fault::SlowDisk(node, sync_time) => {
+                self.nodes[node.index()].disk.sync_time = sync_time;
+                self.nodes[node.index()].notify(&DriverRecord::SyncTime(sync_time));
             }
             Fault::LoseConfig(node) => {
                 self.read_file(node, NODES_CONF).ok_or(FaultError::NoConfig)?;
@@ -125,7 +125,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the preconditions of a fault that concern processes.
+    /// Checks that the nodes of a fault exist, and that the first one's process is in a state that
+    /// allows the fault.
     fn check(&self, fault: &Fault) -> Result<(), FaultError> {
         let nodes = fault.nodes();
         if let Some(&node) = nodes.iter().find(|node| node.index() >= self.nodes.len()) {
@@ -148,6 +149,7 @@ impl Cluster {
 
         match fault {
             Fault::Start(_) | Fault::Move(..) => Err(FaultError::AlreadyRunning),
+            // A server only loads its files at startup.
             Fault::Restore(_) | Fault::LoseDisk(_) => Err(FaultError::ReadsNothing),
             Fault::Crash(_) if running.is_crashing => Err(FaultError::AlreadyCrashing),
             Fault::Pause(_) if running.is_paused => Err(FaultError::AlreadyPaused),

@@ -221,7 +221,7 @@ impl LockstepNode {
         if running.has_input() { Some(running.busy_until) } else { running.deadline }
     }
 
-    /// Runs the process until all its tasks wait, or until it exits.
+    /// Runs the process until all its tasks wait, or until it exits. Returns the exit, if any.
     pub(super) fn run_turn(
         &mut self,
         now: Time,

@@ -122,7 +122,8 @@ impl Cluster {
         Ok(Some(replies))
     }
 
-    /// Sends commands on the hidden connection, and gives the node turns until it has replied.
+    /// Sends commands on the hidden connection, and gives the node turns until it has replied. That
+    /// connection bypasses the simulated network. Returns `None` if the node cannot reply now.
     fn exchange(
         &mut self,
         node: NodeNo,
@@ -166,7 +167,8 @@ impl Cluster {
         let address = self.address(node);
         let mut replies = Vec::new();
         while replies.len() < count {
-            self.run_turn(node, true)?;
+            let is_peek = true;
+            self.run_turn(node, is_peek)?;
             let Some(running) = self.unpaused_process(node) else { return Ok(None) };
 
             let new_replies = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;

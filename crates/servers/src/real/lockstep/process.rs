@@ -80,6 +80,7 @@ impl PreloadedProcess {
         channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot_run)?;
 
         let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot_run)?;
+        // The records that the library has not sent when the server exits are read from this file.
         let unsent_path = directory.join(UNSENT_FILE);
         // A new file is cheaper than a truncated one, which ext4 flushes when it is closed.
         let _ = fs::remove_file(&unsent_path);
@@ -96,7 +97,7 @@ impl PreloadedProcess {
             .stderr(output.try_clone().map_err(cannot_run)?)
             .stdout(output);
 
-        let group = GuardedGroup::new(Path::new(""))?;
+        let group = GuardedGroup::without_directory()?;
         let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot_run)?;
         Ok(PreloadedProcess {
             program: program.to_owned(),
@@ -206,7 +207,8 @@ impl PreloadedProcess {
         self.end -= self.start;
         self.start = 0;
 
-        if !self.await_input() {
+        let is_readable = self.await_input();
+        if !is_readable {
             return true;
         }
         match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {

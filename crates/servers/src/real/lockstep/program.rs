@@ -127,6 +127,7 @@ fn identify_server(
     // Without the library, the program has already run to its end.
     let has_exited = if is_preloaded { run_to_exit(&mut process)? } else { true };
     if has_exited {
+        // Wait for the process to end. Only its output matters, not its status.
         process.exit_status()?;
     }
     drop(process);
@@ -156,8 +157,8 @@ fn read_version(program: &Path, directory: &Path) -> Result<(ServerProgram, Stri
     Ok((server, version_line.to_owned()))
 }
 
-/// Gives a process turns until it exits. Returns false if it does anything but sleep until then,
-/// or needs too many turns.
+/// Gives a process turns, and returns true once it has exited. Returns false if it makes any call
+/// other than a timed wait, or is still running after `MAX_TURNS`.
 fn run_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
     let mut batch = Vec::new();
     DriverRecord::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);

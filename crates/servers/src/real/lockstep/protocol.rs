@@ -228,6 +228,8 @@ impl NodeRecord {
         Ok(Some((record, HEADER + payload.len())))
     }
 
+    /// Decodes a record of the preloaded library. The meaning of the header's arguments `a` and `b`
+    /// depends on the record's kind.
     fn decode(header: &RecordHeader, payload: &[u8]) -> Result<NodeRecord, Malformed> {
         Ok(match header.kind {
             kind::HELLO => NodeRecord::Hello(header.a as u32),

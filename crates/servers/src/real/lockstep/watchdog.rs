@@ -30,7 +30,8 @@ impl Watchdog {
         Watchdog { sampled: Instant::now(), first_ticks: None, idle_samples: 0 }
     }
 
-    /// Takes a sample if one is due. Call this at least every `SAMPLE_INTERVAL` during a turn.
+    /// Fails if the processes of `group` have used too much CPU time, or have been idle in too many
+    /// samples. Call this at least every `SAMPLE_INTERVAL` during a turn.
     pub(super) fn check(&mut self, group: Pid) -> Result<(), Hang> {
         // A socket timeout can expire slightly early, which must not skip a sample.
         if self.sampled.elapsed() < SAMPLE_INTERVAL * 9 / 10 {
@@ -84,6 +85,7 @@ struct Stat {
 }
 
 impl Stat {
+    /// Parses the `stat` file of a process or thread in /proc. Returns `None` for other entries.
     fn read(entry: &fs::DirEntry) -> Option<Stat> {
         let pid = entry.file_name().to_str()?.parse().ok()?;
         let text = fs::read(entry.path().join("stat")).ok()?;

@@ -38,8 +38,8 @@ pub(super) trait EventSink {
     /// Announces the trace event from which the following acts are derived.
     fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids);
 
-    /// Receives an act. `is_found` marks state that a node had when it started.
-    fn push(&mut self, act: Act, is_found: bool, ids: &Ids);
+    /// Receives an act. `is_initial_state` marks state that a node had when it started.
+    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids);
 
     fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
 }
@@ -195,8 +195,8 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
         self.push(act, false);
     }
 
-    fn push(&mut self, act: Act, is_found: bool) {
+    fn push(&mut self, act: Act, is_initial_state: bool) {
         act.apply_to(&mut self.view);
-        self.sink.push(act, is_found, &self.ids);
+        self.sink.push(act, is_initial_state, &self.ids);
     }
 }

@@ -93,13 +93,19 @@ impl<S: EventSink> TraceReader<'_, S> {
         }
     }
 
-    /// Updates a node's admission with the cluster state and the open slots in its snapshot.
-    pub(super) fn listed_service(&mut self, node: NodeNo, snapshot: &NodeSnapshot, why: Coverage) {
+    /// Updates which commands a node admits, from the cluster state and the migrating and importing
+    /// slots in its snapshot. `coverage` is the reason for that state.
+    pub(super) fn update_service_from_snapshot(
+        &mut self,
+        node: NodeNo,
+        snapshot: &NodeSnapshot,
+        coverage: Coverage,
+    ) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         let Some(myself) = snapshot.myself() else { return };
         let service = &mut process.service;
 
-        service.down_reason = match why {
+        service.down_reason = match coverage {
             _ if snapshot.state_ok() => None,
             Coverage::Minority { .. } => Some(DownReason::Minority),
             Coverage::OwnerFailed(_) | Coverage::Unassigned(_) => Some(DownReason::Coverage),

@@ -56,6 +56,7 @@ impl ListedTable {
         Some(table)
     }
 
+    /// Adds a line of CLUSTER NODES to the table. A node in a handshake is not a peer yet.
     fn add_line(&mut self, line: &NodeLine, ids: &mut Ids) {
         let name = ids.intern(line.id);
         let flags = line.flags;
@@ -139,9 +140,9 @@ impl ListedTable {
         notices
     }
 
-    /// Returns the condition in this table that accounts for the cluster state. `Served` for a
-    /// state of `fail` means that there is no such condition.
-    fn coverage(&self, is_ok: bool, needs_all_slots: bool) -> Coverage {
+    /// Returns the reason for the node's cluster state. Returns `Served` if the state is `ok`, and
+    /// also if nothing in this table explains a state of `fail`.
+    fn coverage(&self, is_state_ok: bool, needs_all_slots: bool) -> Coverage {
         // Only masters that own slots count.
         let runs = self.slots.runs();
         let owners = self.entries.iter().filter(|&(&name, peer)| {
@@ -150,11 +151,11 @@ impl ListedTable {
         let masters = owners.clone().count() as u32;
         let reachable = owners.clone().filter(|(_, peer)| !peer.flags.is_failing()).count() as u32;
 
-        if !is_ok && reachable < majority(masters) {
+        if !is_state_ok && reachable < majority(masters) {
             return Coverage::Minority { reachable, masters };
         }
 
-        if !is_ok && needs_all_slots {
+        if !is_state_ok && needs_all_slots {
             for (&owner, peer) in owners {
                 if peer.flags.any(Flags::FAIL) {
                     return Coverage::OwnerFailed(owner);
@@ -202,14 +203,14 @@ impl<S: EventSink> TraceReader<'_, S> {
         table.apply_recently_logged(at, &process.logged_flags);
 
         // The first snapshot shows the state with which the process has started.
-        let is_first = !process.has_snapshot;
+        let is_initial_state = !process.has_snapshot;
         process.has_snapshot = true;
-        if is_first || self.view.node(node).name() != Some(table.myself) {
-            self.push(Act::Notice(node, Notice::Myself(table.myself)), is_first);
+        if is_initial_state || self.view.node(node).name() != Some(table.myself) {
+            self.push(Act::Notice(node, Notice::Myself(table.myself)), is_initial_state);
         }
-        if is_first {
+        if is_initial_state {
             let config = &self.plan.nodes[node.index()].config;
-            self.push(Act::Notice(node, Notice::Settings(config.into())), is_first);
+            self.push(Act::Notice(node, Notice::Settings(config.into())), is_initial_state);
         }
 
         // Finish comparing before reporting anything else, because each notice updates the view.
@@ -225,12 +226,12 @@ impl<S: EventSink> TraceReader<'_, S> {
         let coverage = table.coverage(is_ok, view.settings().require_full_coverage);
 
         for notice in notices {
-            self.push(Act::Notice(node, notice), is_first);
+            self.push(Act::Notice(node, notice), is_initial_state);
         }
         if is_ok != was_ok {
             self.notice(node, Notice::State { ok: is_ok, why: coverage });
         }
-        self.listed_service(node, snapshot, coverage);
+        self.update_service_from_snapshot(node, snapshot, coverage);
     }
 
     /// Returns the notices for a node's new table, and consumes the logged evidence for them.

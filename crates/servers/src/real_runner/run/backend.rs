@@ -92,8 +92,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         Ok(())
     }
 
+    /// Runs until `goal` is reached, and returns false if `deadline` comes first. Halts the run if
+    /// its overall time limit comes before both.
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
-        let horizon = self.script.horizon;
+        let run_time_limit = self.script.horizon;
         let mut evaluated_version = None;
         loop {
             self.net.nodes.watch_closely();
@@ -105,7 +107,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             }
             evaluated_version = version;
 
-            let had_event = self.next_event(deadline.min(horizon))?;
+            let had_event = self.next_event(deadline.min(run_time_limit))?;
             if !had_event {
                 break;
             }
@@ -114,7 +116,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         // The time is up, but the goal may have been reached since the last poll.
         self.net.nodes.refresh();
         let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
-        if !is_reached && deadline > horizon {
+        if !is_reached && deadline > run_time_limit {
             return Err(Halt::TimeUp);
         }
         Ok(is_reached)

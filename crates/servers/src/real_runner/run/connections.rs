@@ -120,11 +120,12 @@ impl Connections {
         stepped.is_some()
     }
 
-    /// Records the commands that have just succeeded. They are inserted at `position`, so that they
-    /// precede their effects.
-    fn record_executions(&mut self, position: usize) {
+    /// Records the commands that have just succeeded. They are inserted at `trace_position`, so
+    /// that they precede their effects.
+    fn record_executions(&mut self, trace_position: usize) {
         let mut index = 0;
         while let Some(sent) = self.unanswered.get(index) {
+            // No reply can arrive on a closed connection.
             let Some(stream) = self.open.get(&sent.client) else {
                 self.unanswered.remove(index);
                 continue;
@@ -140,7 +141,7 @@ impl Connections {
             let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
             if !writes.is_error {
                 let event = (self.nodes.now(), TraceEvent::Executed(node, command));
-                self.nodes.trace.events.insert(position, event);
+                self.nodes.trace.events.insert(trace_position, event);
                 self.nodes.refresh_node(node);
             }
         }
@@ -161,6 +162,7 @@ impl Connections {
         }
 
         stream.replies.push(&self.nodes.cluster().read(&stream.id));
+        // An invalid reply also ends the loop, and `checked` keeps its error for the run.
         while let Some(reply) = self.nodes.checked(stream.take_reply()).flatten() {
             self.written.answered(client, &reply);
             self.inbox.deliver(client, stream.owner, stream.event_for(reply));
@@ -195,10 +197,12 @@ impl Connections {
         if let Err(error) = self.nodes.cluster().send(&stream.id, &command) {
             self.nodes.keep_error(error);
         }
-        self.written.sent(client, &command, || {
+
+        let receiver_slots = || {
             let node = self.nodes.node_at(stream.to)?;
             self.nodes.claimed_slots(node)
-        });
+        };
+        self.written.sent(client, &command, receiver_slots);
 
         if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
             return;

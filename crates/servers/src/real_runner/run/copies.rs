@@ -31,7 +31,7 @@ pub(super) struct ReplicaCopies {
     yielded: Vec<YieldedSlots>,
     copies: Vec<KeyCopy>,
     /// The length of the trace at the last update.
-    seen: usize,
+    events_seen: usize,
 }
 
 struct MasterTerm {
@@ -121,23 +121,24 @@ impl ReplicaCopies {
             yielded: Vec::new(),
             terms: Vec::new(),
             copies: Vec::new(),
-            seen: 0,
+            events_seen: 0,
         }
     }
 
-    /// Follows the changes since the last call. It must be called after every event, before
-    /// `nodes.data_changes` is cleared.
+    /// Updates the record of which nodes hold copies of the workloads' keys. Call this after every
+    /// event, before `nodes.data_changes` is cleared.
     pub(super) fn update(&mut self, nodes: &RealNodes, workloads: &[Workload]) {
         // Offsets advance without an event in the trace.
         for yielded in &mut self.yielded {
             yielded.follow_offsets(nodes);
         }
 
-        let is_unchanged = self.seen == nodes.trace.events.len() && nodes.data_changes.is_empty();
+        let is_unchanged =
+            self.events_seen == nodes.trace.events.len() && nodes.data_changes.is_empty();
         if is_unchanged || workloads.is_empty() {
             return;
         }
-        self.seen = nodes.trace.events.len();
+        self.events_seen = nodes.trace.events.len();
 
         // Links come last, because a replica adopts the current term of its master.
         for node in nodes.all() {
@@ -208,7 +209,8 @@ impl ReplicaCopies {
         }
     }
 
-    /// Begins the term of a node that has been promoted, or has started as a master.
+    /// Begins the term of a node that has been promoted, or has started as a master. A term is a
+    /// period in which a node is a master with one continuous data set.
     fn note_new_master(
         &mut self,
         nodes: &RealNodes,
@@ -216,7 +218,8 @@ impl ReplicaCopies {
         master: NodeNo,
         slots: SlotSet,
     ) {
-        // A promoted replica counts as a holder, but CLUSTER RESET deletes its keys.
+        // Record the keys that it held as a replica. A new master without slots results from
+        // CLUSTER RESET, which deletes them.
         self.update_link(nodes, workloads, master);
         if slots.is_empty() {
             self.discard(master, nodes.now(), DiscardReason::Died);
@@ -359,7 +362,8 @@ impl ReplicaCopies {
         Some(rival)
     }
 
-    /// Returns a replica that had a write when `event` lost it.
+    /// Returns a replica that had the write of `loss` when `event` lost it. Writes are traced by
+    /// term, which is a period in which a node is a master with one continuous data set.
     pub(super) fn holder(&self, workload: usize, loss: &Loss, event: &Event) -> Option<NodeNo> {
         let (acked_at, acked_by) = loss.acknowledged?;
         if matches!(event.cause, Cause::Merge { heir, .. } if heir == acked_by) {
@@ -368,11 +372,11 @@ impl ReplicaCopies {
         }
 
         // Follow the write from the term that acknowledged it to the terms that inherited it.
-        let origin = self
+        let acking_term = self
             .terms
             .iter()
             .rposition(|term| term.master == acked_by && term.began <= acked_at)?;
-        let mut terms_with_write = vec![origin];
+        let mut terms_with_write = vec![acking_term];
         for copy in &self.copies {
             if !copy.has_write(workload, loss) || !terms_with_write.contains(&copy.term) {
                 continue;
@@ -424,6 +428,8 @@ fn read_keys(
     workloads.iter().map(|workload| read_workload_keys(nodes, workload, node, slots)).collect()
 }
 
+/// Returns the counter value or list length of each of a workload's keys in `slots`, as stored on
+/// `node`. Keys that cannot be read are left out.
 fn read_workload_keys(
     nodes: &RealNodes,
     workload: &Workload,
@@ -435,6 +441,7 @@ fn read_workload_keys(
 
     let mut values = BTreeMap::new();
     for batch in keys.chunks(BATCH_SIZE) {
+        // Without READONLY, a replica would redirect the reads to its master.
         let mut commands = vec![args(["READONLY"])];
         commands.extend(batch.iter().map(|key| count_command(workload.settings().command, key)));
         let Some(replies) = nodes.read_last(node, &commands, batch.len()) else { continue };

@@ -132,9 +132,9 @@ impl RealNodes {
         let now = self.now();
         let state = &mut self.states[node.index()];
 
-        // A server that is starting also logs as a child.
-        let is_child = role == "C" && state.phase != ProcessStatus::Starting;
-        if is_child {
+        // The log marks a forked child with `C`, but also a server that is still starting.
+        let is_forked_child = role == "C" && state.phase != ProcessStatus::Starting;
+        if is_forked_child {
             let is_known = self.crashes.iter().any(|crash| crash.node == node && crash.at == now);
             if !is_known {
                 self.add_logged_crash(node, CrashEnd::Child);

@@ -32,6 +32,7 @@ impl DataDivergence {
 }
 
 /// Returns the time and the cause of the loss of a write. `events` are in time order.
+/// `has_resynced` returns true for a stale master that has already discarded its own data.
 pub(super) fn explain(
     events: &[DataDivergence],
     key: &str,

@@ -197,6 +197,7 @@ impl<'a> VirtualRun<'a> {
 
         // The final view must be current however the script ended.
         self.net.nodes.refresh();
+        // A problem that the final check finds takes precedence over the script's result.
         let result = self.check().and(result);
         if let Some(error) = self.error.take() {
             return Err(error);
@@ -281,15 +282,15 @@ impl<'a> VirtualRun<'a> {
         self.interpreter().end_script()
     }
 
-    /// Processes the next event. Returns false if there is none by `end`.
-    fn next_event(&mut self, end: Time) -> RunResult<bool> {
+    /// Processes the next event. Returns false if there is none by `deadline`.
+    fn next_event(&mut self, deadline: Time) -> RunResult<bool> {
         // Check first, so that an error is attributed to the current step and not to a timer.
         self.check()?;
 
         // An alarm only fires once the servers and the network have nothing left to do by its time.
         let alarm = self.next_alarm();
-        let has_stepped = self.net.step(end.min(alarm));
-        let is_alarm_due = !has_stepped && alarm <= end;
+        let has_stepped = self.net.step(deadline.min(alarm));
+        let is_alarm_due = !has_stepped && alarm <= deadline;
 
         if is_alarm_due {
             self.net.nodes.poll_due();

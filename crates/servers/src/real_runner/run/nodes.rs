@@ -230,11 +230,12 @@ impl RealNodes {
         self.apply_with(fault, |cluster| cluster.apply(fault))
     }
 
-    /// Records a fault that `change` applies to the driver.
+    /// Injects a fault by calling `inject`, and records it. Fails only if the fault is not
+    /// applicable in the current state.
     pub(super) fn apply_with(
         &mut self,
         fault: &Fault,
-        change: impl FnOnce(&mut Cluster) -> Result<(), LockstepError>,
+        inject: impl FnOnce(&mut Cluster) -> Result<(), LockstepError>,
     ) -> Result<(), FaultError> {
         if let Fault::Pause(node) = *fault {
             // A paused node cannot be queried, so it is described by its last snapshot.
@@ -245,7 +246,7 @@ impl RealNodes {
             self.collect();
         }
 
-        match change(self.cluster()) {
+        match inject(self.cluster()) {
             Ok(()) => {}
             Err(LockstepError::Fault(error)) => return Err(error),
             // An error of the driver cancels the whole run at its next check.

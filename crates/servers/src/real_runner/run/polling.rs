@@ -177,6 +177,7 @@ impl RealNodes {
             self.mark_responsive(node, status);
             self.update_from_replies(node, info, nodes, role);
         } else if status == Running {
+            // The process is running, but has not replied.
             self.states[node.index()].phase = Blocked;
         }
 
@@ -221,9 +222,9 @@ impl RealNodes {
     }
 
     /// Stores the replies to CLUSTER INFO and CLUSTER NODES, and traces them if they show a change.
-    fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
+    fn update_snapshot(&mut self, node: NodeNo, info_reply: &Reply, nodes_reply: &Reply) {
         let state = &mut self.states[node.index()];
-        if let Some(error) = info.error().or(nodes.error()) {
+        if let Some(error) = info_reply.error().or(nodes_reply.error()) {
             // A server that is loading or running a script keeps its view of the cluster.
             if !error.starts_with("LOADING") && !error.starts_with("BUSY") {
                 state.snapshot = None;
@@ -232,8 +233,8 @@ impl RealNodes {
         }
 
         // Most queries find no change, so avoid parsing the table for those.
-        let Some(info_text) = info.text() else { return };
-        let Some(nodes_text) = nodes.text() else { return };
+        let Some(info_text) = info_reply.text() else { return };
+        let Some(nodes_text) = nodes_reply.text() else { return };
         if let Some(current) = &mut state.snapshot
             && is_same_info(&current.info, info_text)
             && is_same_table(&current.nodes, nodes_text)
@@ -242,7 +243,10 @@ impl RealNodes {
             return;
         }
 
-        let Some(snapshot) = NodeSnapshot::from_replies(info, nodes).map(Arc::new) else { return };
+        let Some(snapshot) = NodeSnapshot::from_replies(info_reply, nodes_reply).map(Arc::new)
+        else {
+            return;
+        };
         let previous = state.snapshot.replace(Arc::clone(&snapshot));
         if let Some(myself) = snapshot.myself() {
             state.id = Some(myself.id);

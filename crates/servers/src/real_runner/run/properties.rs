@@ -59,6 +59,7 @@ impl<'p> PropertyChecks<'p> {
         let longest_timeout = node_timeouts.max().unwrap_or_default();
 
         Some(PropertyChecks {
+            // A run may only end early after this long without activity.
             quiet_time: (longest_timeout.times(4) + Span::secs(1)).max(Span::secs(6)),
             reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
             position: 0,
@@ -131,17 +132,21 @@ impl VirtualRun<'_> {
     }
 
     /// Executes `expect invariants`.
-    pub(super) fn expect_properties(&mut self, which: &[Invariant], text: &str) -> RunResult {
+    pub(super) fn expect_properties(
+        &mut self,
+        invariants: &[Invariant],
+        step_text: &str,
+    ) -> RunResult {
         let report = self.property_report().expect("the step has enabled the checks");
         self.check()?;
         if let Some(failure) =
-            invariant_failure(&report, which, self.plan, self.script.span.clone())
+            invariant_failure(&report, invariants, self.plan, self.script.span.clone())
         {
             return Err(Halt::Failed(Ending::Unexpected, failure));
         }
-        self.emit(RecordEvent::Met(text.to_owned()))?;
+        self.emit(RecordEvent::Met(step_text.to_owned()))?;
 
-        let untested: Vec<&str> = which
+        let untested: Vec<&str> = invariants
             .iter()
             .filter(|&&invariant| report.count(invariant) == 0)
             .map(|invariant| invariant.name())
@@ -152,7 +157,8 @@ impl VirtualRun<'_> {
         Ok(())
     }
 
-    /// Returns true if the rest of the script's last `wait` cannot change the results.
+    /// Returns true if the rest of the script's last `wait` cannot change the results. The test is
+    /// made at most once per `SETTLE_CHECK_INTERVAL`, and feeds new events to the checker.
     pub(super) fn can_end_early(&mut self) -> bool {
         let now = self.now();
         let Some(checks) = &mut self.properties else { return false };

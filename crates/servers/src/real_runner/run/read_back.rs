@@ -27,15 +27,16 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
     record.evidence = DataEvidence::ReadBack;
 
     let stored = StoredKeys::read(nodes, written);
-    let mut readers_by_slot = BTreeMap::new();
+    let mut serving_nodes_by_slot = BTreeMap::new();
     let mut lost = BTreeSet::new();
     for (key, &expectation) in &written.expected {
         if expectation == KeyExpectation::Deleted {
             continue;
         }
 
-        let readers = readers_by_slot.entry(key.slot).or_insert_with(|| nodes.readers_of(key.slot));
-        let is_served = readers.iter().any(|&node| stored.has_key(node, key));
+        let serving_nodes =
+            serving_nodes_by_slot.entry(key.slot).or_insert_with(|| nodes.readers_of(key.slot));
+        let is_served = serving_nodes.iter().any(|&node| stored.has_key(node, key));
         if is_served {
             // A counter that has restarted at 1 may have been lost and then created again.
             if written.restarted.contains(key) {
@@ -47,7 +48,7 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
         // The key is stranded if another node has it, and lost otherwise. Neither is certain if a
         // client may have deleted it, or if a node that could not be read may have it.
         let holders: Vec<NodeNo> = nodes.all().filter(|&node| stored.has_key(node, key)).collect();
-        let may_be_served = readers.iter().any(|&node| stored.is_unreadable(node));
+        let may_be_served = serving_nodes.iter().any(|&node| stored.is_unreadable(node));
         let may_have_copy =
             holders.is_empty() && nodes.all().any(|node| stored.is_unreadable(node));
         if expectation == KeyExpectation::Either || may_be_served || may_have_copy {
@@ -99,12 +100,17 @@ impl RealNodes {
         written: &WrittenKeys,
     ) -> Option<BTreeSet<KeyName>> {
         let mut found = self.list_keys(node, databases)?;
-        if self.status(node) == ProcessStatus::Down || self.key_count(node)? <= found.len() {
+        if self.status(node) == ProcessStatus::Down {
+            return Some(found);
+        }
+        let has_hidden_keys = self.key_count(node)? > found.len();
+        if !has_hidden_keys {
             return Some(found);
         }
 
         for &database in databases {
-            // A key with a TTL is left out, because it has a digest even after it has expired.
+            // Probe the missing keys by their digests. `Present` excludes the keys with a TTL,
+            // which have a digest even after they have expired.
             let mut unlisted = Vec::new();
             for (key, &expectation) in &written.expected {
                 let is_expected =

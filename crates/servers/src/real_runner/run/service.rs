@@ -52,7 +52,7 @@ struct WatchedProcess {
     last: Option<ObservedService>,
     /// The time and the iteration of the event loop of the last dry run.
     sampled_at: Time,
-    sampled_in: u64,
+    sampled_iteration: u64,
     is_due: bool,
 }
 
@@ -91,7 +91,7 @@ impl ServiceWatch {
         if process.is_due {
             return true;
         }
-        if polls == process.sampled_in || !self.needs_samples() {
+        if polls == process.sampled_iteration || !self.needs_samples() {
             return false;
         }
         let interval = if process.holds_writes() { PAUSE_INTERVAL } else { SAMPLE_INTERVAL };
@@ -118,9 +118,12 @@ impl WatchedProcess {
         matches!(self.last, Some(ObservedService::Tested { holds_writes: true, .. }))
     }
 
-    /// Chooses the slot to test. A dry run becomes due if that slot or the cluster state changes.
+    /// Chooses the slot and key for the dry runs that test whether the node serves clients. A dry
+    /// run becomes due if that slot or the cluster state changes.
     fn note_snapshot(&mut self, snapshot: &NodeSnapshot) {
-        self.is_due |= self.is_state_ok != snapshot.state_ok();
+        if self.is_state_ok != snapshot.state_ok() {
+            self.is_due = true;
+        }
         self.is_state_ok = snapshot.state_ok();
 
         // Keep the slot for as long as the node owns it and is not migrating it.
@@ -136,7 +139,9 @@ impl WatchedProcess {
         // Slots are usually migrated in ascending order, so the last one stays longest.
         let last_stable = stable.runs().last().map(|(_, last)| last);
         let slot = last_stable.or(snapshot.importing().next()).or(myself.slots.first_from(0));
-        self.is_due |= self.slot != slot;
+        if self.slot != slot {
+            self.is_due = true;
+        }
         self.slot = slot;
         if let Some(slot) = slot {
             self.key = Some(format!("trial:{{{}}}:dry-run", hash_tag(slot)));
@@ -184,7 +189,7 @@ impl RealNodes {
         // A loading node must be tested as soon as it has finished.
         process.is_due = is_loading;
         process.sampled_at = now;
-        process.sampled_in = event_loop.polls;
+        process.sampled_iteration = event_loop.polls;
         if process.last != Some(service) {
             process.last = Some(service);
             self.record(TraceEvent::Service(node, service));
@@ -209,6 +214,7 @@ impl RealNodes {
     /// Finds out by a dry run how a node would treat a read and a write.
     fn test_admission(&self, node: NodeNo) -> ObservedService {
         let process = &self.states[node.index()].service.process;
+        // There is no test key until the process has owned or imported a slot.
         let Some(key) = &process.key else { return ObservedService::Redirects };
 
         // A write pause also holds PUBLISH, which reveals it where the SET gets an error first.

@@ -117,6 +117,7 @@ impl VirtualRun<'_> {
         let starts_settled = formation.start == Start::Settled;
         let warm_up = self.net.nodes.warm_up;
 
+        // The nodes start at different times within this period.
         let spread = if starts_settled { SPREAD.min(warm_up) } else { formation.spread };
         self.schedule_starts(&members, spread);
         if warm_up > Span::ZERO {

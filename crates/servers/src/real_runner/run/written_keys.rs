@@ -68,7 +68,8 @@ struct SentCommand {
 }
 
 impl WrittenKeys {
-    /// Notes a command. `server_slots` returns the receiver's slots, or `None` if it is standalone.
+    /// Notes the keys that a command may change, and queues it to be matched with its reply.
+    /// `server_slots` returns the receiver's slots, or `None` if it is standalone.
     pub(super) fn sent(
         &mut self,
         client: ClientNo,
@@ -78,7 +79,9 @@ impl WrittenKeys {
         let name = word(command, 0);
         let session = self.sessions.entry(client).or_default();
         let database = session.database;
-        session.is_unordered |= breaks_reply_order(&name, command);
+        if breaks_reply_order(&name, command) {
+            session.is_unordered = true;
+        }
         let is_unordered = session.is_unordered;
 
         let mut effect = effect_of(&name, command);
@@ -104,7 +107,8 @@ impl WrittenKeys {
             }
         };
 
-        // The server may execute the command even if no reply arrives.
+        // The server may execute the command even if no reply arrives, or if the reply cannot be
+        // matched to it.
         if is_unordered || matches!(effect, WriteEffect::Deletes | WriteEffect::Unknown) {
             self.mark_uncertain(&keys);
         }

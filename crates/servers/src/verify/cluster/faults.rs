@@ -39,6 +39,7 @@ impl RealCluster<'_> {
         Ok(())
     }
 
+    /// Updates a node's status from its process, and opens or closes its proxies to match.
     fn poll_process(&mut self, node: NodeNo) -> Result<(), RealError> {
         let status = self.status(node);
         if status == ProcessStatus::Down {
@@ -105,7 +106,7 @@ impl RealCluster<'_> {
     pub(in crate::verify) fn apply(
         &mut self,
         fault: &Fault,
-        watch: &NodePoller,
+        poller: &NodePoller,
     ) -> Result<(), RealError> {
         if let Fault::Pause(node) = *fault {
             // A paused node cannot be queried, so take its snapshot first.
@@ -115,7 +116,7 @@ impl RealCluster<'_> {
             }
         }
 
-        watch.add(TraceEvent::Fault(fault.clone()));
+        poller.add(TraceEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
             Fault::Kill(node) => {
