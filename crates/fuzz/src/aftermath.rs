@@ -22,7 +22,7 @@ pub(crate) struct Aftermath {
 }
 
 impl Aftermath {
-    /// Runs `file` on the model, as `sim run` does.
+    /// Runs `file` on the model, as `sim run` does, and describes the state in which it ends.
     pub(crate) fn of(file: &ScenarioFile) -> Aftermath {
         let Ok(plan) = trial::load(file) else { return Aftermath::default() };
         let options = Options { judged: true, without_logs: true, ..Options::default() };
@@ -39,10 +39,10 @@ impl Aftermath {
 
         let report = finished.report.unwrap_or_default();
         let downtime = report.service().clients.downtime();
-        let unavoidable = downtime.filter(|period| period.service.served_by.is_none());
+        let downtime_on_all_nodes = downtime.filter(|period| period.service.served_by.is_none());
         Aftermath {
             harm: report.harm(),
-            is_served_elsewhere: downtime.lasts() && !unavoidable.lasts(),
+            is_served_elsewhere: downtime.lasts() && !downtime_on_all_nodes.lasts(),
             is_partitioned: world.graph().impaired().any(|(_, _, path)| path.cut),
             dead: dead.map(|node| plan.roster.name(node)).collect(),
         }

@@ -148,6 +148,7 @@ fn ending_rule(sample: &SeedSample<'_>) -> Option<RuleChange> {
     let mut changes: Vec<RuleChange> = RuleChange::all()
         .filter(|&change| is_plausible_fix(change, sample.target, property))
         .collect();
+    // `false` sorts first: try enabling before disabling, and released rules before the others.
     changes.sort_by_key(|change| {
         let disables_rule = !change.has;
         let is_unreleased = change.rule.versions().is_empty();

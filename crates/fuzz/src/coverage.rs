@@ -82,6 +82,7 @@ rule_hits! {
 }
 
 impl RuleHit {
+    /// Returns the protocol rule that a notice shows to have been exercised, if it is tracked.
     fn of(notice: &Notice) -> Option<RuleHit> {
         Some(match notice {
             Notice::Pfail { why: Suspicion::Silent { .. }, .. } => RuleHit::Suspicion,

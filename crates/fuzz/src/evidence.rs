@@ -41,7 +41,8 @@ pub enum FixEffect {
 }
 
 impl FixEffect {
-    /// Compares a run that violates `target` with one that does not.
+    /// Judges a fix by comparing the run `before` it, which violates `target`, with the run `after`
+    /// it, which does not. The fix must remove the harm, and not only silence the check.
     fn between(
         before: &TrialResult,
         after: &TrialResult,
@@ -51,6 +52,7 @@ impl FixEffect {
         if after.is_cut_short() {
             return FixEffect::Untested;
         }
+        // An expectation from the user's script only has to pass.
         if target.promise().is_some() {
             return FixEffect::Fixed;
         }

@@ -21,7 +21,8 @@ pub(crate) fn related_weaknesses(
     }
 
     let until = target.find_in(&result.report).map(|violation| violation.at);
-    let triggers = log.triggers(plan.nodes.len(), until, &[]);
+    let in_any_shard = &[];
+    let triggers = log.triggers(plan.nodes.len(), until, in_any_shard);
     let property = property(&plan, target);
 
     let mut related: Vec<&Weakness> = Vec::new();
@@ -31,8 +32,8 @@ pub(crate) fn related_weaknesses(
             continue;
         }
 
-        let fixed = weakness.ends.and_then(|fix| with_change(&plan, fix));
-        if fixed.is_some_and(|fixed| !trial::violates(&fixed, target)) {
+        let fixed_plan = weakness.ends.and_then(|fix| with_change(&plan, fix));
+        if fixed_plan.is_some_and(|fixed_plan| !trial::violates(&fixed_plan, target)) {
             // A fix that works is the stronger evidence, so list this weakness first.
             related.insert(0, weakness);
         } else if weakness.can_cause(target, property) {

@@ -63,6 +63,7 @@ impl UserScript {
         let reparsed_spans = spans(&reparsed.script.value.steps);
         let mut lines = Vec::new();
         for (span, reparsed_span) in spans(&entries).into_iter().zip(reparsed_spans) {
+            // Find the first planned step that starts within this line.
             let step = steps_by_offset.range(reparsed_span).next().map(|(_, &step)| step.clone());
             lines.push(ScriptLine { span, role: LineRole::Unused, step, follows_fault: false });
         }
@@ -256,7 +257,8 @@ fn select(
                     continue;
                 }
 
-                // A promise runs after the quiet period, so use its text without the `at` prefix.
+                // Only setup steps keep their `at` prefix. A promise, which is an expectation that
+                // must survive the faults, runs after the quiet period instead.
                 let text = match &line.step {
                     Some(step) if line.role != LineRole::Setup => &step.text,
                     _ => written,

@@ -47,16 +47,16 @@ pub(super) fn findings(
     let queue = queue(tally, &found);
     for (index, case) in queue.iter().enumerate() {
         let progress = ShrinkProgress { number: index + 1, of: queue.len() };
-        let hit = case.hit();
+        let cache_key = case.hit();
 
         // Triage: find the known weakness that probably caused the failure.
-        if !case.class.triggers.is_empty() && !cache.likely.contains_key(&hit) {
+        if !case.class.triggers.is_empty() && !cache.likely.contains_key(&cache_key) {
             if !should_continue(progress) {
                 break;
             }
             triage_batch(campaign, &queue[index..], cache);
         }
-        let likely_fix = cache.likely.get(&hit).copied().flatten();
+        let likely_fix = cache.likely.get(&cache_key).copied().flatten();
         let Ok(plan) = campaign.case(case.seed).plan() else { continue };
         let suspects = Weakness::suspects(&plan, case.signature, &case.class.triggers);
         let likely_cause = suspects.into_iter().find(|weakness| weakness.ends == likely_fix);
@@ -72,7 +72,7 @@ pub(super) fn findings(
             continue;
         }
 
-        if !cache.shrunk.contains_key(&hit) {
+        if !cache.shrunk.contains_key(&cache_key) {
             if !should_continue(progress) {
                 break;
             }
@@ -80,9 +80,9 @@ pub(super) fn findings(
                 Analysis::NameOnly => campaign.shrink_and_name(case.seed, case.signature),
                 Analysis::Complete => campaign.shrink(case.seed, case.signature),
             };
-            cache.shrunk.insert(hit.clone(), shrunk);
+            cache.shrunk.insert(cache_key.clone(), shrunk);
         }
-        if let Some(shrunk) = &cache.shrunk[&hit] {
+        if let Some(shrunk) = &cache.shrunk[&cache_key] {
             found.add(Finding::new(case.signature, case.seed, shrunk));
         }
     }
@@ -137,7 +137,8 @@ impl QueuedFailure<'_> {
     }
 }
 
-/// Returns the simplest test cases of each group, in the order in which they are examined.
+/// Returns the failures to examine, in order: the simplest test cases for each combination of
+/// signature and failure class.
 fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
     let classified = &tally.failures.0;
     let mut groups = Vec::new();
@@ -156,7 +157,7 @@ fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
     let mut queue = Vec::new();
     for (signature, class, hits) in groups {
         let mut cases = hits.in_order();
-        // Only failures without a known trigger are candidates for new bugs.
+        // One test case suffices if a known weakness was triggered, since a new bug is unlikely.
         if !class.triggers.is_empty() {
             cases.truncate(1);
         }

@@ -24,7 +24,9 @@ impl Campaign {
         Some(self.shrink_and_name(seed, target)?.analysed(target))
     }
 
-    /// Like [`Campaign::shrink`], but without the affected versions and the rule for a new finding.
+    /// Shrinks a failure and identifies its cause, but skips the search for the affected versions
+    /// and for a rule that fixes it. Returns `None` if the failure does not reproduce, or if it
+    /// belongs to the other version of an upgrade.
     #[must_use]
     pub fn shrink_and_name(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
         let file = self.plan(seed);
@@ -33,6 +35,7 @@ impl Campaign {
             return shrink::named(&file, target, Effort::Campaign);
         };
 
+        // Prefer a reproducer that needs no upgrade.
         if let Some(shrunk) = self.shrink_without_upgrade(&file, target) {
             return Some(shrunk);
         }

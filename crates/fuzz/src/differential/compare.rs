@@ -164,7 +164,9 @@ impl Difference {
     }
 }
 
-/// Compares the facts for which `is_relevant` returns true. The seeds on each side count from 1.
+/// Compares the model with the reference on the facts for which `is_relevant` returns true. This is
+/// a sequential test: each stage adds runs, until a difference is significant or none is
+/// suspicious.
 pub(super) fn compare(
     sides: &Sides<'_>,
     test: &SequentialTest,

@@ -26,39 +26,50 @@ pub(super) fn candidates(difference: &Difference) -> Vec<Vec<String>> {
     endings
 }
 
-/// Returns the steps that assert one line of a value. `not` is empty, or negates the assertion.
-fn assertion(fact: &Fact, line: &str, not: &str) -> Option<Vec<String>> {
-    let expect = |text: &str| format!("expect {not}output contains {}", quoted(text));
-    let entry =
+/// Returns the script steps that assert that `line` is a line of the value of `fact`. `negation` is
+/// inserted after `expect`, and is empty for a positive assertion.
+fn assertion(fact: &Fact, line: &str, negation: &str) -> Option<Vec<String>> {
+    let expect_output = |text: &str| format!("expect {negation}output contains {}", quoted(text));
+    let grep_cluster_nodes =
         |node, pattern: &str| cli(node, &format!("{} | grep -E '{pattern}'", probes::NODES));
     Some(match *fact {
-        Fact::Reply => vec![expect(line.split(MASK).max_by_key(|piece| piece.len())?)],
+        // Masked parts vary between runs, so expect the longest literal part.
+        Fact::Reply => vec![expect_output(line.split(MASK).max_by_key(|piece| piece.len())?)],
         Fact::Ending => Vec::new(),
         Fact::Running(node) => {
             let reply = if line == "up" { "PONG" } else { "Connection refused" };
-            vec![cli(node, "ping"), expect(reply)]
+            vec![cli(node, "ping"), expect_output(reply)]
         }
-        Fact::Role(node) => vec![entry(node, "myself"), expect(&flags_and_master(line))],
+        Fact::Role(node) => {
+            vec![grep_cluster_nodes(node, "myself"), expect_output(&flags_and_master(line))]
+        }
         Fact::Peer(node, peer) => {
-            vec![entry(node, &format!(":{peer}@")), expect(&flags_and_master(line))]
+            vec![
+                grep_cluster_nodes(node, &format!(":{peer}@")),
+                expect_output(&flags_and_master(line)),
+            ]
         }
         Fact::OpenSlots(node) => {
-            let (slot, other) = line.trim_end_matches(']').rsplit_once('-')?;
-            vec![entry(node, "myself"), expect(&format!("{slot}-{}", id_of(other)))]
+            // The line is `[SLOT->-PEER]` or `[SLOT-<-PEER]`, where a server prints the peer's ID.
+            let (slot_and_arrow, peer) = line.trim_end_matches(']').rsplit_once('-')?;
+            vec![
+                grep_cluster_nodes(node, "myself"),
+                expect_output(&format!("{slot_and_arrow}-{}", id_of(peer))),
+            ]
         }
         Fact::Slots(node, peer) => {
             let pattern = format!(r":{peer}@.*connected {line}( \[.*)?$");
-            vec![entry(node, &pattern), expect(&format!(":{peer}@"))]
+            vec![grep_cluster_nodes(node, &pattern), expect_output(&format!(":{peer}@"))]
         }
         Fact::Field(node, name) => {
             let command = if name.starts_with("cluster_") { probes::STATE } else { "info" };
             let filtered = cli(node, &format!("{command} | grep ^{name}:"));
-            vec![filtered, expect(&format!("{name}:{line}"))]
+            vec![filtered, expect_output(&format!("{name}:{line}"))]
         }
-        Fact::Key(node, ref key) => vec![cli(node, probes::KEYS), expect(key)],
+        Fact::Key(node, ref key) => vec![cli(node, probes::KEYS), expect_output(key)],
         Fact::EpochOrder(a, b) => vec![
             format!("let epoch = cluster_my_epoch of {b}"),
-            format!("expect {not}{a} cluster_my_epoch {line} {{epoch}}"),
+            format!("expect {negation}{a} cluster_my_epoch {line} {{epoch}}"),
         ],
     })
 }

@@ -129,6 +129,7 @@ impl Sink for Recorder {
 }
 
 impl Recorder {
+    /// Parses the recorded command outputs into the facts on which two runs are compared.
     pub(super) fn into_outcome(self, ending: Ending) -> Outcome {
         let mut outcome = Outcome::new();
         let mut final_epochs = Vec::new();

@@ -34,6 +34,8 @@ pub struct Reproducer {
 }
 
 impl Reproducer {
+    /// Builds a commented scenario file that reproduces `verdict`, shrinking `case` first if the
+    /// campaign requests it. `origin` is the seed that generated `case`.
     pub(super) fn of(
         campaign: &Campaign<'_>,
         origin: Seed,
@@ -82,14 +84,15 @@ impl Reproducer {
         format!("{fact} {} `{step}`", if *fact == Fact::Reply { "to" } else { "in" })
     }
 
+    /// Returns the TOML comment that describes the finding and how to replay it.
     fn header(&self, sides: &Sides<'_>) -> String {
         let server = sides.reference_title();
-        let model = sides.model_title();
+        let model_title = sides.model_title();
         let mut text = format!("Found by `sim verify --random` with {server}.\n");
         if let Verdict::Crash(_, problem) | Verdict::Error(_, problem) = &self.verdict {
             let _ = writeln!(text, "{problem}\nReplay it with `sim run FILE --server PROGRAM`.");
         } else {
-            let _ = writeln!(text, "The model of {model} differs from the server in:");
+            let _ = writeln!(text, "The model of {model_title} differs from the server in:");
         }
         for difference in self.verdict.differences().iter().take(DIFFERENCES_MAX) {
             let Difference { reference, model, .. } = difference;

@@ -43,7 +43,8 @@ pub(super) fn distinguishes_nodes(plan: &Plan, numbering: Numbering) -> bool {
     has_fixed_ids || prefers_first_node
 }
 
-/// Returns the class of each shard in `plan.masters`.
+/// Returns the class of each shard in `plan.masters`. The search may treat shards of one class as
+/// interchangeable.
 pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass> {
     // A single key or slot can decide whether a count crosses a threshold. If the script checks
     // such a count, each shard gets a class of its own.

@@ -55,12 +55,13 @@ impl ClusterLayout {
         })
     }
 
-    /// Returns the widest kind of swap among the symmetries that change a partition.
+    /// Returns which nodes the search treats as interchangeable: none, the replicas within a shard,
+    /// or whole shards. A unit is a group of nodes that a partition never separates.
     pub(super) fn equivalence(&self, numbering: Numbering) -> Equivalence {
         let mut moves_unit = false;
         let mut moves_shard = false;
-        for images in self.graph.automorphisms().generators {
-            for (vertex, image) in images.into_iter().enumerate() {
+        for permutation in self.graph.automorphisms().generators {
+            for (vertex, image) in permutation.into_iter().enumerate() {
                 moves_unit |= self.unit_of[vertex] != self.unit_of[image];
                 moves_shard |= self.master_of[vertex] != self.master_of[image];
             }
@@ -103,7 +104,8 @@ struct NodeTraits<'a> {
     has_clients: Vec<bool>,
 }
 
-/// Returns a number for each vertex, which is equal for nodes with the same traits.
+/// Colours the vertices for the symmetry search. A colour is the index of the first vertex whose
+/// node has the same traits, and only nodes of one colour can be swapped.
 fn colours(
     plan: &Plan,
     vertices: &[Vertex],
@@ -126,6 +128,7 @@ fn colours(
             is_master: node == master,
             is_running: members.contains(&node),
             shard_class: &classes[&master],
+            // Compare the parsed settings only, and without the port, which differs between nodes.
             config: Config { port: 0, lines: Vec::new(), ..planned.config.clone() },
             clock_offset: planned.clock_offset,
             nodes_conf: planned.nodes_conf.as_deref(),
@@ -152,6 +155,7 @@ fn placement_graph(plan: &Plan, vertices: &[Vertex], colours: &[usize]) -> Label
         return graph;
     }
 
+    // Each `with` adds one more relation to the edge labels.
     let ip = |vertex: usize| plan.nodes[vertices[vertex].node.index()].address.ip();
     graph = graph.with(|from, to| ip(from) == ip(to));
     graph = graph.with(|from, to| vertices[from].unit == vertices[to].unit);

@@ -49,7 +49,9 @@ impl UnitSplit {
         counts.fold(0, u64::saturating_add)
     }
 
-    /// Returns all partitions, ordered by shape and then by the size of the near side.
+    /// Returns all partitions of `units` groups of nodes into a near and a far side, ordered by
+    /// shape and then by the size of the near side. A bridge is a unit that belongs to neither
+    /// side.
     fn all(shapes: &BTreeSet<PartitionShape>, units: usize) -> Vec<UnitSplit> {
         // Sides and bridges are bit sets of units.
         let all_units = (1_u32 << units) - 1;
@@ -167,7 +169,8 @@ struct SequenceEntry {
 }
 
 impl SplitSequences {
-    /// Returns `None` if there are too many sequences to enumerate.
+    /// Enumerates the sequences of up to `length_max` partitions, keeping one from each class of
+    /// symmetric sequences. Returns `None` if there are too many.
     pub(super) fn of(
         layout: &ClusterLayout,
         shapes: &BTreeSet<PartitionShape>,
@@ -201,9 +204,9 @@ impl SplitSequences {
     ) -> Vec<SequenceEntry> {
         let units = layout.units.len();
         let mut entries = Vec::new();
-        for prefix in 0..self.count(length) {
-            let earlier = self.get(length, prefix);
-            let symmetries = stabiliser(layout, &earlier);
+        for prefix_index in 0..self.count(length) {
+            let prefix_splits = self.get(length, prefix_index);
+            let symmetries = stabiliser(layout, &prefix_splits);
 
             let mut seen_overlaps = BTreeSet::new();
             for orbit in orbits(splits, &symmetries, units) {
@@ -212,14 +215,14 @@ impl SplitSequences {
 
                 // Different partitions can cut the same paths when added to the previous one.
                 let mut repeats_overlap = false;
-                if let Some(previous) = earlier.last() {
+                if let Some(previous) = prefix_splits.last() {
                     let is_new = seen_overlaps.insert(previous.combined_with(last, units));
                     repeats_overlap = !is_new;
                     for &symmetric in &orbit[1..] {
                         seen_overlaps.insert(previous.combined_with(symmetric, units));
                     }
                 }
-                entries.push(SequenceEntry { prefix: prefix as u32, last, repeats_overlap });
+                entries.push(SequenceEntry { prefix: prefix_index as u32, last, repeats_overlap });
             }
         }
         entries
@@ -285,17 +288,17 @@ fn classes_min(layout: &ClusterLayout, split_count: u64, length: u32) -> u64 {
     by_group_order.max(side_sizes.saturating_pow(length))
 }
 
-/// Returns the orbits under the group that `symmetries` generate. Each starts with its first
-/// partition in `splits`.
+/// Groups `splits` into orbits: sets of partitions that `symmetries`, which are permutations of the
+/// units, map to each other. Each orbit starts with its first partition in `splits`.
 fn orbits(
     splits: &[UnitSplit],
     symmetries: &[Vec<usize>],
-    units: usize,
+    unit_count: usize,
 ) -> impl Iterator<Item = Vec<UnitSplit>> {
     // The table covers every value of `UnitSplit::index`.
-    let mut is_seen = vec![false; (units + 2) << units];
+    let mut is_seen = vec![false; (unit_count + 2) << unit_count];
     splits.iter().filter_map(move |&first| {
-        let first_index = first.index(units);
+        let first_index = first.index(unit_count);
         if is_seen[first_index] {
             return None;
         }
@@ -307,7 +310,7 @@ fn orbits(
         while let Some(&split) = orbit.get(next) {
             for symmetry in symmetries {
                 let image = split.renamed(symmetry);
-                let index = image.index(units);
+                let index = image.index(unit_count);
                 if !is_seen[index] {
                     is_seen[index] = true;
                     orbit.push(image);

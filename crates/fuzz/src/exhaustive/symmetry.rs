@@ -42,8 +42,9 @@ impl LabelledGraph {
         self.size <= VERTICES_MAX
     }
 
-    /// Builds a stabiliser chain. For each vertex, from the last to the first, it finds the
-    /// automorphisms that move this vertex and fix all earlier ones.
+    /// Returns the generators and the order of the graph's automorphism group, by building a
+    /// stabiliser chain. For each vertex, from the last to the first, it finds the automorphisms
+    /// that move this vertex and fix all earlier ones.
     pub(super) fn automorphisms(&self) -> Automorphisms {
         let mut group = Automorphisms { generators: Vec::new(), order: 1 };
         if !self.is_searchable() {
@@ -100,7 +101,9 @@ impl LabelledGraph {
         self.label(vertex, vertex)
     }
 
-    /// Maps the next vertex to `image`, and tries to complete `images` to an automorphism.
+    /// Maps the next vertex to `image`, and tries to complete `images` to an automorphism. This is
+    /// a backtracking search, which returns false and leaves `images` unchanged if there is no
+    /// solution within `steps_left`.
     fn extend(
         &self,
         images: &mut Vec<usize>,

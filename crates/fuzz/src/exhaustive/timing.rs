@@ -85,6 +85,7 @@ impl Timings {
 
         for (position, fault) in faults.into_iter().enumerate() {
             steps.push(TimedStep { after: Some(now), ..Step::from(fault).into() });
+            // The last partition has no gap after it, and is timed below.
             let Some(choices) = self.earlier.get(position) else { break };
 
             // The index is a mixed-radix number with one digit per partition.

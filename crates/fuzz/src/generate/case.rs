@@ -105,24 +105,25 @@ impl BaseScenario {
         base
     }
 
-    /// Like [`BaseScenario::test_case`], for a base that is already adapted to `profile`. The nodes
-    /// start on `version`, if it is given.
+    /// Builds a test case that injects `faults` under load, lets the cluster converge, and checks
+    /// the invariants. The base must already be adapted to `profile`. The nodes start on `version`,
+    /// if it is given.
     pub(super) fn into_case(
         mut self,
         profile: &Profile,
         version: Option<&str>,
         seed: Seed,
         faults: Vec<TimedStep>,
-        end: Span,
+        faults_end: Span,
     ) -> TestCase {
         let quiet_period = quiet_period(profile, self.timeout, &faults);
-        self.raise_time_limit(end, quiet_period);
+        self.raise_time_limit(faults_end, quiet_period);
 
         // Faults run in the background, so wait for the last one to end and then for the cluster to
         // converge.
         let mut steps = self.start_workloads();
         steps.extend(faults);
-        steps.push(Step::wait(end).into());
+        steps.push(Step::wait(faults_end).into());
         for workload in &self.file.workload {
             steps.push(Step::StopWorkload(workload.value.name.value.clone()).into());
         }

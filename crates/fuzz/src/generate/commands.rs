@@ -60,10 +60,10 @@ impl ScheduleBuilder<'_> {
         // NODE per master.
         let move_requests = slots * (3 + self.nodes.masters);
         let setup_requests = requests_before_a_move(self.nodes.members().len() as u32);
-        let answered = setup_requests + self.rng.below(move_requests);
+        let completed_requests = setup_requests + self.rng.below(move_requests);
 
         let mut reshard = self.reshard_from_to(self.shard, target, slots);
-        reshard.manner = CliRunMode::Aborted(NonZeroU32::MIN.saturating_add(answered));
+        reshard.manner = CliRunMode::Aborted(NonZeroU32::MIN.saturating_add(completed_requests));
         self.emit(reshard);
 
         if one_in(self.rng, 2) {

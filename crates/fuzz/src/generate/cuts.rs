@@ -84,9 +84,14 @@ impl ScheduleBuilder<'_> {
         self.end = self.end + delay;
     }
 
-    /// With a probability of `percent`, adds a cut that never heals. The cut spares a core, within
-    /// which the cluster must still recover.
-    pub(super) fn add_permanent_cut(&mut self, percent: u32, may_bump: bool, mut rng: SmallStream) {
+    /// With a probability of `percent`, adds a cut that never heals. The cut spares a core: a
+    /// majority of the masters and a copy of each shard, with which the cluster must still recover.
+    pub(super) fn add_permanent_cut(
+        &mut self,
+        percent: u32,
+        may_bump_epoch: bool,
+        mut rng: SmallStream,
+    ) {
         if !chance(&mut rng, percent) {
             return;
         }
@@ -94,9 +99,10 @@ impl ScheduleBuilder<'_> {
         let fault = self.pick_cut_from_core(&outside, &mut rng);
 
         let mut start = whole_millis(rng.span(Span::ZERO, self.end)) + Span::millis(1);
+        // Sometimes leave the replicas of a master with a stale epoch before it is cut off.
         let lost_master = outside.iter().find(|&&node| self.nodes.is_original_master(node));
         if let Some(&master) = lost_master
-            && may_bump
+            && may_bump_epoch
             && one_in(&mut rng, 3)
         {
             start = self.bump_epoch_unseen(master, start);
@@ -144,14 +150,15 @@ impl ScheduleBuilder<'_> {
         start + self.timeout + Span::millis(1)
     }
 
-    /// Picks the nodes outside the core: a host, a zone, or a few random nodes. Returns `None` if
-    /// the cluster cannot spare any.
+    /// Picks nodes without which the cluster can still recover: a host, a zone, or a few random
+    /// nodes. Returns `None` if the cluster cannot spare any.
     fn pick_outside_core(&self, rng: &mut SmallStream) -> Option<Vec<u32>> {
         // A failure domain usually holds nodes of most shards, so it can only be judged by the
         // initial roles.
         let mut domains = self.nodes.domains();
-        domains
-            .retain(|domain| self.leaves_core(domain, |node| self.nodes.is_original_master(node)));
+        domains.retain(|domain| {
+            self.can_recover_without(domain, |node| self.nodes.is_original_master(node))
+        });
         if !domains.is_empty() && one_in(rng, 2) {
             return Some(domains.swap_remove(pick(rng, domains.len())));
         }
@@ -169,7 +176,8 @@ impl ScheduleBuilder<'_> {
 
             // Other faults cause failovers, so any node may be a master by then.
             outside.push(node);
-            if !self.leaves_core(&outside, |_| true) {
+            let may_be_master = |_| true;
+            if !self.can_recover_without(&outside, may_be_master) {
                 outside.pop();
             }
         }
@@ -183,7 +191,7 @@ impl ScheduleBuilder<'_> {
 
     /// Returns true if the live nodes other than `outside` include a copy of each shard and a
     /// majority of the masters.
-    fn leaves_core(&self, outside: &[u32], may_be_master: impl Fn(u32) -> bool) -> bool {
+    fn can_recover_without(&self, outside: &[u32], may_be_master: impl Fn(u32) -> bool) -> bool {
         let is_lost = |node: u32| outside.contains(&node) || self.is_dead(node);
         let mut masters: u32 = 0;
         let mut voters = 0;

@@ -40,15 +40,18 @@ pub(crate) fn smallest_cluster(profile: &Profile) -> Result<BaseScenario, Invali
     let timeout = timeouts.get(timeouts.len() / 2);
     let timeout = timeout.map(|timeout| Directive::new(TIMEOUT, timeout.as_millis().to_string()));
 
+    // A setting with a single value is the same for every seed.
     let mut fixed = profile.settings.clone();
     fixed.retain(|setting| setting.values.len() == 1);
     let settings = settings::generate(Seed(0), &fixed, profile.version);
 
+    let (min_masters, _) = profile.masters;
+    let (min_replicas, _) = profile.replicas;
     BaseScenario::of(ScenarioFile {
         config: Directives(timeout.into_iter().chain(settings).collect()),
         cluster: Some(Located::new(ClusterTable {
-            masters: Located::new(profile.masters.0),
-            replicas_per_master: Some(Located::new(profile.replicas.0)),
+            masters: Located::new(min_masters),
+            replicas_per_master: Some(Located::new(min_replicas)),
             formed: Some(Located::new(true)),
             version: profile.version.map(|version| Located::new(version.to_owned())),
             ..ClusterTable::default()

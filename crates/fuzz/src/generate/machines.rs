@@ -40,8 +40,8 @@ impl ScheduleBuilder<'_> {
         self.steps.retain(|timed| timed.after < Some(self.now) || timed.step != restart);
     }
 
-    /// Returns true if the cluster can survive losing `node` permanently. Checking liveness
-    /// invariants is pointless if the cluster cannot recover.
+    /// Returns true if `node` may be killed permanently. As a rule, the cluster must be able to
+    /// recover from that, or checking its liveness would be pointless.
     fn may_die(&self, node: u32) -> bool {
         if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
             return false;

@@ -9,9 +9,9 @@ use sim_store::time::Span;
 /// An upper bound on the time until a new server accepts connections.
 const STARTED: Span = Span::millis(100);
 /// The time allowed for `add-node` to finish and for all nodes to learn about the new node.
-const JOINED: Span = Span::secs(2);
+const JOIN_TIME: Span = Span::secs(2);
 /// The timeout for `del-node`, which sends several requests to every node.
-const FORGOTTEN: Span = Span::secs(4);
+const DEL_NODE_TIME: Span = Span::secs(4);
 
 impl ScheduleBuilder<'_> {
     /// Adds a replica to the original master of the current shard.
@@ -28,10 +28,10 @@ impl ScheduleBuilder<'_> {
         let Some(node) = self.add_node(Vec::new()) else { return };
 
         let slots = choose(self.rng, &[1, 5, 20]);
-        let reshard_delay = JOINED + self.pick_duration();
+        let reshard_delay = JOIN_TIME + self.pick_duration();
         self.nodes.give_slots(node, slots);
         self.emit_later(reshard_delay, self.reshard_from_to(self.shard, node, slots));
-        self.start_maintenance(reshard_delay + JOINED);
+        self.start_maintenance(reshard_delay + JOIN_TIME);
     }
 
     fn add_node(&mut self, options: Vec<String>) -> Option<u32> {
@@ -43,7 +43,7 @@ impl ScheduleBuilder<'_> {
         self.emit(self.process(ProcessAction::Start, node));
         let add = argv!["add-node", self.nodes.address(node), self.nodes.address(entry_node)];
         self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
-        self.start_maintenance(STARTED + JOINED);
+        self.start_maintenance(STARTED + JOIN_TIME);
         Some(node)
     }
 
@@ -53,6 +53,7 @@ impl ScheduleBuilder<'_> {
         if self.in_maintenance() {
             return;
         }
+        // A shard has the same index as its original master.
         let master = self.shard;
         let node = self.pick_replica();
         if node == master || self.live_member_except(self.shard, node).is_none() {
@@ -63,13 +64,13 @@ impl ScheduleBuilder<'_> {
         let mut delay = Span::ZERO;
         if slots > 0 {
             self.emit(self.reshard_from_to(node, master, slots));
-            delay = JOINED + self.pick_duration();
+            delay = JOIN_TIME + self.pick_duration();
         }
 
         let entry_node = self.pick_other_master();
         let remove = argv!["del-node", self.nodes.address(entry_node), self.nodes.id_of(node)];
         self.emit_later(delay, RedisCli::cluster_manager(remove));
-        self.start_maintenance(delay + FORGOTTEN);
+        self.start_maintenance(delay + DEL_NODE_TIME);
         self.nodes.remove(node);
     }
 }

@@ -86,8 +86,12 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
     schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
     if !base.needs_all_nodes() {
-        let may_bump = profile.weight(FaultKind::BumpEpoch) > 0;
-        schedule.add_permanent_cut(profile.permanent_cuts, may_bump, Stream::PermanentCut.of(seed));
+        let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
+        schedule.add_permanent_cut(
+            profile.permanent_cuts,
+            may_bump_epoch,
+            Stream::PermanentCut.of(seed),
+        );
     }
     let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = schedule;
     steps.sort_by_key(|step| step.after);
@@ -109,6 +113,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
 }
 
 /// Picks the fault kinds that suit `base`, and schedules a random number of such faults.
+/// `is_generated` is false if `base` is a user's scenario.
 fn random_schedule<'a>(
     seed: Seed,
     profile: &Profile,
@@ -130,6 +135,7 @@ fn random_schedule<'a>(
     let upgrades = upgrades(base, profile, is_generated);
     let mut schedule = ScheduleBuilder::new(nodes, base.timeout, dead_max, upgrades, rng);
     schedule.moves = move_command;
+    // Version 1 of the generator always allows crash points and the loss of the core.
     schedule.has_crash_points =
         profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
     schedule.rivals = Some(RivalPicker::new(seed, profile.failovers_together));

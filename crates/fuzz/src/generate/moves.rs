@@ -71,10 +71,12 @@ impl ScheduleBuilder<'_> {
         }
         self.moves_slots = true;
 
+        // A shard has the same index as its original master.
         let source = self.shard;
         let target = self.pick_other_master();
-        let Some((first, last_owned)) = self.nodes.slots(source) else { return };
-        let last = if one_in(self.rng, 2) { last_owned } else { first + PARTIAL_RANGE - 1 };
+        let Some((first_slot, last_owned)) = self.nodes.slots(source) else { return };
+        let last_slot =
+            if one_in(self.rng, 2) { last_owned } else { first_slot + PARTIAL_RANGE - 1 };
 
         if one_in(self.rng, 2) {
             self.emit(self.command(source, argv!["config", "set", "rdb-key-save-delay", 20_000]));
@@ -90,13 +92,20 @@ impl ScheduleBuilder<'_> {
 
         match command {
             MoveCommand::Import => {
-                let import = argv!["cluster", "migration", "import", first, last];
+                let import = argv!["cluster", "migration", "import", first_slot, last_slot];
                 self.emit(self.command(target, import));
             }
             MoveCommand::Export => {
                 let id = self.nodes.id_of(target);
-                let export =
-                    argv!["cluster", "migrateslots", "slotsrange", first, last, "node", id];
+                let export = argv![
+                    "cluster",
+                    "migrateslots",
+                    "slotsrange",
+                    first_slot,
+                    last_slot,
+                    "node",
+                    id
+                ];
                 self.emit(self.command(source, export));
             }
         }

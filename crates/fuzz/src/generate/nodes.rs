@@ -40,6 +40,7 @@ struct AddedNode {
 }
 
 impl CaseNodes {
+    /// Indexes the nodes of a topology so that each master has the index of its shard.
     pub(super) fn of(topology: &Arc<Topology>) -> CaseNodes {
         let shards = &topology.shards;
         let largest_shard = shards.iter().map(|shard| shard.nodes.len()).max().unwrap_or(0);

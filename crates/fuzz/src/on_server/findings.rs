@@ -37,8 +37,9 @@ const SERVER_SEEDS: usize = 4;
 const MODEL_SEEDS: usize = 64;
 
 impl FuzzedServer {
-    /// Like [`Campaign::findings_with_progress`]. `is_cancelled` is called between runs, and
-    /// abandons the test cases that are being shrunk.
+    /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
+    /// is called before each batch. `is_cancelled` is called between runs, and abandons the test
+    /// cases that are being shrunk.
     pub fn findings(
         &self,
         campaign: &Campaign,
@@ -116,7 +117,7 @@ impl FuzzedServer {
         })
     }
 
-    /// Runs a scenario as `sim timeline` does.
+    /// Runs a scenario on the real servers, and returns its failure message and its timeline.
     fn evidence(&self, file: &ScenarioFile) -> Option<ServerEvidence> {
         let plan = trial::load(file).ok()?;
         let mut sink = Silence;
@@ -145,7 +146,8 @@ impl FuzzedServer {
         })
     }
 
-    /// Analyses the violation in the model. The versions are empty if the model never shows it.
+    /// Uses the model to find the cause and the affected versions of a violation on a real server.
+    /// The versions are empty if the model never shows it.
     fn origin(
         &self,
         file: &ScenarioFile,
@@ -158,18 +160,18 @@ impl FuzzedServer {
         }
 
         // Counting stops at an eighth of the seeds, which is enough to call the violation common.
-        let common = MODEL_SEEDS / 8;
+        let common_threshold = MODEL_SEEDS / 8;
         let model_failures = with_next_seeds(file, MODEL_SEEDS)
             .filter_map(|file| trial::load(&file).ok())
             .filter(|plan| trial::violates(plan, target))
-            .take(common)
+            .take(common_threshold)
             .count();
         if model_failures == 0 {
             return unknown;
         }
 
         // A rare race in the model does not explain a violation that the server always has.
-        if model_failures < common
+        if model_failures < common_threshold
             && with_next_seeds(file, SERVER_SEEDS).all(|file| server_violates(&file))
         {
             return ViolationOrigin { versions: vec![self.servers.version()], ..unknown };
@@ -217,8 +219,9 @@ fn with_next_seeds(file: &ScenarioFile, count: usize) -> impl Iterator<Item = Sc
     })
 }
 
-/// Returns the findings so far, and the next test case to shrink for each signature. Signatures
-/// are independent, so the outcome does not depend on the order of the work.
+/// Returns the findings so far, and the next test case to shrink for each signature. Signatures are
+/// independent, so the outcome does not depend on the order of the work. The test cases chosen so
+/// far are stored in `cache.found`.
 fn select(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, Vec<Hit>) {
     let mut findings = Vec::new();
     let mut queue = Vec::new();
@@ -226,19 +229,19 @@ fn select(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, Vec<Hit>) {
     for (signature, hits) in &tally.broken {
         // Continue the earlier choice of test cases up to the first that has not been shrunk.
         let mut seeds = chosen_seeds(cache, signature);
-        let mut found: Vec<_> =
+        let mut signature_findings: Vec<_> =
             seeds.iter().filter_map(|&seed| cached_finding(cache, signature, seed)).collect();
-        while let Some(seed) = next_case(hits, &seeds, &found) {
+        while let Some(seed) = next_case(hits, &seeds, &signature_findings) {
             let hit = (signature.clone(), seed);
             if !cache.shrunk.contains_key(&hit) {
                 queue.push(hit);
                 break;
             }
             seeds.push(seed);
-            found.extend(cached_finding(cache, signature, seed));
+            signature_findings.extend(cached_finding(cache, signature, seed));
         }
 
-        findings.extend(found);
+        findings.extend(signature_findings);
         chosen.extend(seeds.into_iter().map(|seed| (signature.clone(), seed)));
     }
     cache.found = chosen.into_iter().map(|hit| (hit, Vec::new())).collect();

@@ -172,7 +172,8 @@ impl FuzzedServer {
             return Err(IncompleteRun::Cancelled);
         }
 
-        // Promises must see the same state as in `sim run`, so their runs never end early.
+        // Promises, which are the user's `expect` steps, must see the same state as in `sim run`,
+        // so their runs never end early.
         let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
         let ends_at_rest = ends_at_rest && !has_promises;
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
@@ -214,9 +215,12 @@ impl FuzzedServer {
         runs: usize,
     ) -> Result<usize, IncompleteRun> {
         let mut plan = plan.clone();
+        let ends_at_rest = true;
+        let is_cancelled = || false;
+
         let mut count = 0;
         for _ in 0..runs {
-            let result = self.judge(&plan, true, &|| false)?;
+            let result = self.judge(&plan, ends_at_rest, &is_cancelled)?;
             let is_reproduced = result.broken.iter().any(|signature| {
                 signature.invariant == target.invariant && signature.promise() == target.promise()
             });

@@ -341,6 +341,7 @@ impl ProfileReader<'_> {
         *to = list.iter().filter_map(|item| self.check(read(&item.value), &item.span)).collect();
     }
 
+    /// Applies the `[weights]` table to `profile`, and records an error for each invalid entry.
     fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
         for weight in &weights.0 {
             let name = &weight.name.value;
@@ -360,7 +361,8 @@ impl ProfileReader<'_> {
         }
 
         if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
-            let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
+            let whole_file = 0..0;
+            let span = weights.0.first().map_or(whole_file, |weight| weight.value.span.clone());
             let label = "at least one fault kind needs a positive weight";
             self.errors.push(Diagnostic::new("all weights are 0", span, label));
         }

@@ -155,6 +155,7 @@ impl<'de> Deserialize<'de> for SettingTable {
                 while let Some(line) = map.next_entry()? {
                     lines.push(line);
                 }
+                // Keep the order in which the file lists the directives.
                 lines.sort_by_key(|(name, _)| name.span.start);
                 Ok(SettingTable(lines))
             }

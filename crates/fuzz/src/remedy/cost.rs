@@ -19,7 +19,8 @@ pub struct ServiceTotals {
 }
 
 impl ServiceTotals {
-    /// Runs one test case. Returns `None` if it ends before its promises are checked.
+    /// Runs one test case, and measures the service that clients received. Returns `None` if it
+    /// ends before its promises, which are the user's `expect` steps, are checked.
     pub(super) fn of(plan: &Plan, base: &BaseScenario) -> Option<ServiceTotals> {
         // Neither call ends a run early, which would shorten a permanent outage.
         let result = if plan.steps.iter().any(|planned| is_promise(&planned.step)) {
@@ -27,14 +28,14 @@ impl ServiceTotals {
         } else {
             trial::judge_to_the_end(plan)
         };
-        let has_failed = result.broken.iter().any(|signature| base.promises(signature));
-        if !has_failed && !matches!(result.ending, Ending::Done | Ending::Unexpected) {
+        let breaks_promise = result.broken.iter().any(|signature| base.promises(signature));
+        if !breaks_promise && !matches!(result.ending, Ending::Done | Ending::Unexpected) {
             return None;
         }
 
         let harm = result.report.harm();
         Some(ServiceTotals {
-            failed: has_failed.into(),
+            failed: breaks_promise.into(),
             ended_down: harm.is_down.into(),
             downtime: harm.downtime,
             confirmed_writes: result.report.writes().acknowledged,

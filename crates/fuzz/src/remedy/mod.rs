@@ -106,34 +106,35 @@ pub struct RemedyEvidence {
 }
 
 impl Campaign {
-    /// Looks for a change that keeps all promises. `first` is a shrunk counterexample, and the seeds
-    /// from `unused` on are not part of `tally`. `is_cancelled` is called before each test case.
+    /// Looks for a configuration change with which all of the user's `expect` steps pass. `finding`
+    /// is a shrunk counterexample, and the seeds from `first_unused_seed` on are not part of
+    /// `tally`. `is_cancelled` is called before each test case.
     pub fn find_remedy(
         &self,
         tally: &Tally,
-        first: &Finding,
-        unused: Seed,
+        finding: &Finding,
+        first_unused_seed: Seed,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> RemedyReport {
         let Some((base, faultless)) = self.ground.as_ref().zip(self.faultless_plan()) else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
         };
 
-        let mut counterexamples = vec![first.shrunk.file.clone()];
+        let mut counterexamples = vec![finding.shrunk.file.clone()];
         counterexamples.extend(failing_seeds(tally, base).into_iter().map(|seed| self.plan(seed)));
 
         // A new search must be large enough that a rare failure would show several times.
-        let failures = tally.broken.get(&first.signature).map_or(1, |hits| hits.count.max(1));
+        let failures = tally.broken.get(&finding.signature).map_or(1, |hits| hits.count.max(1));
         let for_rare_failure = (tally.plans * EXPECTED_FAILURES / failures).min(tally.plans);
-        let size = tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure);
+        let cases_per_search = tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure);
 
         let search = RemedySearch {
             campaign: self,
             base,
             counterexamples,
-            confirmed: confirmed_ratios(&faultless),
-            unused,
-            size,
+            baseline_confirmed_ratios: confirmed_ratios(&faultless),
+            first_unused_seed,
+            cases_per_search,
             searched: 0,
             is_cancelled,
         };
@@ -193,10 +194,10 @@ struct RemedySearch<'a> {
     /// Test cases of the unchanged cluster, starting with the shrunk one.
     counterexamples: Vec<ScenarioFile>,
     /// The [`confirmed_ratios`] of the unchanged cluster without faults.
-    confirmed: BTreeMap<String, f64>,
-    unused: Seed,
+    baseline_confirmed_ratios: BTreeMap<String, f64>,
+    first_unused_seed: Seed,
     /// The most test cases in one new search.
-    size: u64,
+    cases_per_search: u64,
     /// The number of test cases in all new searches so far.
     searched: u64,
     is_cancelled: &'a (dyn Fn() -> bool + Sync),
@@ -219,7 +220,7 @@ impl RemedySearch<'_> {
     fn run(mut self, candidates: &[Remedy]) -> RemedyReport {
         let mut rejected = Vec::new();
         for remedy in candidates {
-            if self.searched >= SEARCHES_MAX * self.size {
+            if self.searched >= SEARCHES_MAX * self.cases_per_search {
                 let verdict = RemedyVerdict::GaveUp(candidates.len() - rejected.len());
                 return RemedyReport { rejected, verdict };
             }
@@ -254,7 +255,7 @@ impl RemedySearch<'_> {
         let changed = self.campaign.with_remedy(remedy).ok_or(Rejection::Untestable)?;
         let faultless = changed.faultless_plan().ok_or(Rejection::Untestable)?;
         let ratios = confirmed_ratios(&faultless);
-        for (workload, before) in &self.confirmed {
+        for (workload, before) in &self.baseline_confirmed_ratios {
             if ratios.get(workload).is_none_or(|&after| after < before * CONFIRMED_SHARE_MIN) {
                 return Err(Rejection::Vacuous);
             }
@@ -300,7 +301,8 @@ impl RemedySearch<'_> {
                         evidence.cost.add(unchanged, changed);
                     }
                     CaseResult::Failed => {
-                        // The next candidates are likely to fail in the same way.
+                        // The next candidates are likely to fail in the same way, so they get this
+                        // test case right after the shrunk one at index 0.
                         if remedy.keeps_schedules() {
                             let file = schedules.plan(self.seed(schedules, index));
                             self.counterexamples.insert(1, file);
@@ -359,15 +361,20 @@ impl RemedySearch<'_> {
 
     fn size_of(&self, campaign: &Campaign) -> u64 {
         let space = campaign.profile.exhaustive.as_ref();
-        space.map_or(self.size, |space| space.cases().min(self.size.max(CASES_MAX)))
+        space.map_or(self.cases_per_search, |space| {
+            space.cases().min(self.cases_per_search.max(CASES_MAX))
+        })
     }
 
     /// Returns the seed of a test case in a new search.
     fn seed(&self, campaign: &Campaign, index: u64) -> Seed {
         let Some(space) = &campaign.profile.exhaustive else {
-            return Seed(self.unused.0.wrapping_add(index));
+            return Seed(self.first_unused_seed.0.wrapping_add(index));
         };
         // Numbers past the last test case repeat the schedules with further seeds.
-        Seed(self.unused.0.next_multiple_of(space.cases()) + index * STRIDE % space.cases())
+        Seed(
+            self.first_unused_seed.0.next_multiple_of(space.cases())
+                + index * STRIDE % space.cases(),
+        )
     }
 }

@@ -31,7 +31,8 @@ pub(super) fn write(
         lines.extend([String::new(), title(report, result)]);
         lines.extend(facts(report, result).iter().map(|line| format!("  {line}")));
         if let Some(command) = command {
-            lines.extend(command.lines(&result.id(), usize::MAX));
+            let unlimited_width = usize::MAX;
+            lines.extend(command.lines(&result.id(), unlimited_width));
         }
         if let Some(finding) = result.finding {
             lines.extend(scenario(report, finding, folder));

@@ -31,6 +31,8 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     lines
 }
 
+/// Describes the limits of an exhaustive search: the number, durations and shapes of its
+/// partitions, and the nodes that it treats as interchangeable.
 pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
     let bounds = space.bounds();
     let mut lines = Vec::new();
@@ -40,13 +42,14 @@ pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
     for grids in bounds.grids.chunk_by(|one, other| one == other) {
         let shortest = longest + 1;
         longest += grids.len();
-        let from = if shortest < longest { format!("{shortest} to ") } else { String::new() };
+        let range_prefix =
+            if shortest < longest { format!("{shortest} to ") } else { String::new() };
         let gaps = match longest {
             1 => String::new(),
             _ => format!(" (gap {})", alternatives(&bounds.gaps)),
         };
         lines.push(format!(
-            "{from}{} lasting {}{gaps}, {} each",
+            "{range_prefix}{} lasting {}{gaps}, {} each",
             plural(longest, "partition"),
             alternatives(&grids[0].durations),
             plural(grids[0].runs as usize, "seed")

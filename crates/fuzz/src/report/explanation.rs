@@ -55,7 +55,8 @@ impl ViolationExplanation {
         let mut story = Story::with_options(plan, &options, &recording, &mut Silence);
         let timeline = &Timeline::of(&story);
         if let Some(Step::ExpectWorkload(name, _)) = promise.map(|planned| &planned.step) {
-            // The first loss is explained, and it must be one that the promise counts.
+            // Only the first loss is explained, so move the workload that the step checks to the
+            // front.
             story.workloads.sort_by_key(|workload| workload.name != *name);
         }
 
@@ -163,15 +164,16 @@ fn timeline_steps(timeline: &Timeline, reasons: &[Reason]) -> Vec<Reason> {
     use RowContent::{Back, Disturbed, Gone, Migrates, Moves, MovesAtOnce, Told, Wins};
 
     // A reshard can have several rows for each slot, and its command stands for them.
-    let details = timeline.lines.iter().filter(|line| matches!(line.plot, Told(..) | Moves { .. }));
-    let shows_details = details.count() <= DETAILS_MAX;
+    let slot_rows =
+        timeline.lines.iter().filter(|line| matches!(line.plot, Told(..) | Moves { .. }));
+    let shows_slot_rows = slot_rows.count() <= DETAILS_MAX;
 
     let mut steps = Vec::new();
     for line in &timeline.lines {
         let is_step = match line.plot {
             Disturbed(_) | Gone(..) | Back(..) | MovesAtOnce { .. } | Migrates { .. } => true,
             Wins { .. } => !reasons.iter().any(|reason| reason.at == line.at),
-            Told(..) | Moves { .. } => shows_details,
+            Told(..) | Moves { .. } => shows_slot_rows,
             _ => false,
         };
         if is_step {

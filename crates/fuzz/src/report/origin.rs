@@ -5,7 +5,7 @@ use crate::cause::{FixEffect, RuleChange, ViolationCause};
 use crate::on_server::ServerEvidence;
 use crate::report::{ReplayCache, list};
 
-/// Returns one sentence per line.
+/// Describes a finding's cause, its known fix and the versions that have it, one sentence per line.
 pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let Finding { shrunk, also, .. } = finding;
     let mut lines = cause(finding);
@@ -37,19 +37,22 @@ pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     lines
 }
 
+/// Describes the cause of a finding, and whether it is new or known.
 fn cause(finding: &Finding) -> Vec<String> {
     let Finding { cause, shrunk, .. } = finding;
-    let reverse = |change: &RuleChange| action(&RuleChange { has: !change.has, ..*change });
+    // A recorded change ends the violation, so the opposite change is its cause.
+    let describe_opposite =
+        |change: &RuleChange| action(&RuleChange { has: !change.has, ..*change });
     let line = match cause {
         ViolationCause::Known(weakness) => format!("known: {} ({})", weakness.name, weakness.link),
         ViolationCause::Several(weaknesses) => {
-            let known =
+            let heading =
                 "known: it takes the fixes for all of these weaknesses to end the violation"
                     .to_owned();
-            let each = weaknesses
+            let items = weaknesses
                 .iter()
                 .map(|weakness| format!("  {} ({})", weakness.name, weakness.link));
-            return std::iter::once(known).chain(each).collect();
+            return std::iter::once(heading).chain(items).collect();
         }
         ViolationCause::Rule(change) => {
             format!("new: {}", describe_fix(&[*change], FixEffect::Fixed, &shrunk.versions))
@@ -63,12 +66,12 @@ fn cause(finding: &Finding) -> Vec<String> {
             format!("caused by the injected defect `{}`", defect.name())
         }
         ViolationCause::SideEffect(Some(change)) => {
-            format!("side effect of a fix: caused by {}", reverse(change))
+            format!("side effect of a fix: caused by {}", describe_opposite(change))
         }
         ViolationCause::SideEffect(None) => {
             "side effect of several fixes in combination".to_owned()
         }
-        ViolationCause::Altered(change) => format!("new: caused by {}", reverse(change)),
+        ViolationCause::Altered(change) => format!("new: caused by {}", describe_opposite(change)),
     };
     vec![line]
 }

@@ -20,6 +20,7 @@ pub fn text(report: &RemedyReport) -> String {
     lines.join("\n") + "\n\n"
 }
 
+/// Describes the search for a remedy: the verdict, its evidence and the rejected candidates.
 pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
     let tried = plural(report.rejected.len(), "candidate");
     let mut paragraphs = vec![match &report.verdict {
@@ -68,6 +69,7 @@ fn why(obstacle: RemedyObstacle) -> &'static str {
     }
 }
 
+/// Describes the test cases that a remedy has passed, in a random or an exhaustive search.
 fn new_search(evidence: &RemedyEvidence) -> String {
     let RemedyEvidence { space, first_seed, planned, passed, .. } = evidence;
     let cases = plural(*passed as usize, "test case");
@@ -89,6 +91,7 @@ fn new_search(evidence: &RemedyEvidence) -> String {
     format!("New search with other seeds: the `expect` steps hold in {extent}: {bounds}.")
 }
 
+/// Returns a table that compares the same test cases without and with the remedy.
 fn cost(evidence: &RemedyEvidence) -> Vec<String> {
     let RemedyCost { cases, unchanged, changed } = evidence.cost;
     if cases == 0 {
@@ -119,6 +122,8 @@ fn cost(evidence: &RemedyEvidence) -> Vec<String> {
             &changed.confirmed_writes,
         ));
     }
+
+    // Scale the unchanged cluster's failure rate to the test cases that the remedy has passed.
     if unchanged.failed * evidence.passed < CONVINCING_FAILURES * cases {
         lines.push(
             "The unchanged cluster fails too few of these cases to rule out luck.".to_owned(),

@@ -68,6 +68,7 @@ impl Body<'_> {
         let (shown, hidden) = self.results.split_at(count);
 
         let mut listing = entries(self.report, shown, command_lines);
+        // Without any violation, offer a test case that has still harmed clients.
         if self.results.is_empty()
             && let Some(worst) = self.report.tally.harm.values().next()
         {

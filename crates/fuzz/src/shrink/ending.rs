@@ -133,6 +133,7 @@ fn rounded_up(wait: Span) -> Span {
 /// `sim run` would not show the violation.
 pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
     let plan = case.plan()?;
+    // A run that waits for the cluster to settle shows whether an outage is permanent.
     let settled_plan = settling(&case)?.plan()?;
     let settled_report = trial::judge_with_promises(&settled_plan).report;
     let settled_harm = settled_report.harm();
@@ -162,7 +163,8 @@ pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase
     Some((case, measured.harm_of(violation)))
 }
 
-/// Returns the test case with final waits that outlast the faults by more and more.
+/// Returns variants of the test case whose final wait ends a margin after the last fault, with the
+/// shortest margin first.
 fn with_shorter_waits(case: &ParsedCase, plan: &Plan, stays_down: bool) -> Vec<ParsedCase> {
     let Some(index) = final_wait(case) else { return Vec::new() };
 

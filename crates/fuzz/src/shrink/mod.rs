@@ -86,17 +86,18 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     Some(named(file, target, Effort::Thorough)?.analysed(target))
 }
 
-/// Like [`shrink`], but leaves out the work of [`Shrunk::analysed`].
+/// Shrinks `file` while it violates `target`, and identifies the cause. It skips the work of
+/// [`Shrunk::analysed`]. Returns `None` if the violation does not reproduce.
 pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
-    let given = ParsedCase::new(file)?;
+    let original = ParsedCase::new(file)?;
 
     // Check only the target. An invariant also needs an ending that lets the cluster settle.
-    let focused = given.without_other_checks(target);
+    let focused = original.without_other_checks(target);
     let prepared =
         if target.promise().is_some() { Some(focused) } else { ending::settling(&focused) };
 
     // A user's scenario may end during a violation that later goes away. It then keeps its ending.
-    for case in prepared.into_iter().chain([given]) {
+    for case in prepared.into_iter().chain([original]) {
         let Some((case, failure)) = reproduce(&case, target) else { continue };
 
         // Stopping candidates early is much cheaper, but a few violations or outages end later. If

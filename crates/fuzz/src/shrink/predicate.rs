@@ -7,7 +7,8 @@ use crate::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::step::Step;
 
-/// Like [`shrink_while`], for a generated test case that violates `target`.
+/// Shrinks a generated test case that violates `target`, keeping each simplification for which
+/// `accepts` returns true.
 pub(crate) fn shrink_violation_while(
     file: &ScenarioFile,
     target: &Signature,
@@ -18,7 +19,8 @@ pub(crate) fn shrink_violation_while(
     if target.promise().is_some() && !target.is_crash() {
         // An `expect` step can fail trivially if anything but a fault is removed.
         let required = without_faults(&case);
-        drop_chunks(&mut case, 1, &|candidate| {
+        let chunk_size = 1;
+        drop_chunks(&mut case, chunk_size, &|candidate| {
             without_faults(candidate) == required && accepts(&candidate.file())
         });
     } else {
@@ -67,12 +69,13 @@ pub(crate) fn shrink_while(
     shrink_case(case, &|case| accepts(&case.file())).file()
 }
 
+/// Shrinks a test case greedily, in the manner of delta debugging, for as long as `accepts` holds.
 fn shrink_case(mut case: ParsedCase, accepts: &dyn Fn(&ParsedCase) -> bool) -> ParsedCase {
     // Remove steps in ever smaller chunks.
-    let mut size = case.steps.len().div_ceil(2);
-    while size > 1 {
-        drop_chunks(&mut case, size, accepts);
-        size = (size / 2).min(case.steps.len() / 2);
+    let mut chunk_size = case.steps.len().div_ceil(2);
+    while chunk_size > 1 {
+        drop_chunks(&mut case, chunk_size, accepts);
+        chunk_size = (chunk_size / 2).min(case.steps.len() / 2);
     }
     drop_chunks(&mut case, 1, accepts);
 

@@ -162,7 +162,8 @@ impl<'a> ShrinkSearch<'a> {
         is_smaller
     }
 
-    /// Accepts the first candidate, in proposal order, that meets the goal.
+    /// Replaces the current test case with the first candidate that still fails as the goal
+    /// requires. Returns false if there is none.
     fn accept_first(&mut self, mut candidates: Vec<ParsedCase>) -> bool {
         self.proposals += candidates.len() as u64;
         if self.with_other_seeds {
@@ -175,7 +176,7 @@ impl<'a> ShrinkSearch<'a> {
             if self.tried.contains(text) {
                 return None;
             }
-            // An invalid candidate counts as passing.
+            // Skip a candidate that is not a valid scenario.
             let plan = trial::read(text).ok()?;
             Some((*index, self.goal.check(&plan, &self.failure)?))
         });

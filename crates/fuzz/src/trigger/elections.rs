@@ -38,17 +38,17 @@ struct Candidacy {
     /// The number of consecutive elections in which some voter was unreachable.
     cut_off_elections: u32,
     /// The voters that have not answered the latest request, which a fault may have delayed.
-    unreached: BTreeSet<NodeNo>,
+    unreached_voters: BTreeSet<NodeNo>,
     rank: u32,
     /// The siblings whose final offset has reached this replica.
-    heard: BTreeSet<NodeNo>,
-    /// True if a sibling was missing from `heard` at the latest vote request.
+    heard_siblings: BTreeSet<NodeNo>,
+    /// True if a sibling was missing from `heard_siblings` at the latest vote request.
     missed_sibling: bool,
     /// The latest CLUSTER FAILOVER that the node accepted.
     command: Option<(AdminCommand, Time)>,
     has_yielded: bool,
     /// The latest reason why this replica could not start an election, until it syncs or wins.
-    too_old: Option<Trigger>,
+    old_data_reason: Option<Trigger>,
     /// The masters for whose replicas this node denied a vote because they seemed to be up.
     denied_for: BTreeSet<NodeIx>,
 }
@@ -56,7 +56,7 @@ struct Candidacy {
 pub(super) struct ElectionHistory {
     nodes: Vec<Candidacy>,
     /// The config epochs that nodes took without a vote.
-    bumps: BTreeSet<(NodeNo, Epoch)>,
+    unvoted_epochs: BTreeSet<(NodeNo, Epoch)>,
     /// The epochs in which each node has requested votes, even before a restart.
     requests: BTreeSet<(NodeNo, Epoch)>,
     /// For each replaced master, its latest successor. An entry outlasts the demotion, which a
@@ -69,14 +69,14 @@ impl ElectionHistory {
     pub(super) fn new(size: usize) -> ElectionHistory {
         ElectionHistory {
             nodes: vec![Candidacy::default(); size],
-            bumps: BTreeSet::new(),
+            unvoted_epochs: BTreeSet::new(),
             requests: BTreeSet::new(),
             successors: BTreeMap::new(),
             needless_failovers: 0,
         }
     }
 
-    /// Examines the start, end or resumption of a process.
+    /// Records the triggers of known weaknesses that occur when a process starts, ends or resumes.
     pub(super) fn process_event(&mut self, cluster: &mut ClusterState, event: &RecordPayload<'_>) {
         match *event {
             RecordPayload::Started { node, .. } => {
@@ -91,7 +91,7 @@ impl ElectionHistory {
             }
             RecordPayload::Ended { node, .. } if cluster.claims_slots(node) => {
                 let is_unannounced =
-                    cluster.responsive().any(|peer| misses_epoch(cluster, peer, node));
+                    cluster.responsive().any(|peer| has_stale_epoch_of(cluster, peer, node));
                 if is_unannounced {
                     cluster.fire(Trigger::EpochUnannounced, node);
                 }
@@ -103,7 +103,8 @@ impl ElectionHistory {
         }
     }
 
-    /// Examines a protocol decision of `node`.
+    /// Updates the election state of `node` from one of its protocol decisions, and records the
+    /// triggers of known weaknesses that the decision shows.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         let state = &mut self.nodes[node.index()];
         let myself = cluster.view.node(node).name();
@@ -112,9 +113,10 @@ impl ElectionHistory {
             Notice::Candidate { .. } => self.on_election_scheduled(cluster, node),
             Notice::Election { epoch, rank, delay, .. } => {
                 state.rank = rank;
-                self.on_vote_request(cluster, node, epoch, delay.0 == 0);
+                let skipped_delay = delay.0 == 0;
+                self.on_vote_request(cluster, node, epoch, skipped_delay);
             }
-            Notice::ElectionExpired { .. } if !state.unreached.is_empty() => {
+            Notice::ElectionExpired { .. } if !state.unreached_voters.is_empty() => {
                 cluster.fire(Trigger::RequestMistimed, node);
             }
             Notice::VoteReceived { .. } if cluster.is_replica(node) && !state.is_requesting => {
@@ -126,8 +128,10 @@ impl ElectionHistory {
                 self.on_promotion(cluster, node, over, is_takeover);
                 self.successors.retain(|&replaced, _| Some(replaced) != myself);
             }
-            Notice::DataTooOld { .. } => state.too_old = Some(old_data_trigger(cluster, node)),
-            Notice::MasterLink { up: true } => state.too_old = None,
+            Notice::DataTooOld { .. } => {
+                state.old_data_reason = Some(old_data_trigger(cluster, node))
+            }
+            Notice::MasterLink { up: true } => state.old_data_reason = None,
             Notice::Obeyed(command @ (AdminCommand::FailOver | AdminCommand::ForceFailOver)) => {
                 self.on_failover_command(cluster, node, command);
             }
@@ -147,7 +151,7 @@ impl ElectionHistory {
                     cluster.fire(Trigger::PausedMasterDemoted, node);
                 }
                 state.has_yielded = false;
-                state.heard.clear();
+                state.heard_siblings.clear();
             }
             Notice::ConfigEpoch { of, epoch } if myself == Some(of) => {
                 self.on_config_epoch(cluster, node, epoch);
@@ -159,16 +163,18 @@ impl ElectionHistory {
     fn on_election_scheduled(&mut self, cluster: &ClusterState, node: NodeNo) {
         let state = &mut self.nodes[node.index()];
         state.is_requesting = false;
-        state.too_old = None;
+        state.old_data_reason = None;
 
         // The candidate now sends its final offset to its siblings.
         for sibling in cluster.siblings(node) {
             if cluster.delivers(node, sibling) {
-                self.nodes[sibling.index()].heard.insert(node);
+                self.nodes[sibling.index()].heard_siblings.insert(node);
             }
         }
     }
 
+    /// Notes a CLUSTER FAILOVER on `node`. It triggers a known weakness if it comes too soon after
+    /// the node's last election, or during another manual failover in the shard.
     fn on_failover_command(
         &mut self,
         cluster: &mut ClusterState,
@@ -177,7 +183,7 @@ impl ElectionHistory {
     ) {
         let state = &mut self.nodes[node.index()];
         state.command = Some((command, cluster.now));
-        if state.must_wait(cluster, node) {
+        if state.is_within_retry_time(cluster, node) {
             cluster.fire(Trigger::SecondElection, node);
         }
 
@@ -198,7 +204,7 @@ impl ElectionHistory {
         epoch: Epoch,
     ) {
         if let Some(replica) = cluster.view.named(candidate) {
-            self.nodes[replica.index()].unreached.remove(&voter);
+            self.nodes[replica.index()].unreached_voters.remove(&voter);
         }
 
         if self.requests.contains(&(voter, epoch)) {
@@ -230,7 +236,7 @@ impl ElectionHistory {
 
         // A replica of the failed master now needs an election, but may not be ready for one.
         if cluster.master_of(node) == Some(failed) {
-            if state.must_wait(cluster, node) {
+            if state.is_within_retry_time(cluster, node) {
                 cluster.fire(Trigger::SecondElection, node);
             }
             if cluster.node(node).unsynced == Some(Unsynced::Demoted) {
@@ -243,7 +249,7 @@ impl ElectionHistory {
     pub(super) fn finish(&self, cluster: &mut ClusterState) {
         for node in cluster.all() {
             let state = &self.nodes[node.index()];
-            if let Some(trigger) = state.too_old {
+            if let Some(trigger) = state.old_data_reason {
                 cluster.fire(trigger, node);
                 // One lost request only delays a failover. If the voters were out of reach for
                 // several elections, it is the age of the data that keeps the shard down.
@@ -258,7 +264,8 @@ impl ElectionHistory {
         }
     }
 
-    /// Examines the start of an election by `node`.
+    /// Notes that `node` has started an election, and records the known weaknesses that this
+    /// triggers. Its siblings are the other replicas of its master.
     fn on_vote_request(
         &mut self,
         cluster: &mut ClusterState,
@@ -275,7 +282,8 @@ impl ElectionHistory {
         let state = &mut self.nodes[node.index()];
         state.last_request = Some(VoteRequest { epoch, at: cluster.now });
         state.is_requesting = true;
-        state.missed_sibling = siblings.iter().any(|sibling| !state.heard.contains(sibling));
+        state.missed_sibling =
+            siblings.iter().any(|sibling| !state.heard_siblings.contains(sibling));
 
         // Skipping the delay matters if a sibling has had no chance to compete.
         let Some(master_id) = cluster.master_of(node) else { return };
@@ -288,7 +296,7 @@ impl ElectionHistory {
         }
 
         let master = cluster.view.named(master_id);
-        if master.is_some_and(|master| misses_epoch(cluster, node, master)) {
+        if master.is_some_and(|master| has_stale_epoch_of(cluster, node, master)) {
             cluster.fire(Trigger::EpochUnannounced, node);
         }
         self.check_voters(cluster, node, master);
@@ -300,7 +308,7 @@ impl ElectionHistory {
         voters.retain(|&voter| Some(voter) != master);
 
         let state = &mut self.nodes[node.index()];
-        state.unreached =
+        state.unreached_voters =
             voters.iter().copied().filter(|&voter| !cluster.delivers(node, voter)).collect();
 
         if voters.iter().all(|&voter| cluster.are_connected(node, voter)) {
@@ -311,16 +319,16 @@ impl ElectionHistory {
         }
     }
 
-    /// Examines a vote that `voter` has denied to `candidate`.
+    /// Records the known weaknesses that are triggered when `voter` denies a candidate its vote.
     fn on_denial(
         &mut self,
         cluster: &mut ClusterState,
         voter: NodeNo,
-        candidate: NodeIx,
+        candidate_id: NodeIx,
         reason: Denial,
     ) {
-        let Some(replica) = cluster.view.named(candidate) else { return };
-        self.nodes[replica.index()].unreached.remove(&voter);
+        let Some(replica) = cluster.view.named(candidate_id) else { return };
+        self.nodes[replica.index()].unreached_voters.remove(&voter);
 
         let replica_view = cluster.view.node(replica);
         let role_seen_by_voter =
@@ -357,7 +365,7 @@ impl ElectionHistory {
         if is_from_election || epoch <= cluster.view.node(node).config_epoch() {
             return;
         }
-        self.bumps.insert((node, epoch));
+        self.unvoted_epochs.insert((node, epoch));
 
         if cluster.is_replica(node) {
             return;
@@ -369,7 +377,8 @@ impl ElectionHistory {
         }
     }
 
-    /// Compares the epoch of a promotion with the epochs that the promoted node has missed.
+    /// Records a trigger if `node` is promoted with an epoch that does not exceed that of another
+    /// master, because it has missed that master's epoch.
     fn check_epoch(
         &self,
         cluster: &mut ClusterState,
@@ -385,9 +394,9 @@ impl ElectionHistory {
 
             // The weakness needs one of the two epochs to have been taken without a vote.
             let was_missed = if is_takeover {
-                misses_epoch(cluster, node, rival)
+                has_stale_epoch_of(cluster, node, rival)
             } else {
-                self.bumps.contains(&(rival, rival_epoch))
+                self.unvoted_epochs.contains(&(rival, rival_epoch))
             };
             if was_missed {
                 cluster.fire(Trigger::PromotedWithLowEpoch, node);
@@ -395,7 +404,7 @@ impl ElectionHistory {
         }
     }
 
-    /// Examines the promotion of `node` in place of the master `replaced`.
+    /// Records the known weaknesses that are triggered when `node` replaces the master `replaced`.
     fn on_promotion(
         &mut self,
         cluster: &mut ClusterState,
@@ -403,6 +412,7 @@ impl ElectionHistory {
         replaced: NodeIx,
         is_takeover: bool,
     ) {
+        // The shard's previous promotion no longer explains a loss.
         cluster.drop_promotion_triggers(node);
 
         if is_takeover {
@@ -418,7 +428,7 @@ impl ElectionHistory {
             cluster.fire(trigger, node);
         }
         if let Some(old_master) = cluster.view.named(replaced)
-            && misses_epoch(cluster, node, old_master)
+            && has_stale_epoch_of(cluster, node, old_master)
         {
             cluster.fire(Trigger::EpochUnannounced, node);
         }
@@ -426,12 +436,13 @@ impl ElectionHistory {
 
         let state = &mut self.nodes[node.index()];
         state.is_requesting = false;
-        state.too_old = None;
+        state.old_data_reason = None;
     }
 
     /// Examines a promotion by votes, which a manual failover may have requested.
     fn on_election_won(&mut self, cluster: &mut ClusterState, node: NodeNo, replaced: NodeIx) {
         let state = &self.nodes[node.index()];
+        // The node has won although it has no open vote request.
         if !state.is_requesting {
             cluster.fire(Trigger::SecondElection, node);
         }
@@ -453,6 +464,8 @@ impl ElectionHistory {
         }
     }
 
+    /// Records the known weaknesses that are triggered when `node` replaces its master in an
+    /// ordinary election, as opposed to a manual failover.
     fn on_automatic_failover(
         &mut self,
         cluster: &mut ClusterState,
@@ -514,14 +527,14 @@ impl Candidacy {
     }
 
     /// Returns true if the retry time of the previous election has not passed yet (§8.2).
-    fn must_wait(&self, cluster: &ClusterState, node: NodeNo) -> bool {
+    fn is_within_retry_time(&self, cluster: &ClusterState, node: NodeNo) -> bool {
         let retry = cluster.node_timeout(node).times(4).max(Span::secs(4));
         self.last_request.is_some_and(|request| cluster.now.since(request.at) <= retry)
     }
 }
 
 /// Returns true if `peer` knows `master`, but with an older config epoch than the master has.
-fn misses_epoch(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> bool {
+fn has_stale_epoch_of(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> bool {
     let peer_view = cluster.view.node(peer);
     let master_view = cluster.view.node(master);
     let Some(name) = master_view.name() else { return false };

@@ -30,7 +30,7 @@ pub(super) enum Unsynced {
 #[derive(Debug, Clone, Default)]
 pub(super) struct NodeHistory {
     /// True once the process has published the view that it started with.
-    pub(super) is_loaded: bool,
+    pub(super) has_initial_view: bool,
     pub(super) is_restarted: bool,
     pub(super) unsynced: Option<Unsynced>,
     /// The cause of the role change that the node is about to publish.
@@ -89,7 +89,7 @@ impl ClusterHistory {
         match *event {
             RecordPayload::Notice { node, ref notice } => {
                 self.members.notice(cluster, node, notice);
-                if cluster.node(node).is_loaded {
+                if cluster.node(node).has_initial_view {
                     self.elections.notice(cluster, node, notice);
                     self.migrations.notice(cluster, node, notice);
                 }
@@ -248,7 +248,7 @@ impl ClusterState {
         match *event {
             RecordPayload::Started { node, incarnation, .. } => {
                 let history = &mut self.nodes[node.index()];
-                history.is_loaded = false;
+                history.has_initial_view = false;
                 history.is_restarted = incarnation > 0;
                 history.unsynced = Some(Unsynced::Started);
             }
@@ -274,7 +274,7 @@ impl ClusterState {
     fn absorb_notice(&mut self, node: NodeNo, notice: &Notice) {
         let history = &mut self.nodes[node.index()];
         match *notice {
-            Notice::AllTold => history.is_loaded = true,
+            Notice::AllTold => history.has_initial_view = true,
             // A replica can start before its master, whose ID is unknown until now.
             Notice::Myself(name) if self.view.named(name).is_none() => {
                 let shard = self.shard(node);

@@ -45,7 +45,7 @@ struct MemberState {
 pub(super) struct MemberHistory {
     nodes: Vec<MemberState>,
     /// The nodes that were named in a CLUSTER FORGET.
-    unwanted: BTreeSet<NodeIx>,
+    forget_targets: BTreeSet<NodeIx>,
     /// True once any node has been in a minority or has stalled.
     was_disrupted: bool,
     /// The last time at which network paths were restored.
@@ -55,7 +55,7 @@ pub(super) struct MemberHistory {
 impl MemberHistory {
     pub(super) fn new(size: usize) -> MemberHistory {
         let nodes = vec![MemberState::default(); size];
-        MemberHistory { nodes, unwanted: BTreeSet::new(), was_disrupted: false, healed: None }
+        MemberHistory { nodes, forget_targets: BTreeSet::new(), was_disrupted: false, healed: None }
     }
 
     /// Examines a fault, or the start or end of a process.
@@ -69,7 +69,7 @@ impl MemberHistory {
                     cluster.fire_everywhere(Trigger::AddressChanges);
                 }
             }
-            RecordPayload::Ended { node, .. } if cluster.node(node).is_loaded => {
+            RecordPayload::Ended { node, .. } if cluster.node(node).has_initial_view => {
                 let view = cluster.view.node(node);
                 self.nodes[node.index()].before_restart =
                     Some((view.slots().clone(), view.config_epoch()));
@@ -99,12 +99,13 @@ impl MemberHistory {
         }
     }
 
-    /// Examines a notice from `node`, which may still be publishing the view that it started with.
+    /// Updates the membership history of `node` from a notice, and records the known weaknesses
+    /// that it triggers. A process's first batch of notices, up to `AllTold`, is its initial view.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         let state = &mut self.nodes[node.index()];
         let view = cluster.view.node(node);
-        let is_loaded = cluster.node(node).is_loaded;
-        if is_loaded && !state.was_master {
+        let has_initial_view = cluster.node(node).has_initial_view;
+        if has_initial_view && !state.was_master {
             state.was_master = view.role() == NodeRole::Master && view.known().len() > 0;
         }
 
@@ -114,10 +115,12 @@ impl MemberHistory {
                 state.forgotten.clear();
                 cluster.fire_everywhere(Trigger::IdChanges);
             }
-            Notice::AllTold if !is_loaded => self.on_load(cluster, node),
+            Notice::AllTold if !has_initial_view => self.on_initial_view(cluster, node),
             Notice::State { ok: true, why: Coverage::Served { masters, .. } } => {
                 let knows_all_masters = masters as usize >= cluster.owners().len();
-                state.has_been_ok |= knows_all_masters;
+                if knows_all_masters {
+                    state.has_been_ok = true;
+                }
             }
             Notice::State { why: Coverage::Minority { .. }, .. } | Notice::Stalled(_) => {
                 self.was_disrupted = true;
@@ -133,31 +136,36 @@ impl MemberHistory {
             Notice::Known(peer) => self.on_peer_added(cluster, node, peer),
             Notice::MasterLink { up: true } => {
                 state.synced = Some(cluster.now);
-                if is_loaded && self.has_master_left_address(cluster, node) {
+                if has_initial_view && self.has_master_left_address(cluster, node) {
                     cluster.fire(Trigger::SyncsFromStranger, node);
                 }
             }
-            _ if is_loaded => self.notice_after_load(cluster, node, notice),
+            _ if has_initial_view => self.notice_after_initial_view(cluster, node, notice),
             _ => {}
         }
     }
 
     /// Examines the notices that only count once `node` has published its initial view.
-    fn notice_after_load(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+    fn notice_after_initial_view(
+        &mut self,
+        cluster: &mut ClusterState,
+        node: NodeNo,
+        notice: &Notice,
+    ) {
         let view = cluster.view.node(node);
         match *notice {
             Notice::Loaded if self.has_master_restarted_since_sync(cluster, node) => {
                 cluster.fire(Trigger::RestartLosesData, node);
             }
             Notice::Ordered(AdminCommand::Forget(peer)) => {
-                self.unwanted.insert(peer);
+                self.forget_targets.insert(peer);
                 let is_actual_owner =
                     cluster.view.named(peer).is_some_and(|peer| cluster.owners().contains(&peer));
                 if view.owns_slots(peer) || is_actual_owner {
                     cluster.fire_everywhere(Trigger::OwnerForgotten);
                 }
             }
-            Notice::Forgotten(peer) if self.unwanted.contains(&peer) => {
+            Notice::Forgotten(peer) if self.forget_targets.contains(&peer) => {
                 self.nodes[node.index()].forgotten.insert(peer, cluster.now);
                 if view.owns_slots(peer) {
                     cluster.fire_everywhere(Trigger::OwnerForgotten);
@@ -188,7 +196,7 @@ impl MemberHistory {
         let state = &mut self.nodes[node.index()];
         let Some(forgotten_at) = state.forgotten.remove(&peer) else { return };
 
-        if !cluster.node(node).is_loaded && state.was_powered_off {
+        if !cluster.node(node).has_initial_view && state.was_powered_off {
             // The peer comes from nodes.conf, so the blacklist plays no part.
             cluster.fire_everywhere(Trigger::ConfigRolledBack);
             return;
@@ -207,7 +215,7 @@ impl MemberHistory {
     fn on_promotion(&mut self, cluster: &mut ClusterState, node: NodeNo) {
         self.nodes[node.index()].was_promoted = true;
 
-        if cluster.view.node(node).name().is_some_and(|name| self.unwanted.contains(&name)) {
+        if cluster.view.node(node).name().is_some_and(|name| self.forget_targets.contains(&name)) {
             cluster.fire_everywhere(Trigger::OwnerForgotten);
         }
         if self.has_outdated_quorum(cluster, node) {
@@ -270,7 +278,8 @@ impl MemberHistory {
         }
     }
 
-    /// Checks whether `node`, whose ID is `name`, disagrees with its peers about the members.
+    /// Records a trigger for each way in which `node`, whose ID is `name`, finally disagrees with
+    /// its peers about the members of the cluster.
     fn check_final_membership(&self, cluster: &mut ClusterState, node: NodeNo, name: NodeIx) {
         let view = cluster.view.node(node);
         let is_one_sided = cluster.responsive().any(|peer| {
@@ -279,7 +288,7 @@ impl MemberHistory {
             knows_peer && !peer_view.knows(name)
         });
         let has_missed_forget = self.nodes[node.index()].forgotten.is_empty()
-            && self.unwanted.iter().any(|&peer| peer != name && view.knows(peer));
+            && self.forget_targets.iter().any(|&peer| peer != name && view.knows(peer));
 
         if is_one_sided {
             cluster.fire_everywhere(Trigger::OneSidedMembership);
@@ -311,7 +320,8 @@ impl MemberHistory {
         }
     }
 
-    /// Checks whether a slot owner has no reachable replica, or has forgotten a dead owner.
+    /// Records a trigger if the master `owner`, whose ID is `name`, ends up without a reachable
+    /// replica, or has forgotten a dead master that still owns slots.
     fn check_final_owner(
         &self,
         cluster: &mut ClusterState,
@@ -335,7 +345,7 @@ impl MemberHistory {
     }
 
     /// Examines the view with which a process has started.
-    fn on_load(&mut self, cluster: &mut ClusterState, node: NodeNo) {
+    fn on_initial_view(&mut self, cluster: &mut ClusterState, node: NodeNo) {
         let is_master = !cluster.is_replica(node);
         let state = &mut self.nodes[node.index()];
         state.was_promoted = false;
@@ -383,7 +393,8 @@ impl MemberHistory {
         self.nodes[node.index()].missed_fails.remove(&failed);
     }
 
-    /// Examines a FAIL that `node` has decided on the basis of failure reports.
+    /// Records the known weaknesses that are triggered when `node` marks `failed` as FAIL on the
+    /// basis of `quorum` failure reports.
     fn check_quorum(
         &self,
         cluster: &mut ClusterState,
@@ -403,6 +414,7 @@ impl MemberHistory {
             cluster.fire_everywhere(Trigger::OutdatedMasterSet);
         }
 
+        // The node is marked as FAIL although it is reachable, after an earlier stall or minority.
         if self.was_disrupted
             && let Some(failed_node) = cluster.view.named(failed)
             && cluster.reaches_owners_and(failed_node, node)
@@ -459,7 +471,8 @@ impl MemberHistory {
         // Only a definite change to the known role of a peer can be compared with its actual role.
         let was_known = cluster.view.node(node).role_of(subject_id) != NodeRole::Unknown;
         let is_definite = matches!(role, NodeRole::Master | NodeRole::Replica(Some(_)));
-        if subject == node || !was_known || !is_definite || !cluster.node(subject).is_loaded {
+        if subject == node || !was_known || !is_definite || !cluster.node(subject).has_initial_view
+        {
             return;
         }
 

@@ -16,8 +16,8 @@ pub(super) fn master_count(cluster: &ClusterState) -> usize {
     owners.len() + lost.len()
 }
 
-/// Returns true if `node` is a master that flags too many masters to serve, while too few masters
-/// flag it to mark it as FAIL.
+/// Returns true if `node` is a master that can neither serve nor be replaced: it suspects too many
+/// masters to be in the majority, but too few suspect it to mark it as FAIL.
 pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
     let view = cluster.view.node(node);
     if view.state_ok() {

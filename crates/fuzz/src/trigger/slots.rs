@@ -73,7 +73,8 @@ impl MigrationHistory {
         }
     }
 
-    /// Examines a command that `node` has executed, or a change to its view.
+    /// Tracks the slot migrations in a notice from `node`, and records the known weaknesses that
+    /// they trigger.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         self.track_lost_slots(cluster, node, notice);
         self.track_demotions(cluster, node, notice);
@@ -89,6 +90,7 @@ impl MigrationHistory {
             Notice::Promoted { over, .. } => self.on_promotion(cluster, node, over),
             Notice::ConfigEpoch { of, epoch } if cluster.view.node(node).name() == Some(of) => {
                 self.bumped.insert(node);
+                // The new epoch may outrank a node to which this one has migrated slots.
                 for &route in self.routes.keys().filter(|route| route.source == node) {
                     if epoch >= cluster.view.node(route.target).config_epoch() {
                         fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, route);
@@ -134,6 +136,7 @@ impl MigrationHistory {
         }
     }
 
+    /// Tracks a command that changes slots on `node`, and records the weaknesses that it triggers.
     fn on_command(&mut self, cluster: &mut ClusterState, node: NodeNo, command: AdminCommand) {
         // A replica executes SETSLOT only to mirror its master.
         let is_replica = cluster.is_replica(node);
@@ -269,7 +272,8 @@ impl MigrationHistory {
         }
     }
 
-    /// Checks whether the promoted `node` knows the outcome of its old master's migrations.
+    /// Records a trigger for each slot migration of the master `replaced` that is unfinished, or
+    /// whose outcome the promoted `node` has missed.
     fn on_promotion(&self, cluster: &mut ClusterState, node: NodeNo, replaced: NodeIx) {
         let Some(old_master) = cluster.view.named(replaced) else { return };
         for (&slot, &SlotTransfer { route, is_assigned }) in &self.transfers {

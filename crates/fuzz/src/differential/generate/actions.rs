@@ -65,7 +65,7 @@ impl Script {
 
     /// Usually waits until a replica has replaced `node`, if that node is a master.
     fn await_failover(&mut self, node: u16) {
-        if node == self.master() && !self.chance(3) {
+        if node == self.master() && !self.one_in(3) {
             self.wait(self.timeout.times(2) + Span::secs(1));
             let successor = self.replica();
             self.promote(successor);
@@ -88,11 +88,11 @@ impl Script {
 
     fn partition(&mut self) {
         let node = self.member();
-        let is_alone = self.chance(2);
+        let is_alone = self.one_in(2);
         let all_nodes = self.nodes();
         let mut group = Vec::new();
         for &other in &all_nodes {
-            if other == node || (!is_alone && self.chance(3)) {
+            if other == node || (!is_alone && self.one_in(3)) {
                 group.push(other);
             }
         }
@@ -107,7 +107,7 @@ impl Script {
 
     fn impair_path(&mut self) {
         let node = self.member();
-        let other = if self.chance(2) { self.replica() } else { node };
+        let other = if self.one_in(2) { self.replica() } else { node };
         let other = if other == node { self.other_node(node) } else { other };
         let fault = match self.rng.below(5) {
             0 => format!("cut {node} <-> {other}"),
@@ -120,16 +120,16 @@ impl Script {
     }
 
     fn failover(&mut self) {
-        let node = if self.chance(10) { self.master() } else { self.replica() };
+        let node = if self.one_in(10) { self.master() } else { self.replica() };
         let option = self.one_of(&["", "", " force", " takeover"]);
         self.send(node, &format!("cluster failover{option}"));
         self.promote(node);
     }
 
     fn replicate(&mut self) {
-        let node = if self.chance(5) { self.master() } else { self.replica() };
-        let shard = if self.chance(5) { self.shard } else { self.other_shard() };
-        let master = if self.chance(8) { self.any_node() } else { self.shards[shard][0] };
+        let node = if self.one_in(5) { self.master() } else { self.replica() };
+        let shard = if self.one_in(5) { self.shard } else { self.other_shard() };
+        let master = if self.one_in(8) { self.any_node() } else { self.shards[shard][0] };
         self.send(node, &format!("cluster replicate {{{master}.id}}"));
         if node != self.master() && master == self.shards[shard][0] {
             self.shards[self.shard].retain(|&member| member != node);
@@ -139,20 +139,20 @@ impl Script {
 
     fn forget(&mut self) {
         let node = self.member();
-        if self.chance(3) {
+        if self.one_in(3) {
             self.kill(node);
             self.pause();
         }
         let mut others = self.nodes();
         others.retain(|&other| other != node);
-        if self.chance(2) {
+        if self.one_in(2) {
             others = vec![self.any_node()];
         }
         for other in others {
             self.send(other, &format!("cluster forget {{{node}.id}}"));
         }
         // Sometimes outlast the ban of 60 seconds.
-        if self.chance(8) {
+        if self.one_in(8) {
             self.unsettled = self.unsettled.max(Span::secs(60));
         }
     }
@@ -164,19 +164,19 @@ impl Script {
 
     fn meet_from(&mut self, node: u16) {
         let other = self.other_node(node);
-        let (from, to) = if self.chance(2) { (node, other) } else { (other, node) };
+        let (from, to) = if self.one_in(2) { (node, other) } else { (other, node) };
         self.send(from, &format!("cluster meet 127.0.0.1 {to}"));
     }
 
     fn reset(&mut self) {
         let node = self.member();
         // A master with keys refuses the command.
-        if node == self.master() && !self.chance(4) {
+        if node == self.master() && !self.one_in(4) {
             self.send(node, "flushall");
         }
         let mode = self.one_of(&["soft", "hard"]);
         self.send(node, &format!("cluster reset {mode}"));
-        if !self.chance(3) {
+        if !self.one_in(3) {
             self.pause();
             self.meet_from(node);
         }
@@ -194,7 +194,7 @@ impl Script {
         values.dedup();
         let value = self.one_of(&values);
         let config = Config::of(Version::named(self.version).unwrap_or_default());
-        if config.get(name).is_none() || self.chance(6) {
+        if config.get(name).is_none() || self.one_in(6) {
             let timeout = self.timeout.as_millis() * self.one_of(&[1, 4]) / 2;
             self.send(node, &format!("config set cluster-node-timeout {timeout}"));
         } else {
@@ -210,7 +210,7 @@ impl Script {
 
     /// Reads a node's state in the middle of the script, which also compares timing.
     fn inspect(&mut self) {
-        let node = if self.chance(2) { self.member() } else { self.any_node() };
+        let node = if self.one_in(2) { self.member() } else { self.any_node() };
         let command = self.one_of(&[probes::NODES, probes::NODES, probes::REPLICATION]);
         self.send(node, command);
     }

@@ -134,6 +134,7 @@ fn sequential(version: &'static str, mut rng: SmallStream) -> ScenarioFile {
     with_steps(file, script.finish())
 }
 
+/// Returns a scenario that writes to every shard, and then runs a fault schedule of the fuzzer.
 fn from_fuzzer(seed: Seed, version: &'static str, rng: SmallStream) -> ScenarioFile {
     let mut profile = Profile::default();
     profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
@@ -144,13 +145,17 @@ fn from_fuzzer(seed: Seed, version: &'static str, rng: SmallStream) -> ScenarioF
     for kind in EXCLUDED {
         profile.set_weight(kind, 0);
     }
+
     let mut case = fuzzer::case(seed, &profile, None);
-    // Atomic slot migrations come with crash points.
+    // Drop the steps that need the model's internals: invariant checks, and the crash points that
+    // come with atomic slot migrations.
     case.steps.retain(|timed| match &timed.step {
         Step::Disturb(faults) => !matches!(faults[..], [Fault::Arm(..) | Fault::Disarm(_)]),
         step => !matches!(step, Step::ExpectInvariants(_)),
     });
     let file = ScenarioFile { title: None, seed: None, ..case.into_file() };
+
+    // This script only supplies the writes, which need no replicas or node timeout.
     let masters = file.cluster.as_ref().map_or(1, |cluster| cluster.value.masters.value);
     let mut writes = Script::new(masters, 0, Span::ZERO, version, rng);
     writes.write_to_every_shard();

@@ -88,24 +88,31 @@ impl Script {
     /// Sometimes adds a master without slots, which may get a replica or a single slot. Returns the
     /// ports of the new nodes.
     pub(super) fn add_nodes(&mut self) -> Vec<u16> {
-        let first = FIRST_PORT as u16 + self.nodes().len() as u16;
-        let added: Vec<u16> = (first..first + self.one_of(&[0, 0, 0, 1, 2, 2])).collect();
+        let master = FIRST_PORT as u16 + self.nodes().len() as u16;
+        let count = self.one_of(&[0, 0, 0, 1, 2, 2]);
+        let added: Vec<u16> = (master..master + count).collect();
         if added.is_empty() {
             return added;
         }
+
         for &node in &added {
             self.steps.push(format!("start {node}"));
             self.send(node, &format!("cluster meet 127.0.0.1 {FIRST_PORT}"));
         }
         self.wait(Span::secs(4));
+
         for &replica in &added[1..] {
-            self.send(replica, &format!("cluster replicate {{{first}.id}}"));
-            let time = self.one_of(&[1, 7]);
-            self.wait(Span::secs(time));
+            self.send(replica, &format!("cluster replicate {{{master}.id}}"));
+            let seconds = self.one_of(&[1, 7]);
+            self.wait(Span::secs(seconds));
         }
+
         self.shards.push(added.clone());
-        if self.chance(2) {
-            self.migrate_slot(0, self.shards.len() - 1, false);
+        if self.one_in(2) {
+            let slot_index = 0;
+            let new_shard = self.shards.len() - 1;
+            let is_faulty = false;
+            self.migrate_slot(slot_index, new_shard, is_faulty);
             self.wait(Span::secs(1));
         }
         added
@@ -122,7 +129,7 @@ impl Script {
         let mut enabled = Vec::new();
         while enabled.is_empty() {
             for (action, weight) in ACTIONS {
-                if self.chance(2) {
+                if self.one_in(2) {
                     enabled.extend(std::iter::repeat_n(action, weight));
                 }
             }
@@ -131,13 +138,13 @@ impl Script {
         let count = 2 + self.rng.below(6);
         for index in 0..count {
             // Most differences need several actions on the same shard.
-            if index == 0 || self.chance(3) {
+            if index == 0 || self.one_in(3) {
                 self.shard = pick(&mut self.rng, self.shards.len());
             }
             let action = self.one_of(&enabled);
             action(self);
             self.pause();
-            if self.chance(2) {
+            if self.one_in(2) {
                 self.access_data();
             }
         }
@@ -168,7 +175,7 @@ impl Script {
     pub(super) fn pause(&mut self) {
         let failover = self.timeout.times(2) + Span::secs(2);
         let times = [Span::millis(50), Span::millis(500), Span::secs(1), self.timeout, failover];
-        if !self.chance(5) {
+        if !self.one_in(5) {
             let time = self.one_of(&times);
             self.wait(time);
         }
@@ -193,7 +200,7 @@ impl Script {
     }
 
     /// Returns true once in `times` calls, on average.
-    pub(super) fn chance(&mut self, times: u32) -> bool {
+    pub(super) fn one_in(&mut self, times: u32) -> bool {
         self.rng.below(times) == 0
     }
 
@@ -226,7 +233,7 @@ impl Script {
 
     /// Picks a node in the current shard. The master is picked at least half of the time.
     pub(super) fn member(&mut self) -> u16 {
-        if self.chance(2) { self.master() } else { self.replica() }
+        if self.one_in(2) { self.master() } else { self.replica() }
     }
 
     /// Picks a replica in the current shard, or the master if there is none.
@@ -247,7 +254,7 @@ impl Script {
     pub(super) fn slot(&mut self) -> usize {
         let in_shard = self.slots.iter().position(|slot| slot.shard == self.shard);
         if let Some(slot) = in_shard
-            && !self.chance(8)
+            && !self.one_in(8)
         {
             return slot;
         }
