@@ -14,15 +14,19 @@ use sim_store::slot::{SLOTS, SlotSet};
 
 /// Adds masters that are only referenced by their replicas. `redis-cli --cluster check` omits the
 /// nodes that it cannot reach.
+///
+/// Returns the ID of each added master, with the location of a replica that refers to it.
 pub(super) fn add_missing_masters(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
 ) -> Vec<(NodeId, TextRange)> {
+    const UNKNOWN_PORT: u16 = 0;
+
     let mut missing: Vec<(NodeId, TextRange)> = Vec::new();
     for report in reports.values() {
-        let Some(master) = report.best.master else { continue };
+        let Some(master) = report.best_entry.master else { continue };
         if !reports.contains_key(&master) && missing.iter().all(|(id, _)| *id != master) {
-            missing.push((master, report.best.span.clone()));
+            missing.push((master, report.best_entry.span.clone()));
         }
     }
 
@@ -30,7 +34,7 @@ pub(super) fn add_missing_masters(
     // unreachable.
     let (host, port) = match &unlisted_addresses(reports, views)[..] {
         [(host, port)] if missing.len() == 1 => (Some(host.clone()), *port),
-        _ => (None, 0),
+        _ => (None, UNKNOWN_PORT),
     };
 
     for (id, span) in &missing {
@@ -62,24 +66,25 @@ pub(super) fn add_unreachable(
     let mut masters = replica_coverage(reports);
     if !unowned.is_empty() {
         prefer_hosts_without_master(&mut unreachable, reports);
-        let count = estimate_missing_masters(unowned, masters.len()).clamp(1, unreachable.len());
-        for (node, slots) in unreachable.iter_mut().zip(split_evenly(unowned, count)) {
-            node.best.slots = slots;
-            masters.insert(node.best.id, Coverage { replicas: 0, is_listed: false });
+        let missing_masters =
+            estimate_missing_masters(unowned, masters.len()).clamp(1, unreachable.len());
+        for (node, slots) in unreachable.iter_mut().zip(split_evenly(unowned, missing_masters)) {
+            node.best_entry.slots = slots;
+            masters.insert(node.best_entry.id, Coverage { replicas: 0, is_listed: false });
         }
         *unowned = SlotSet::default();
     }
 
-    // Make the others replicas.
+    // Add all nodes. Each one without slots replicates the master with the fewest replicas.
     for mut node in unreachable {
-        if node.best.slots.is_empty()
+        if node.best_entry.slots.is_empty()
             && let Some((master, coverage)) =
                 masters.iter_mut().min_by_key(|(_, coverage)| **coverage)
         {
-            node.best.master = Some(*master);
+            node.best_entry.master = Some(*master);
             coverage.replicas += 1;
         }
-        reports.insert(node.best.id, node);
+        reports.insert(node.best_entry.id, node);
     }
 }
 
@@ -93,10 +98,10 @@ struct Coverage {
 /// Counts the replicas of each slot owner.
 fn replica_coverage(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<NodeId, Coverage> {
     let mut masters = BTreeMap::new();
-    for report in reports.values().filter(|report| !report.best.slots.is_empty()) {
-        masters.insert(report.best.id, Coverage { replicas: 0, is_listed: true });
+    for report in reports.values().filter(|report| !report.best_entry.slots.is_empty()) {
+        masters.insert(report.best_entry.id, Coverage { replicas: 0, is_listed: true });
     }
-    for master in reports.values().filter_map(|report| report.best.master) {
+    for master in reports.values().filter_map(|report| report.best_entry.master) {
         if let Some(coverage) = masters.get_mut(&master) {
             coverage.replicas += 1;
         }
@@ -109,7 +114,7 @@ fn unreachable_nodes(
     reports: &IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
 ) -> Vec<NodeReports> {
-    let end = reports.values().map(|report| report.best.span.end).max().unwrap_or(0);
+    let end = reports.values().map(|report| report.best_entry.span.end).max().unwrap_or(0);
     let mut nodes = Vec::new();
     for (host, port) in unlisted_addresses(reports, views) {
         if let Some(id) = ids::of_address(&host, port) {
@@ -127,7 +132,7 @@ fn prefer_hosts_without_master(
 ) {
     let master_hosts: BTreeSet<&ListedHost> = reports
         .values()
-        .filter(|report| !report.best.slots.is_empty())
+        .filter(|report| !report.best_entry.slots.is_empty())
         .filter_map(|report| report.host.as_ref())
         .collect();
     candidates
@@ -144,7 +149,7 @@ fn estimate_missing_masters(unowned: &SlotSet, listed_masters: usize) -> usize {
 
 /// Assigns unowned slots to shards that are down, and returns true if there is such a shard.
 /// CLUSTER SHARDS lists no slots for a shard whose nodes have all failed.
-pub(super) fn return_slots(
+pub(super) fn assign_slots_to_dead_shards(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
     unowned: &mut SlotSet,
@@ -155,12 +160,12 @@ pub(super) fn return_slots(
 
     let with_live_replicas: BTreeSet<NodeId> = reports
         .values()
-        .filter(|report| !report.best.flags.failing())
-        .filter_map(|report| report.best.master)
+        .filter(|report| !report.best_entry.flags.failing())
+        .filter_map(|report| report.best_entry.master)
         .collect();
     let failed_masters: Vec<&mut ListedEntry> = reports
         .values_mut()
-        .map(|report| &mut report.best)
+        .map(|report| &mut report.best_entry)
         .filter(|node| node.flags.failing() && node.master.is_none() && node.slots.is_empty())
         .filter(|node| !with_live_replicas.contains(&node.id))
         .collect();
@@ -202,7 +207,7 @@ fn unlisted_addresses(
 
 /// Creates an entry for a failed master that has no slots.
 fn failed_node(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> NodeReports {
-    let best = ListedEntry {
+    let best_entry = ListedEntry {
         id,
         host: None,
         port: 0,
@@ -215,5 +220,5 @@ fn failed_node(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange)
         span,
         details: EntryDetails { is_id_assumed: true, ..EntryDetails::default() },
     };
-    NodeReports { best, host, port, has_own_listing: false, listed: 1, failing: 1, group: 0 }
+    NodeReports { best_entry, host, port, has_own_listing: false, listed: 1, failing: 1, group: 0 }
 }

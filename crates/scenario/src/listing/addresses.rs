@@ -11,7 +11,10 @@ use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
 
 /// Gives each running node its current address, and takes that address from any other node.
-pub(super) fn settle(reports: &mut IndexMap<NodeId, NodeReports>, views: &[NodeListing]) {
+pub(super) fn apply_current_addresses(
+    reports: &mut IndexMap<NodeId, NodeReports>,
+    views: &[NodeListing],
+) {
     let current = current_addresses(views);
     for (id, report) in reports {
         if let Some(&(ip, port)) = current.get(id) {
@@ -21,7 +24,7 @@ pub(super) fn settle(reports: &mut IndexMap<NodeId, NodeReports>, views: &[NodeL
             && current.values().any(|address| *address == (ip, report.port))
         {
             report.host = None;
-            report.best.flags.noaddr = true;
+            report.best_entry.flags.noaddr = true;
         }
     }
 }
@@ -71,7 +74,7 @@ pub(super) fn assume_own_ports(reports: &mut IndexMap<NodeId, NodeReports>) -> V
     let mut ids = Vec::new();
     for (report, port) in portless.zip(free) {
         report.port = port;
-        ids.push(report.best.id);
+        ids.push(report.best_entry.id);
     }
     ids
 }

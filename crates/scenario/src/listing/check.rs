@@ -36,15 +36,15 @@ fn parse_entry(
     details: &[TextLine<'_>],
     ids: &ListedIds,
 ) -> Result<ListedEntry, EntryError> {
-    let [name, address, ..] = heading else {
+    let [id_word, address, ..] = heading else {
         let end = heading.last().map_or(0, |word| word.span().end);
         return Err((ListingErrorKind::CutOff("the node's address"), end..end));
     };
 
-    let id = ids.read_at(name.text, name.span())?;
+    let id = ids.read_at(id_word.text, id_word.span())?;
     let (host, port, host_name) = entry::endpoint(*address)?;
     let end = details.last().map_or(address.span().end, |line| line.span().end);
-    let mut node = ListedEntry::new(id, host, port, name.at..end);
+    let mut node = ListedEntry::new(id, host, port, id_word.at..end);
     node.host_name = host_name;
 
     for line in details {

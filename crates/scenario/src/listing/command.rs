@@ -19,12 +19,14 @@ const VALUE_OPTIONS: [&str; 8] =
     ["-n", "--namespace", "-c", "--container", "--context", "--kubeconfig", "-o", "-l"];
 
 impl Target {
-    /// Updates the target after a prompt, command or heading.
+    /// Reads a prompt, command or heading, and records which pod, host and port the output after it
+    /// comes from.
     pub(super) fn follow(&mut self, line: TextLine<'_>) {
         let words: Vec<&str> = line.text.split_whitespace().collect();
 
         // A new command replaces the previous target.
         if let Some((_, pod)) = kubectl(line.text) {
+            // `kubectl exec POD -- bash` opens a shell, so the next redis-cli runs in that pod.
             let is_in_shell = words.last().is_some_and(|last| last.ends_with("sh"));
             *self = Target { pod, is_in_shell, ..Target::default() };
         } else if line.text.contains("-cli ") {
@@ -76,9 +78,11 @@ pub(super) fn is_filtered(line: &str) -> bool {
         .any(|name| name.ends_with("grep") || matches!(name, "rg" | "head" | "tail" | "findstr"))
 }
 
-/// Parses a kubectl command. Also returns the pod if the command is `kubectl exec`.
+/// Returns the namespace and container of a `kubectl get` or `kubectl exec` command, and the pod of
+/// the latter. Returns `None` for any other line.
 pub(super) fn kubectl(line: &str) -> Option<(Kubernetes, Option<String>)> {
     let mut words = line.split_whitespace().take_while(|word| *word != "--");
+    // Skip past the program: kubectl, its usual alias `k`, or OpenShift's `oc`.
     let _program = words.find(|word| word.ends_with("kubectl") || matches!(*word, "k" | "oc"))?;
     // Old versions of kubectl do not require `--` before the command.
     let arguments: Vec<&str> = words.take_while(|word| !word.ends_with("-cli")).collect();

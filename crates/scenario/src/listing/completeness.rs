@@ -28,17 +28,18 @@ pub(super) fn reject_filtered(
     Ok(())
 }
 
-/// Rejects listings with a gap that neither a server nor redis-cli would leave.
+/// Fails if lines seem to have been lost when the listings were copied: they lack nodes or slots
+/// that the server or redis-cli would have printed.
 pub(super) fn reject_truncated(
     sources: &Sources,
     survey: &ClusterSurvey,
 ) -> Result<(), Vec<ListingError>> {
-    let lacks_owners = !survey.unowned.is_empty() || !survey.missing.is_empty();
+    let lacks_masters = !survey.unowned.is_empty() || !survey.missing.is_empty();
 
-    // An unrecognised line may be the rest of an entry.
+    // If something is missing, the unrecognised lines may be fragments of it, so report them.
     let has_damaged_entry =
         sources.signals.iter().any(|signal| matches!(signal.kind, SignalKind::DamagedEntry { .. }));
-    if (lacks_owners || has_damaged_entry) && !sources.errors.is_empty() {
+    if (lacks_masters || has_damaged_entry) && !sources.errors.is_empty() {
         return Err(sources.errors.clone());
     }
 
@@ -46,7 +47,7 @@ pub(super) fn reject_truncated(
     for view in sources.views.iter().filter(|view| view.kind == ListingKind::Nodes) {
         reject_unlisted_masters(view)?;
         let lacks_nodes = view.entries.len() < survey.cluster.nodes.len();
-        if view.lacks_own_entry() && (lacks_owners || lacks_nodes) {
+        if view.lacks_own_entry() && (lacks_masters || lacks_nodes) {
             return reject(ListingErrorKind::Gap, &view.entries[0].span);
         }
     }
@@ -54,7 +55,7 @@ pub(super) fn reject_truncated(
     // The output of `--cluster check` may be truncated, as long as another listing is not.
     let reports_uncovered =
         sources.signals.iter().any(|signal| signal.kind == SignalKind::UncoveredSlots);
-    let has_unreported_gap = lacks_owners && !reports_uncovered;
+    let has_unreported_gap = lacks_masters && !reports_uncovered;
     if sources.views.iter().all(|view| is_truncated_check(view, has_unreported_gap))
         && let Some(last) = sources.views.last().and_then(|view| view.entries.last())
     {
@@ -88,7 +89,7 @@ fn is_truncated_check(view: &NodeListing, has_unreported_gap: bool) -> bool {
 
 /// Drops the proposals of `--cluster create` if another listing shows the outcome. Fails if there is
 /// none, and the command did not succeed.
-pub(super) fn discard_plans(sources: &mut Sources) -> Result<(), Vec<ListingError>> {
+pub(super) fn discard_create_proposals(sources: &mut Sources) -> Result<(), Vec<ListingError>> {
     if sources.views.iter().any(|view| !view.is_planned) {
         sources.views.retain(|view| !view.is_planned);
         return Ok(());

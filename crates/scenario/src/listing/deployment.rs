@@ -98,13 +98,15 @@ fn managed_service(texts: &[String], entries: &[&ListedEntry]) -> Option<Managed
     }
 
     // Some services expose all nodes at one address, on ports from a fixed range.
-    let lowest = entries.iter().min_by_key(|entry| entry.port)?;
-    let is_remote = matches!(lowest.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback());
-    if !is_remote || entries.iter().any(|entry| entry.host != lowest.host) {
+    let lowest_port_entry = entries.iter().min_by_key(|entry| entry.port)?;
+    let is_remote = matches!(lowest_port_entry.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback());
+    if !is_remote || entries.iter().any(|entry| entry.host != lowest_port_entry.host) {
         return None;
     }
     for (first_port, last_port, service) in PORT_RANGES {
-        if lowest.port == first_port && entries.iter().all(|entry| entry.port <= last_port) {
+        if lowest_port_entry.port == first_port
+            && entries.iter().all(|entry| entry.port <= last_port)
+        {
             return Some(service);
         }
     }

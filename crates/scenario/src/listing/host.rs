@@ -60,11 +60,11 @@ pub(super) fn addresses(
     taken: &BTreeSet<IpAddr>,
 ) -> BTreeMap<String, IpAddr> {
     let [a, b] = SYNTHETIC_PREFIX;
-    let all = (1..=u16::MAX).map(|number| {
+    let synthetic_range = (1..=u16::MAX).map(|number| {
         let [c, d] = number.to_be_bytes();
         IpAddr::V4(Ipv4Addr::new(a, b, c, d))
     });
-    let mut free = all.filter(|ip| !taken.contains(ip));
+    let mut free = synthetic_range.filter(|ip| !taken.contains(ip));
 
     let mut addresses = BTreeMap::new();
     for name in names {

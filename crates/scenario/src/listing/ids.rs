@@ -20,20 +20,20 @@ const WRAPPING: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
 /// The full node IDs that appear in a text.
 #[derive(Debug, Default)]
 pub(super) struct ListedIds {
-    whole: BTreeSet<NodeId>,
+    full_ids: BTreeSet<NodeId>,
     /// Whether any ID had to be padded or generated.
-    is_filled: Cell<bool>,
+    has_invented_id: Cell<bool>,
 }
 
 impl ListedIds {
     pub(super) fn of(text: &str) -> ListedIds {
         let runs = text.split(|c: char| !c.is_ascii_hexdigit()).filter(|run| run.len() == DIGITS);
-        ListedIds { whole: runs.filter_map(parse).collect(), is_filled: Cell::new(false) }
+        ListedIds { full_ids: runs.filter_map(parse).collect(), has_invented_id: Cell::new(false) }
     }
 
     /// Returns true if the text has all digits of `id`.
     pub(super) fn contains(&self, id: NodeId) -> bool {
-        self.whole.contains(&id)
+        self.full_ids.contains(&id)
     }
 
     /// Resolves a full or abbreviated ID.
@@ -43,6 +43,7 @@ impl ListedIds {
             return Ok(id);
         }
 
+        // Filling the omitted digits with `0` and with `f` gives the range of possible IDs.
         let around_ellipsis = ELLIPSES.iter().find_map(|ellipsis| word.split_once(ellipsis));
         let (prefix, suffix) = around_ellipsis.unwrap_or((word, ""));
         let lowest = pad(prefix, "0", suffix).ok_or(ListingErrorKind::NoId)?;
@@ -50,19 +51,19 @@ impl ListedIds {
 
         let suffix = suffix.to_ascii_lowercase();
         let mut matching =
-            self.whole.range(lowest..=highest).filter(|id| id.to_string().ends_with(&suffix));
+            self.full_ids.range(lowest..=highest).filter(|id| id.to_string().ends_with(&suffix));
         if let Some(&id) = matching.next() {
             let is_ambiguous = matching.next().is_some();
             return if is_ambiguous { Err(ListingErrorKind::SeveralIds) } else { Ok(id) };
         }
 
         // If the text contains full IDs, assume that a short ID without an ellipsis is a typo.
-        if around_ellipsis.is_none() && !self.whole.is_empty() {
+        if around_ellipsis.is_none() && !self.full_ids.is_empty() {
             return Err(ListingErrorKind::NoId);
         }
 
         // The omitted digits are unknown, so use zeros.
-        self.is_filled.set(true);
+        self.has_invented_id.set(true);
         Ok(lowest)
     }
 
@@ -77,14 +78,14 @@ impl ListedIds {
 
     /// Generates an ID for a node that is listed without one.
     pub(super) fn synthesise(&self, host: &str, port: u16) -> Option<NodeId> {
-        self.is_filled.set(true);
+        self.has_invented_id.set(true);
         of_text(host, port)
     }
 
     /// Returns a note for the user if any ID was padded or generated.
     pub(super) fn note(&self) -> Option<String> {
         let text = "some node IDs are abbreviated or missing, so the missing digits were generated";
-        self.is_filled.get().then(|| text.to_owned())
+        self.has_invented_id.get().then(|| text.to_owned())
     }
 }
 

@@ -49,10 +49,13 @@ pub(super) fn replies(text: &str) -> Vec<InfoReply> {
             }
             reply.target.follow(line);
         } else if text.contains("connected") && reply.fields.is_empty() {
-            // The last command printed a node listing, so later INFO output is not from it.
+            // `connected` is the link state in CLUSTER NODES. The last command printed a listing,
+            // so its target does not apply to later INFO output.
             reply.target = Target::default();
         }
-        reply.has_keyspace |= text.ends_with("# Keyspace");
+        if text.ends_with("# Keyspace") {
+            reply.has_keyspace = true;
+        }
     }
 
     if !reply.is_empty() {
@@ -72,12 +75,14 @@ fn introduces_reply(line: TextLine<'_>) -> bool {
     !is_section_heading && noise::classify(line) == NoiseLine::Boundary
 }
 
-/// Adds a reply to its node, and returns that node. `queried` is the node that wrote the only
-/// listing in the same file.
+/// Stores an INFO reply in the node that sent it, and returns that node's ID if it is known.
+///
+/// If the reply does not identify its node, it is attributed to `listing_author`, the node that
+/// wrote the only listing in the same file.
 pub(super) fn assign(
     cluster: &mut ListedCluster,
     reply: &InfoReply,
-    queried: Option<NodeId>,
+    listing_author: Option<NodeId>,
 ) -> Option<NodeId> {
     let identified = reply.identify(&cluster.nodes);
     if !reply.has_keyspace && !reply.has_any(&KEY_FIELDS) {
@@ -85,7 +90,8 @@ pub(super) fn assign(
         return identified.map(|index| cluster.nodes[index].id);
     }
 
-    let Some(index) = identified.or_else(|| reply.assume_node(&cluster.nodes, queried?)) else {
+    let Some(index) = identified.or_else(|| reply.assume_node(&cluster.nodes, listing_author?))
+    else {
         let note = "cannot tell which node some INFO output is from, so only its version and errors are used; \
                     include the command, such as `redis-cli -h HOST -p PORT info`";
         cluster.notes.push(note.to_owned());

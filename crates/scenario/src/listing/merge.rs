@@ -23,7 +23,7 @@ use sim_store::slot::{Slot, SlotSet};
 /// The merged entries for one node.
 pub(super) struct NodeReports {
     /// The most authoritative entry.
-    pub(super) best: ListedEntry,
+    pub(super) best_entry: ListedEntry,
     pub(super) host: Option<ListedHost>,
     pub(super) port: u16,
     /// Whether the input includes this node's own listing.
@@ -40,7 +40,7 @@ impl NodeReports {
         let is_myself = entry.flags.myself;
         let host = if is_myself && entry.host.is_none() { &view.queried_host } else { &entry.host };
         NodeReports {
-            best: entry.clone(),
+            best_entry: entry.clone(),
             host: host.clone(),
             port: entry.port,
             has_own_listing: is_myself,
@@ -53,10 +53,11 @@ impl NodeReports {
     /// Adds a later listing's report about the same node.
     fn absorb(&mut self, later: NodeReports) {
         // Any address is better than none, and an IP address is better than a hostname.
+        let is_port_unknown = self.port == 0;
         let has_better_address = match (&self.host, &later.host) {
             (_, None) => false,
             (None, _) | (Some(ListedHost::Name(_)), Some(ListedHost::Ip(_))) => true,
-            _ => self.port == 0,
+            _ => is_port_unknown,
         };
         if has_better_address {
             self.host = later.host;
@@ -65,9 +66,10 @@ impl NodeReports {
 
         // The node's own entry wins, and otherwise the greater config epoch. Errors keep pointing
         // at the first entry.
-        let is_newer = later.best.config_epoch > self.best.config_epoch;
+        let is_newer = later.best_entry.config_epoch > self.best_entry.config_epoch;
         if later.has_own_listing || (is_newer && !self.has_own_listing) {
-            self.best = ListedEntry { span: self.best.span.clone(), ..later.best };
+            self.best_entry =
+                ListedEntry { span: self.best_entry.span.clone(), ..later.best_entry };
         }
 
         self.listed += later.listed;
@@ -82,9 +84,9 @@ impl NodeReports {
 
     fn facts(&self) -> NodeFacts {
         NodeFacts {
-            is_orphan: self.best.flags.is_replica && self.best.master.is_none(),
-            is_id_assumed: self.best.details.is_id_assumed,
-            bus_port: self.best.details.bus_port.filter(|port| *port != 0),
+            is_orphan: self.best_entry.flags.is_replica && self.best_entry.master.is_none(),
+            is_id_assumed: self.best_entry.details.is_id_assumed,
+            bus_port: self.best_entry.details.bus_port.filter(|port| *port != 0),
             ..NodeFacts::default()
         }
     }
@@ -144,13 +146,13 @@ fn reject_incomplete(
 ) -> Result<(), Vec<ListingError>> {
     let nodes = &survey.cluster.nodes;
 
-    // A missing master is only an error if its address and slots could not be inferred. Otherwise,
-    // it is treated as down.
+    // An unlisted master is only an error if its address is unknown too (`lost`). Otherwise, it is
+    // treated as down.
     if let Some((_, span)) = survey.missing.iter().find(|(id, _)| survey.lost.contains(id)) {
         return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
     }
 
-    // A prediction for a single listing must not rest on a made-up address of its author.
+    // With a single listing, a prediction needs the real address of the node that wrote it.
     let needs_address = views.len() == 1 && nodes.len() > 1;
     for node in nodes {
         if node.facts.is_port_assumed || (needs_address && node.facts.is_address_unknown) {
@@ -186,7 +188,7 @@ pub(super) fn survey(
     // Reconcile the listings.
     let mut reports = collect_reports(views);
     if purpose == ListingUse::Analysis {
-        super::addresses::settle(&mut reports, views);
+        super::addresses::apply_current_addresses(&mut reports, views);
     }
     let mut unowned = resolve_slot_claims(&mut reports)?;
     let leftovers = remove_stale_entries(&mut reports);
@@ -195,10 +197,11 @@ pub(super) fn survey(
     let missing = absent::add_missing_masters(&mut reports, views);
     match &missing[..] {
         [] => absent::add_unreachable(&mut reports, views, &mut unowned, purpose),
-        [(master, _)] => reports[master].best.slots = std::mem::take(&mut unowned),
+        [(master, _)] => reports[master].best_entry.slots = std::mem::take(&mut unowned),
+        // With several missing masters, the listings do not show which one owns which slots.
         _ => {}
     }
-    let has_dead_shard = absent::return_slots(&mut reports, views, &mut unowned);
+    let has_dead_shard = absent::assign_slots_to_dead_shards(&mut reports, views, &mut unowned);
 
     // A simulation needs an address for every node and an owner for every slot.
     let assumed = assume_addresses(&mut reports, views, purpose);
@@ -246,12 +249,12 @@ fn resolve_slot_claims(
 ) -> Result<SlotSet, Vec<ListingError>> {
     let owners = owners(reports)?;
     for report in reports.values_mut() {
-        report.best.slots = SlotSet::default();
+        report.best_entry.slots = SlotSet::default();
     }
 
     let mut owned = SlotSet::default();
     for run in owners.runs() {
-        reports[run.owner].best.slots.insert_run(run.first, run.last);
+        reports[run.owner].best_entry.slots.insert_run(run.first, run.last);
         owned.insert_run(run.first, run.last);
     }
     Ok(SlotSet::full().without(&owned))
@@ -292,7 +295,7 @@ impl AssumedAddresses {
     }
 }
 
-/// Fills in the hosts and ports that the listings lack.
+/// Fills in the hosts and ports that the listings lack, and returns which nodes were affected.
 fn assume_addresses(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -305,13 +308,15 @@ fn assume_addresses(
     assumed.all_on_localhost = assume_localhost(reports);
 
     // With one listing and one host, `build_nodes` puts a node without an address on that host.
-    if purpose == ListingUse::Analysis && (views.len() > 1 || distinct_hosts(reports).len() > 1) {
-        assumed.without_host = strangers::make_room(reports);
+    let has_default_host = views.len() <= 1 && distinct_hosts(reports).len() <= 1;
+    if purpose == ListingUse::Analysis && !has_default_host {
+        assumed.without_host = strangers::resolve_addresses(reports);
     }
     if assumed.all_on_localhost && reports.len() == 1 {
         assumed.without_host.extend(reports.keys());
     }
 
+    // This comes last, because resolving a conflict above can take a node's address away.
     assumed.lost = assign_placeholder_hosts(reports);
     assumed
 }
@@ -356,11 +361,11 @@ fn assign_placeholder_hosts(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<
     let mut lost = Vec::new();
     for report in reports.values_mut() {
         let has_address = report.host.is_some() && report.port != 0;
-        if has_address || report.best.flags.myself {
+        if has_address || report.best_entry.flags.myself {
             continue;
         }
 
-        let id = report.best.id;
+        let id = report.best_entry.id;
         report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
         report.port = PORT;
         report.failing = report.listed;
@@ -420,6 +425,9 @@ fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
 }
 
 /// Combines the entries of all listings by node ID.
+///
+/// Also groups the nodes by cluster: listings that share a node, directly or through other
+/// listings, end up with the same `group` number.
 fn collect_reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
     let mut reports: IndexMap<NodeId, NodeReports> = IndexMap::new();
     for (group, view) in views.iter().enumerate() {
@@ -447,22 +455,29 @@ fn collect_reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
 }
 
 /// Returns the owner of each slot, as an index into `reports`.
+///
+/// The greatest config epoch wins a contested slot. Fails if the claimants are from different
+/// clusters.
 fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<ListingError>> {
     let mut owners: Owners<usize> = Owners::new();
     for (index, report) in reports.values().enumerate() {
-        for (first, last) in report.best.slots.runs() {
-            let rivals: Vec<_> = owners.within(first, last).collect();
+        for (first, last) in report.best_entry.slots.runs() {
+            let earlier_claims: Vec<_> = owners.within(first, last).collect();
             owners.assign(first, last, Some(index));
 
             // An earlier claimant gets its slots back, unless its config epoch is lower.
-            for rival in rivals {
-                let other = &reports[rival.owner];
-                if other.group != report.group {
-                    let see = Some((other.best.span.clone(), "the other node"));
-                    return fail_with(ListingErrorKind::TwoClusters, report.best.span.clone(), see);
+            for claim in earlier_claims {
+                let claimant = &reports[claim.owner];
+                if claimant.group != report.group {
+                    let see = Some((claimant.best_entry.span.clone(), "the other node"));
+                    return fail_with(
+                        ListingErrorKind::TwoClusters,
+                        report.best_entry.span.clone(),
+                        see,
+                    );
                 }
-                if other.best.config_epoch >= report.best.config_epoch {
-                    owners.assign(rival.first, rival.last, Some(rival.owner));
+                if claimant.best_entry.config_epoch >= report.best_entry.config_epoch {
+                    owners.assign(claim.first, claim.last, Some(claim.owner));
                 }
             }
         }
@@ -474,7 +489,7 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<
 /// IDs.
 fn remove_stale_entries(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     let with_replicas: BTreeSet<NodeId> =
-        reports.values().filter_map(|report| report.best.master).collect();
+        reports.values().filter_map(|report| report.best_entry.master).collect();
     let mut nodes_per_address: BTreeMap<_, usize> = BTreeMap::new();
     for report in reports.values() {
         *nodes_per_address.entry((&report.host, report.port)).or_default() += 1;
@@ -482,10 +497,10 @@ fn remove_stale_entries(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<Node
 
     let mut removed = Vec::new();
     for (id, report) in reports.iter() {
-        let flags = report.best.flags;
+        let flags = report.best_entry.flags;
         let shares_address = nodes_per_address[&(&report.host, report.port)] > 1;
         let is_stale = flags.is_transient() || (shares_address && flags.failing());
-        if is_stale && report.best.slots.is_empty() && !with_replicas.contains(id) {
+        if is_stale && report.best_entry.slots.is_empty() && !with_replicas.contains(id) {
             removed.push(*id);
         }
     }
@@ -503,7 +518,7 @@ fn resolve_hostnames(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String
         match &report.host {
             Some(ListedHost::Ip(ip)) => {
                 used_ips.insert(*ip);
-                if let Some(name) = &report.best.host_name {
+                if let Some(name) = &report.best_entry.host_name {
                     resolved.insert(name.clone(), *ip);
                 }
             }
@@ -533,7 +548,7 @@ fn build_nodes(
     let mut used_addresses: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();
     let mut nodes = Vec::new();
     for (&id, report) in reports {
-        let entry = &report.best;
+        let entry = &report.best_entry;
         let place = entry.span.clone();
 
         let (ip, host_name) = match report.host.as_ref().or(default_host) {
@@ -546,7 +561,7 @@ fn build_nodes(
             _ => return fail_with(ListingErrorKind::Homeless, place, None),
         };
         let role = match entry.master {
-            Some(master) => ListedRole::ReplicaOf(first_master(reports, master, &place)?),
+            Some(master) => ListedRole::ReplicaOf(master_of_chain(reports, master, &place)?),
             None => ListedRole::Master(Box::new(entry.slots.clone())),
         };
 
@@ -572,7 +587,7 @@ fn build_nodes(
 }
 
 /// Follows a chain of replicas to its master. Such chains exist briefly after a failover.
-fn first_master(
+fn master_of_chain(
     reports: &IndexMap<NodeId, NodeReports>,
     master: NodeId,
     replica: &TextRange,
@@ -581,7 +596,7 @@ fn first_master(
     // A longer chain would be a cycle.
     for _ in 0..reports.len() {
         let Some(report) = reports.get(&id) else { break };
-        match report.best.master {
+        match report.best_entry.master {
             Some(next) => id = next,
             None => return Ok(id),
         }

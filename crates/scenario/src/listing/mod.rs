@@ -224,7 +224,7 @@ fn read_for(
     if purpose == ListingUse::Analysis {
         completeness::reject_filtered(&sources.views, &cluster)?;
     }
-    sources.complete(&mut cluster)?;
+    sources.add_metadata(&mut cluster)?;
     cluster.notes.append(&mut sources.comment_notes);
     Ok(cluster)
 }
@@ -237,7 +237,8 @@ pub fn survey(
     survey_with_signals(texts).map(|(survey, listings, _)| (survey, listings))
 }
 
-/// Like [`survey`], but also returns the parts of the input that are neither used nor routine.
+/// Like [`survey`], but also returns the signals: error messages, warnings and other unexpected
+/// text around the listings.
 pub fn survey_with_signals(
     texts: &[(usize, &str)],
 ) -> Result<(ClusterSurvey, Vec<NodeListing>, Vec<Signal>), Vec<ListingError>> {
@@ -246,17 +247,17 @@ pub fn survey_with_signals(
     if sources.errors.iter().any(|error| error.problem != ListingErrorKind::NoNode) {
         return Err(sources.errors);
     }
-    completeness::discard_plans(&mut sources)?;
+    completeness::discard_create_proposals(&mut sources)?;
     let has_masked_hosts = addresses::replace_masked_hosts(&mut sources.views);
 
     // A node without peers is not merged into the cluster, but its listing is still returned.
-    let mut lone = addresses::split_off_lone_nodes(&mut sources.views);
+    let mut lone_views = addresses::split_off_lone_nodes(&mut sources.views);
     let mut survey = merge::survey(&sources.views, ListingUse::Analysis)?;
-    sources.views.append(&mut lone);
+    sources.views.append(&mut lone_views);
     completeness::reject_filtered(&sources.views, &survey.cluster)?;
     completeness::reject_truncated(&sources, &survey)?;
 
-    sources.complete(&mut survey.cluster)?;
+    sources.add_metadata(&mut survey.cluster)?;
     if has_masked_hosts {
         let note =
             "some hosts are redacted, so each is named HOST-OF- and the start of its node's ID";

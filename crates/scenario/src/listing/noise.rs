@@ -113,7 +113,8 @@ const REFUSALS: [(&str, &str, &str); 6] = [
 
 /// Classifies a line that contains no node entry.
 pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
-    // Other kinds of lines are quoted in notes and errors, which must not show a password.
+    // Treat a line with a password as a command (`Boundary`). Other classes are quoted in notes and
+    // errors, which would reveal the password.
     if line.text.contains("CLI_AUTH=") || line.text.trim_start().starts_with("AUTH ") {
         return NoiseLine::Boundary;
     }

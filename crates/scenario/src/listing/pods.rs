@@ -192,10 +192,11 @@ pub(super) fn signals(
     let mut signals = Vec::new();
 
     // Unless every node's pod is known, any pod that has not terminated may be one of them.
-    let pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
-    let knows_all_pods = !nodes.is_empty() && pods.len() == nodes.len();
+    let cluster_pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
+    let knows_all_pods = !nodes.is_empty() && cluster_pods.len() == nodes.len();
     for pod in tables.unready_pods().filter(|pod| may_be_in(pod, deployment.namespace())) {
-        let is_related = deployment.unready_pods.contains(&pod.name) || pods.contains(&&pod.name);
+        let is_related =
+            deployment.unready_pods.contains(&pod.name) || cluster_pods.contains(&&pod.name);
         let may_be_related = !knows_all_pods && !has_finished(pod);
         if is_related || may_be_related {
             let ready = pod.ready.as_deref().unwrap_or_default();
@@ -205,10 +206,11 @@ pub(super) fn signals(
         }
     }
 
-    let workers = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.worker.as_ref()));
-    let knows_all_workers = !nodes.is_empty() && workers.len() == nodes.len();
+    let cluster_workers =
+        Vec::from_iter(nodes.iter().filter_map(|node| node.facts.worker.as_ref()));
+    let knows_all_workers = !nodes.is_empty() && cluster_workers.len() == nodes.len();
     for (worker, status) in &tables.worker_statuses {
-        let may_be_related = !knows_all_workers || workers.contains(&worker);
+        let may_be_related = !knows_all_workers || cluster_workers.contains(&worker);
         if may_be_related && !status.starts_with("Ready") {
             let quote = format!("{worker} {status}");
             signals.push(Signal::new(SignalKind::WorkerNotReady, &quote, None));

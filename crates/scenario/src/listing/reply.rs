@@ -10,7 +10,7 @@ use crate::listing::entry::{self, EntryError, ListedEntry};
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
 use crate::listing::noise;
-use crate::listing::values::{self, ListedValue, numbering};
+use crate::listing::values::{self, ListedValue, numbering_length};
 use crate::listing::{ListingErrorKind, TextRange};
 use sim_store::slot::SlotSet;
 
@@ -45,7 +45,7 @@ pub(super) fn detect_format(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     }
 
     let mut values = Vec::new();
-    for line in lines.iter().take(DETECTION_LINES).take_while(|line| is_part(line.text)) {
+    for line in lines.iter().take(DETECTION_LINES).take_while(|line| may_be_reply_line(line.text)) {
         values::add(*line, DETECTION_VALUES, &mut values);
     }
     format_of(std::array::from_fn(|index| values.get(index).map_or("", |value| value.text)))
@@ -86,9 +86,9 @@ fn is_range(first: &str, last: &str) -> bool {
 }
 
 /// Returns true if the line could be part of a reply rather than surrounding text.
-fn is_part(text: &str) -> bool {
+fn may_be_reply_line(text: &str) -> bool {
     let text = text.trim();
-    if text.is_empty() || numbering(text) > 0 {
+    if text.is_empty() || numbering_length(text) > 0 {
         return true;
     }
     if noise::is_around(text) {
@@ -106,18 +106,18 @@ fn is_part(text: &str) -> bool {
 /// Returns the number of lines that belong to the reply. A numbered redis-cli reply ends before the
 /// first unnumbered line, and a bracketed list ends at its closing bracket.
 fn extent(lines: &[TextLine<'_>]) -> usize {
-    let is_numbered = lines.first().is_some_and(|line| numbering(line.text) > 0);
+    let is_numbered = lines.first().is_some_and(|line| numbering_length(line.text) > 0);
     if is_numbered {
         return lines
             .iter()
-            .take_while(|line| numbering(line.text) > 0 || line.text.trim().is_empty())
+            .take_while(|line| numbering_length(line.text) > 0 || line.text.trim().is_empty())
             .count();
     }
 
     let mut opened = 0;
     let mut closed = 0;
     for (index, line) in lines.iter().enumerate() {
-        if !is_part(line.text) {
+        if !may_be_reply_line(line.text) {
             return index;
         }
         opened += line.text.matches(['[', '{', '(']).count();
@@ -197,7 +197,7 @@ impl<'t> ReplyCursor<'_, 't> {
         self.values.first().copied()
     }
 
-    fn text(&self, at: usize) -> &'t str {
+    fn peek_text(&self, at: usize) -> &'t str {
         self.values.get(at).map_or("", |value| value.text)
     }
 
@@ -224,7 +224,7 @@ impl<'t> ReplyCursor<'_, 't> {
 
     /// Skips any of these field names.
     fn skip(&mut self, names: &[&str]) {
-        while names.contains(&self.text(0)) {
+        while names.contains(&self.peek_text(0)) {
             self.next();
         }
     }

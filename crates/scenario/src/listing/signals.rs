@@ -216,7 +216,8 @@ fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<SignalKind> {
     generic_kind(text, class)
 }
 
-/// Classifies a line that has no known message, mostly by whether it looks like an error.
+/// Classifies a line that has no known message, mostly by whether it looks like an error. Returns
+/// `None` if the line is not worth reporting.
 fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
     match class {
         NoiseLine::Refusal(_) => Some(SignalKind::CommandRejected),
@@ -224,6 +225,7 @@ fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
             Some(if has_error_word(text) { SignalKind::Error } else { SignalKind::Text })
         }
         NoiseLine::Output(_) => has_error_word(text).then_some(SignalKind::Error),
+        // A heading or prompt. A long one is reported as free text.
         NoiseLine::Boundary if !noise::is_command(text) => {
             if has_error_word(text) {
                 return Some(SignalKind::Error);
@@ -232,7 +234,7 @@ fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
             is_sentence.then_some(SignalKind::Text)
         }
         NoiseLine::Blank | NoiseLine::Boundary | NoiseLine::Gap => {
-            // The arguments of a command can have any word in them.
+            // Check only the first word, because a command's arguments may contain `error`.
             let first_word = text.split_whitespace().next().unwrap_or_default();
             let starts_with_error = !first_word.starts_with('"') && has_error_word(first_word);
             let is_error = starts_with_error || text.starts_with("command terminated");

@@ -30,10 +30,12 @@ impl Sources {
     pub(super) fn read(texts: &[(usize, &str)]) -> Sources {
         let mut sources = Sources::default();
         let mut texts_without_tables = Vec::new();
-        let mut deferred_error = None;
+        let mut no_listing_error = None;
         for &(start, text) in texts {
+            // Take out the `kubectl get` tables first, so that they are not parsed as listings.
             let rows_before = sources.tables.len();
-            let text = match sources.tables.extract(start, &lines::without_colours(text)) {
+            let without_tables = match sources.tables.extract(start, &lines::without_colours(text))
+            {
                 Ok(text) => text,
                 Err(error) => {
                     // Keep the valid parts, but report only this error.
@@ -44,7 +46,7 @@ impl Sources {
             };
             let has_table = sources.tables.len() > rows_before;
 
-            let errors = sources.add(start, &text);
+            let errors = sources.add(start, &without_tables);
             for mut error in errors {
                 let has_no_nodes =
                     matches!(error.problem, ListingErrorKind::Empty | ListingErrorKind::NoNodes);
@@ -52,17 +54,17 @@ impl Sources {
                     error.problem = ListingErrorKind::OtherCommand("kubectl get");
                 }
                 if is_supplementary_output(&error.problem) {
-                    deferred_error.get_or_insert(error);
+                    no_listing_error.get_or_insert(error);
                 } else {
                     sources.errors.push(error);
                 }
             }
-            texts_without_tables.push(text);
+            texts_without_tables.push(without_tables);
         }
 
         // Tables and INFO may come in a file of their own, if another file has a listing.
         if sources.views.is_empty() && sources.errors.is_empty() {
-            sources.errors.extend(deferred_error);
+            sources.errors.extend(no_listing_error);
         }
 
         sources.deployment =
@@ -72,17 +74,20 @@ impl Sources {
         sources
     }
 
-    /// Adds the valid parts of a text, and returns the errors in the others.
+    /// Adds the listings and INFO replies in `text`, which begins at offset `start` in the combined
+    /// source. Returns the errors in the parts that could not be parsed.
     fn add(&mut self, start: usize, text: &str) -> Vec<ListingError> {
         let mut parsed = views::read(text);
-        let queried = match &parsed.views[..] {
+        // An INFO reply that does not identify its node is attributed to the listing's author.
+        let listing_author = match &parsed.views[..] {
             [view] => view.entries.iter().find(|entry| entry.flags.myself).map(|entry| entry.id),
             _ => None,
         };
-        self.replies.extend(info::replies(text).into_iter().map(|reply| (reply, queried)));
+        self.replies.extend(info::replies(text).into_iter().map(|reply| (reply, listing_author)));
         self.current_epoch = self.current_epoch.max(epoch::greatest(text));
 
-        // Make all locations relative to the combined source.
+        // Flag IDs that were padded or generated, and make all locations relative to the combined
+        // source.
         let ids = super::ids::ListedIds::of(text);
         for entry in parsed.views.iter_mut().flat_map(|view| &mut view.entries) {
             entry.details.is_id_assumed = !ids.contains(entry.id);
@@ -111,7 +116,7 @@ impl Sources {
     }
 
     /// Adds everything except the topology to the cluster that was merged from the listings.
-    pub(super) fn complete(
+    pub(super) fn add_metadata(
         &mut self,
         cluster: &mut ListedCluster,
     ) -> Result<(), Vec<ListingError>> {

@@ -13,8 +13,8 @@ use sim_store::id::NodeId;
 ///
 /// If such a node has the address of another ID, that ID loses the address, as it does in the
 /// cluster itself when a different node answers.
-pub(super) fn make_room(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
-    let taken: BTreeSet<(ListedHost, u16)> = reports
+pub(super) fn resolve_addresses(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
+    let claimed_addresses: BTreeSet<(ListedHost, u16)> = reports
         .values()
         .filter(|report| is_unknown_to_peers(report))
         .filter_map(|report| Some((report.host.clone()?, report.port)))
@@ -23,11 +23,12 @@ pub(super) fn make_room(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<Node
     let mut with_placeholder = Vec::new();
     for (id, report) in reports {
         if let Some(host) = report.host.clone() {
-            if !report.has_own_listing && taken.contains(&(host, report.port)) {
+            if !report.has_own_listing && claimed_addresses.contains(&(host, report.port)) {
                 report.host = None;
             }
         } else if is_unknown_to_peers(report) {
-            report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
+            let short_id = id.to_string()[..8].to_owned();
+            report.host = Some(ListedHost::Name(short_id));
             with_placeholder.push(*id);
         }
     }

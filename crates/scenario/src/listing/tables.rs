@@ -170,20 +170,20 @@ impl Tables {
         self.pods.len() + self.workers.len()
     }
 
-    /// Records a row or updates the `current` header. Returns false if the line is in no table.
+    /// Reads a header or a row of a `kubectl get` table. Returns false if the line is in no table.
     fn read_line(
         &mut self,
         line: TextLine<'_>,
         span: &TextRange,
-        current: &mut Option<Header>,
+        current_header: &mut Option<Header>,
     ) -> bool {
         if let Some(header) = Header::parse(line) {
-            *current = Some(header);
+            *current_header = Some(header);
             return true;
         }
 
         let cells = &cells(line);
-        if let Some(header) = current {
+        if let Some(header) = current_header {
             let is_added = self.add_row(&Row { header, line, cells }, span);
             if is_added {
                 return true;
@@ -191,7 +191,7 @@ impl Tables {
         }
 
         // Any table has ended, but this may be a row whose header was removed by `grep`.
-        *current = None;
+        *current_header = None;
         let Some(header) = &Header::implied(cells) else { return false };
         self.add_row(&Row { header, line, cells }, span)
     }
@@ -199,6 +199,7 @@ impl Tables {
     /// Records a pod or a worker. Returns false if the line is not a row of this table.
     fn add_row(&mut self, row: &Row<'_>, span: &TextRange) -> bool {
         let Some(name) = row.name() else { return false };
+        // A line with a Redis node ID belongs to a listing that follows the table.
         let has_node_id = row.cells.iter().any(|cell| ids::parse_full(cell.text).is_some());
         if has_node_id || !row.fits_header() {
             return false;
@@ -209,6 +210,7 @@ impl Tables {
             return true;
         }
 
+        // Any other table is from `kubectl get nodes`, and lists workers.
         if let Some(status) = row.cell(&["STATUS"]) {
             self.worker_statuses.insert(name.clone(), status.to_owned());
         }
@@ -223,6 +225,8 @@ impl Tables {
 impl Header {
     /// Parses the header of a pod table or a node table. Returns `None` for any other line.
     fn parse(line: TextLine<'_>) -> Option<Header> {
+        const CUSTOM_COLUMNS_MAX: usize = 4;
+
         let mut columns: Vec<Column> = Vec::new();
         for word in line.words() {
             if !word.text.starts_with(|c: char| c.is_ascii_alphabetic()) {
@@ -239,8 +243,9 @@ impl Header {
             }
         }
 
-        // Custom columns may be in any case, but a sentence is not a header.
-        let may_be_custom = columns.len() <= 4 && line.text.contains("  ");
+        // Standard headers are uppercase. Those of `-o custom-columns` need not be, and differ from
+        // a sentence by having few words, padded with spaces.
+        let may_be_custom = columns.len() <= CUSTOM_COLUMNS_MAX && line.text.contains("  ");
         if line.text.contains(char::is_lowercase) && !may_be_custom {
             return None;
         }

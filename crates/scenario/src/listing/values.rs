@@ -75,7 +75,7 @@ const TYPES: [(&str, bool); 7] = [
 
 /// Appends the values in `line` to `values`, stopping once `values` has `max` elements.
 pub(super) fn add<'t>(line: TextLine<'t>, max: usize, values: &mut Vec<ListedValue<'t>>) {
-    let mut rest = line.skip(numbering(line.text));
+    let mut rest = line.skip(numbering_length(line.text));
     // Whether a bracket has opened since the last value.
     let mut opens = false;
 
@@ -113,7 +113,7 @@ enum Token<'t> {
 /// Returns the token at the start of `rest`, and its length in bytes.
 fn next_token(rest: TextLine<'_>) -> Option<(Token<'_>, usize)> {
     let text = rest.text;
-    let first = text.chars().next()?;
+    let first_char = text.chars().next()?;
 
     // redis-cli's type annotations and IPv6 addresses start with a bracket, but are not lists.
     if let Some(&(name, is_nil)) = TYPES.iter().find(|(name, _)| text.starts_with(name)) {
@@ -124,12 +124,12 @@ fn next_token(rest: TextLine<'_>) -> Option<(Token<'_>, usize)> {
         return Some((Token::Value(ListedValue::new(&text[..length], rest.at)), length));
     }
 
-    Some(match first {
+    Some(match first_char {
         '[' | '{' | '(' => (Token::OpeningBracket, 1),
         ']' | '}' | ')' => (Token::ClosingBracket, 1),
-        '"' | '\'' => quoted_token(rest, first),
-        _ if is_bare(text, first) => bare_token(rest),
-        _ => (Token::Ignored, first.len_utf8()),
+        '"' | '\'' => quoted_token(rest, first_char),
+        _ if is_bare(text, first_char) => bare_token(rest),
+        _ => (Token::Ignored, first_char.len_utf8()),
     })
 }
 
@@ -193,7 +193,7 @@ fn is_bare(rest: &str, c: char) -> bool {
 }
 
 /// Returns the length of redis-cli's line numbering, such as `1) 2) ` or `1# `.
-pub(super) fn numbering(text: &str) -> usize {
+pub(super) fn numbering_length(text: &str) -> usize {
     // Skip the `> ` prefix of text quoted in an email.
     let mut end = text.len() - text.trim_start_matches([' ', '\t', '>', '|']).len();
     let begin = end;

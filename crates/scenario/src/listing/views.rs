@@ -154,9 +154,10 @@ impl ListingReader {
             self.in_plan = true;
         }
 
-        let after_join = ["Performing Cluster Check", "Configure node as", "New node added"];
-        if after_join.iter().any(|part| text.contains(part)) {
+        let joined_messages = ["Performing Cluster Check", "Configure node as", "New node added"];
+        if joined_messages.iter().any(|part| text.contains(part)) {
             self.in_plan = false;
+            // The nodes did join, so the wait is no longer a sign of trouble.
             if self.is_joining {
                 self.signals.retain(|signal| signal.kind != SignalKind::JoinPending);
             }
@@ -169,7 +170,7 @@ impl ListingReader {
         } else if self.is_joining
             && (noise::is_command(text.trim()) || text.contains("Adding node "))
         {
-            // Another command does not show how the wait ended.
+            // A new command starts. Its output must not clear the signal of the unfinished wait.
             self.is_joining = false;
         }
     }
@@ -190,14 +191,19 @@ impl ListingReader {
     fn read_line(
         &mut self,
         line: TextLine<'_>,
-        after: &[TextLine<'_>],
-        line_and_after: &[TextLine<'_>],
+        following: &[TextLine<'_>],
+        line_and_following: &[TextLine<'_>],
     ) -> usize {
+        const MARKER_WORDS_SEARCHED: usize = 4;
+
         let words = line.words();
 
         // `redis-cli --cluster check` marks each node with `M:` or `S:`.
-        if let Some(marker) = words.iter().take(4).position(|word| noise::is_check(word.text)) {
-            let (entry, extra_lines) = check::read(&words[marker + 1..], after, &self.whole_ids);
+        if let Some(marker) =
+            words.iter().take(MARKER_WORDS_SEARCHED).position(|word| noise::is_check(word.text))
+        {
+            let (entry, extra_lines) =
+                check::read(&words[marker + 1..], following, &self.whole_ids);
             self.record(entry, ListingKind::Check);
             return extra_lines;
         }
@@ -205,11 +211,11 @@ impl ListingReader {
         // Go structs also have an ID before an address, but are not CLUSTER NODES.
         let starts = entry_starts(&words);
         if !starts.is_empty() && !reply::has_go_structs(line) {
-            return self.read_entries(line, words, &starts, after);
+            return self.read_entries(line, words, &starts, following);
         }
 
-        if let Some(form) = reply::detect_format(line_and_after) {
-            return self.read_reply(form, line_and_after);
+        if let Some(form) = reply::detect_format(line_and_following) {
+            return self.read_reply(form, line_and_following);
         }
         self.read_other_line(line, &words);
         0
@@ -315,6 +321,7 @@ impl ListingReader {
             None => self.signals.extend(signals::of_line(line, &class)),
         }
 
+        // Outside a command or its output, a node ID suggests a broken entry.
         let may_have_id = matches!(class, NoiseLine::Output(_) | NoiseLine::Boundary);
         if !may_have_id && let Some((problem, span)) = stray_id_error(words) {
             self.add_error(problem, span);
@@ -407,16 +414,19 @@ impl ListingReader {
 }
 
 /// Joins an entry that was wrapped across lines, and returns the number of extra lines consumed.
+///
+/// The entry begins at `words[start]`, and the words of its other lines are appended to `words`.
 fn join_wrapped_lines<'t>(
     words: &mut Vec<TextWord<'t>>,
     start: usize,
-    after: &[TextLine<'t>],
+    following: &[TextLine<'t>],
     ids: &ListedIds,
 ) -> usize {
     let mut joined = 0;
-    for line in after {
+    for line in following {
         let next_words = line.words();
-        // An entry ignores everything from `vars` on, so it would swallow all further lines.
+        // `vars` starts the last line of nodes.conf. The entry parser ignores everything from there
+        // on, so it would accept all further lines.
         let has_ended =
             words[start..].iter().chain(next_words.first()).any(|word| word.text == "vars");
         if has_ended || next_words.is_empty() || !entry_starts(&next_words).is_empty() {

@@ -16,7 +16,8 @@ fn running_master<'n>(replica: &ListedNode, nodes: &'n [ListedNode]) -> Option<&
 }
 
 impl InfoReply {
-    /// Returns the signals in a reply from the node `author`.
+    /// Returns the signs of trouble in this INFO reply from the node `author`: fields that show a
+    /// problem, and fields that contradict the listed `nodes`.
     pub(in crate::listing) fn signals(
         &self,
         nodes: &[ListedNode],
@@ -29,7 +30,7 @@ impl InfoReply {
             if kind.is_none()
                 && let Some(node) = node
             {
-                kind = self.difference(name, value, node, nodes);
+                kind = self.contradiction(name, value, node, nodes);
             }
             if let Some(kind) = kind {
                 signals.push(Signal::new(kind, &format!("{name}:{value}"), author));
@@ -89,7 +90,7 @@ impl InfoReply {
     }
 
     /// Returns a signal if a field in the INFO output of `node` contradicts the listing.
-    fn difference(
+    fn contradiction(
         &self,
         name: &str,
         value: &str,

@@ -75,7 +75,7 @@ pub(super) fn read(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, E
 /// Parses one shard, which ends when its first key appears again.
 fn read_shard(reply: &mut ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     // The first key of a shard varies, because some libraries sort the keys.
-    let first_key = reply.text(0);
+    let first_key = reply.peek_text(0);
     let mut slots = SlotSet::default();
     let mut members = Vec::new();
 
@@ -87,7 +87,7 @@ fn read_shard(reply: &mut ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, Entry
             "id" => _ = reply.next(),
             _ => return Err((ListingErrorKind::NoShard, key.span())),
         }
-        if reply.text(0) == first_key {
+        if reply.peek_text(0) == first_key {
             break;
         }
     }
@@ -121,7 +121,7 @@ fn node<'t>(reply: &mut ReplyCursor<'_, 't>) -> Result<Option<ShardMember<'t>>, 
         reply.next();
 
         // Raw output omits an empty value, so that the next key follows directly.
-        let following = reply.text(0);
+        let following = reply.peek_text(0);
         let value = if is_shard_key(following) || NAMES.contains(&following) {
             ListedValue { text: "", ..key }
         } else {
@@ -149,8 +149,8 @@ pub(super) fn member<'t>(
     // A missing field is reported before an invalid one.
     let Some(id) = field("id") else { return truncated(last.span(), "the node ID") };
     let Some(role) = field("role") else { return truncated(last.span(), "the node's role") };
-    let plain_port = field("port").filter(|port| port.text != "0");
-    let Some(port) = plain_port.or(field("tls-port")) else {
+    let non_tls_port = field("port").filter(|port| port.text != "0");
+    let Some(port) = non_tls_port.or(field("tls-port")) else {
         return truncated(last.span(), "the node's port");
     };
 
@@ -177,7 +177,7 @@ pub(super) fn member<'t>(
         health: field("health").map_or("online", |health| health.text),
         offset: field("replication-offset").and_then(|offset| offset.number()).unwrap_or(0),
         zone: field("availability-zone").and_then(|zone| host::name(zone.text)),
-        is_tls: plain_port.is_none(),
+        is_tls: non_tls_port.is_none(),
         first,
         last,
     })

@@ -18,7 +18,7 @@ pub(super) const LABELS: [&str; 7] =
 const NAMES: [&str; 9] = ["from", "to", "nodes", "id", "addr", "ip", "host", "port", "metadata"];
 
 pub(super) fn read(reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
-    let has_field_names = reply.text(0) == "from";
+    let has_field_names = reply.peek_text(0) == "from";
     if !has_field_names {
         return ranges(reply);
     }
@@ -35,7 +35,7 @@ fn ranges(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError
     let mut entries: IndexMap<NodeId, ListedEntry> = IndexMap::new();
     while let (Some(first), Some(last)) = (reply.next(), reply.next()) {
         let span = first.at..last.span().end;
-        let Some((from, to)) = entry::slot_range(first.text, last.text) else {
+        let Some((first_slot, last_slot)) = entry::slot_range(first.text, last.text) else {
             return Err((ListingErrorKind::NoSlots, span));
         };
 
@@ -44,7 +44,8 @@ fn ranges(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError
         };
         let owner_id = owner.id;
         let owner = entries.entry(owner_id).or_insert(owner);
-        owner.slots.insert_run(from, to);
+        owner.slots.insert_run(first_slot, last_slot);
+        // An earlier range may have listed this node as a replica.
         owner.master = None;
 
         while let Some(replica) = node(&mut reply)? {
@@ -96,13 +97,13 @@ fn next_metadata<'t>(reply: &mut ReplyCursor<'_, 't>) -> Option<(&'t str, &'t st
 
 /// Parses `10.0.0.1 6379 ID`. Returns `None` at the start of the next range.
 fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, EntryError> {
-    let Some(first) = reply.peek() else { return Ok(None) };
-    let endpoint = if !first.is_number() {
+    let Some(first_value) = reply.peek() else { return Ok(None) };
+    let endpoint = if !first_value.is_number() {
         reply.next();
-        first
-    } else if ids::parse_full(reply.text(1)).is_some() {
+        first_value
+    } else if ids::parse_full(reply.peek_text(1)).is_some() {
         // Raw output prints an unknown endpoint as a blank line, which leaves the port and the ID.
-        ListedValue { text: "", ..first }
+        ListedValue { text: "", ..first_value }
     } else {
         return Ok(None);
     };
@@ -132,7 +133,7 @@ fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, Entr
 
 /// Returns true if the next node is in go-redis format: `ID 10.0.0.1:6379`.
 fn is_go_node(reply: &ReplyCursor<'_, '_>) -> bool {
-    ids::parse_full(reply.text(0)).is_some() && entry::is_endpoint(reply.text(1))
+    ids::parse_full(reply.peek_text(0)).is_some() && entry::is_endpoint(reply.peek_text(1))
 }
 
 fn go_identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, EntryError> {
