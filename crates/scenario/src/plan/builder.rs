@@ -52,19 +52,22 @@ impl ScriptBuilder {
         self.push_timed(step.into());
     }
 
+    /// Appends a generated step. It is also rendered as a script line, so that diagnostics have
+    /// text to point at.
     fn push_timed(&mut self, timed: TimedStep) {
         let line = match timed.line(&self.roster) {
             Ok(line) => line,
             Err(error) => {
                 let label = error.to_string();
-                let span = self.locate(GENERATED, &error.into_line());
+                let span = self.add_to_source(GENERATED, &error.into_line());
                 self.errors.push(Diagnostic::new("invalid step", span, label));
+                // Record where the step is missing, so that validation avoids follow-on errors.
                 self.gaps.push(self.plan.steps.len());
                 return;
             }
         };
 
-        let quoted_span = self.locate(GENERATED, &line);
+        let quoted_span = self.add_to_source(GENERATED, &line);
         let span = self.plan.source.inside_quotes(&quoted_span);
 
         // The text of a planned step excludes its `after` prefix.
@@ -72,8 +75,8 @@ impl ScriptBuilder {
         let prefix = step::times(None, after);
         let text = line[prefix.len()..].to_owned();
 
-        let step = PlannedStep::new(text, span, lasts, step.with_rest(&self.roster));
-        self.add(PlannedStep { after, has_names: self.has_placeholders(&line), ..step });
+        let planned = PlannedStep::new(text, span, lasts, step.with_rest(&self.roster));
+        self.add(PlannedStep { after, has_names: self.has_placeholders(&line), ..planned });
     }
 
     fn has_placeholders(&self, line: &str) -> bool {
@@ -86,7 +89,7 @@ impl ScriptBuilder {
     /// Parses and appends lines that the user has written.
     pub fn parse(&mut self, lines: &[ExtraStep<'_>]) {
         let steps = lines.iter().map(|&ExtraStep { place, text }| Located {
-            span: self.locate(place, text),
+            span: self.add_to_source(place, text),
             value: ScriptStep::Line(text.to_owned()),
         });
         let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
@@ -110,7 +113,7 @@ impl ScriptBuilder {
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
         let ScriptBuilder { mut plan, mut errors, gaps, .. } = self;
         errors.extend(validate::check(&plan, &gaps, plan.header.limit, true));
-        let (mut notes, unmodelled) = newer_commands::commands(&plan);
+        let (mut notes, unmodelled) = newer_commands::check_support(&plan);
         errors.extend(unmodelled);
         notes.retain(|note| !plan.notes.contains(note));
         plan.notes.extend(notes);
@@ -126,7 +129,7 @@ impl ScriptBuilder {
 
     /// Adds a line to the source so that diagnostics can point into it. The line is quoted, because
     /// word spans are computed from TOML strings.
-    fn locate(&mut self, location: &str, line: &str) -> ByteSpan {
+    fn add_to_source(&mut self, location: &str, line: &str) -> ByteSpan {
         let quoted = toml::Value::String(line.to_owned()).to_string();
         let start = self.plan.source.add(location, quoted.as_str());
         start..start + quoted.len()

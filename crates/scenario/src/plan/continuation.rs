@@ -37,12 +37,12 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
     }
 
     // Append the new steps temporarily, because validation works on a whole plan.
-    let executed = plan.steps.len();
+    let executed_count = plan.steps.len();
     plan.steps.extend(script.steps);
-    let mut errors = validate::check_continuation(plan, executed, header::LIMIT_MAX);
-    let (_, unmodelled) = newer_commands::commands(plan);
-    errors.extend(unmodelled);
-    let steps = plan.steps.split_off(executed);
+    let mut errors = validate::check_continuation(plan, executed_count, header::LIMIT_MAX);
+    let (_, command_errors) = newer_commands::check_support(plan);
+    errors.extend(command_errors);
+    let steps = plan.steps.split_off(executed_count);
     if errors.is_empty() { Ok(steps) } else { Err(errors) }
 }
 

@@ -42,22 +42,22 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
     Header {
         title: title(file, reader),
         seed: Seed(value_or(&file.seed, 1)),
-        start: reader.unit("a date", file.start.as_ref(), START, units::date),
+        start: reader.parse_or("a date", file.start.as_ref(), START, units::date),
         limit: limit(file, reader),
-        memory_budget: reader.unit(
+        memory_budget: reader.parse_or(
             "a size",
             file.memory_budget.as_ref(),
             DEFAULT_MEMORY_BUDGET,
             size,
         ),
         network: network(file, reader),
-        pod_network: reader.unit("an IPv4 address", pods, POD_NETWORK, pod_network),
+        pod_network: reader.parse_or("an IPv4 address", pods, POD_NETWORK, pod_network),
         disks: disks(file, reader),
         host: machine(file),
-        crash_report: reader.unit("a duration", crash_report, CRASH_REPORT, units::duration),
-        input_takes: reader.unit("a duration", input_takes, INPUT_TAKES, units::duration),
-        start_up: reader.unit("a duration", start_up, START_UP, units::duration),
-        typing: reader.unit("a duration", typing, TYPING, units::duration),
+        crash_report: reader.parse_or("a duration", crash_report, CRASH_REPORT, units::duration),
+        input_takes: reader.parse_or("a duration", input_takes, INPUT_TAKES, units::duration),
+        start_up: reader.parse_or("a duration", start_up, START_UP, units::duration),
+        typing: reader.parse_or("a duration", typing, TYPING, units::duration),
     }
 }
 
@@ -76,7 +76,7 @@ fn title(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> String {
 }
 
 fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
-    let limit = reader.unit("a duration", file.limit.as_ref(), LIMIT, units::duration);
+    let limit = reader.parse_or("a duration", file.limit.as_ref(), LIMIT, units::duration);
     if limit > LIMIT_MAX || limit == Span::ZERO {
         let span = file.limit.as_ref().map_or(0..0, |limit| reader.inside_quotes(&limit.span));
         let label = format!("must be between 1us and {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
@@ -93,17 +93,18 @@ fn size(text: &str) -> Result<u64, InvalidValue> {
     })
 }
 
+/// Parses `[network]`. A missing or invalid value is replaced by its default.
 fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     let default = NetworkConfig::default();
     let table = file.network.clone().unwrap_or_default();
 
     let expected = "a duration or a range such as `200us..1ms`";
     let default_latency = SpanRange { low: default.latency_low, high: default.latency_high };
-    let latency = reader.unit(expected, table.latency.as_ref(), default_latency, parse_latency);
-    let handshake = reader.unit(expected, table.handshake.as_ref(), latency, parse_latency);
+    let latency = reader.parse_or(expected, table.latency.as_ref(), default_latency, parse_latency);
+    let handshake = reader.parse_or(expected, table.handshake.as_ref(), latency, parse_latency);
 
     NetworkConfig {
-        kernel: reader.unit(
+        kernel: reader.parse_or(
             "a Linux version",
             table.kernel.as_ref(),
             default.kernel,
@@ -111,6 +112,7 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
         ),
         latency_low: latency.low,
         latency_high: latency.high,
+        // `None` gives TCP handshakes the same latency as messages.
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
         orphans: value_or(&table.orphans, true),
         syn_back_off: value_or(&table.syn_back_off, true),
@@ -126,6 +128,7 @@ fn parse_latency(text: &str) -> Result<SpanRange, InvalidValue> {
     units::nonzero_span_range(text).map_err(|error| error.for_latency(text))
 }
 
+/// Parses `[disk]`. A missing or invalid value is replaced by its default.
 fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
     let default = DiskConfig::default();
     let Some(table) = &file.disk else { return default };
@@ -138,8 +141,8 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
         loses_unsynced: value_or(&table.loses_unsynced, default.loses_unsynced),
         tears: value_or(&table.torn_writes, default.tears),
         save_first: value_or(&table.save_first, default.save_first),
-        write_takes: reader.unit(expected, write_takes, default.write_takes, units::takes),
-        sync_takes: reader.unit(expected, sync_takes, default.sync_takes, units::takes),
+        write_takes: reader.parse_or(expected, write_takes, default.write_takes, units::takes),
+        sync_takes: reader.parse_or(expected, sync_takes, default.sync_takes, units::takes),
     };
 
     if !disks.loses_unsynced {

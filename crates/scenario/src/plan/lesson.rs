@@ -207,9 +207,13 @@ fn read_question(
     }
 }
 
-/// Parses a lesson's final check, which is a question or a goal. `given` holds the steps that
+/// Parses a lesson's final check, which is a question or a goal. `setup_steps` holds the steps that
 /// run before the learner's.
-fn read_check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> Option<Check> {
+fn read_check(
+    table: &CheckTable,
+    setup_steps: &[String],
+    reader: &mut ValueReader<'_>,
+) -> Option<Check> {
     match (&table.answer, &table.steps) {
         (Some(answer), None) => {
             let question = read_question(&table.question, table.choices.as_ref(), answer, reader);
@@ -221,7 +225,7 @@ fn read_check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>
                 text: table.question.value.trim().to_owned(),
                 steps: texts(Some(steps)),
                 without: texts(table.without.as_ref()),
-                given: given.to_vec(),
+                given: setup_steps.to_vec(),
             }))
         }
         _ => {

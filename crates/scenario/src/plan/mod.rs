@@ -268,19 +268,21 @@ fn assemble(
     source: Source,
     errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
-    // An invalid value is replaced by its default, so the checks that depend on the value are skipped.
+    // Invalid values are dropped or replaced by defaults. The `has_all_*` flags record which parts
+    // are intact, so that checks on the other parts do not report follow-on errors.
     let has_all_keys = errors.is_empty();
     let mut reader = ValueReader { source: &source, errors, notes: Vec::new() };
     let header = header::read(file, &mut reader);
+    // After an error, the time limit may not be the intended one, so do not enforce it.
     let limit = if reader.errors.is_empty() { header.limit } else { header::LIMIT_MAX };
 
     let nodes::Nodes { roster, nodes, formed, is_complete: has_all_nodes } =
         nodes::read(file, &header, &mut reader);
     let (formation, masters) = formed.unzip();
-    let errors_after_nodes = reader.errors.len();
+    let error_count_after_nodes = reader.errors.len();
 
     let workloads = workloads::read(file, &roster, &mut reader);
-    let has_all_workloads = has_all_keys && reader.errors.len() == errors_after_nodes;
+    let has_all_workloads = has_all_keys && reader.errors.len() == error_count_after_nodes;
 
     let recording = recording::read(file.recording.as_ref(), &mut reader);
     let script = script::read(&file.script, &[], &roster, header.start, &mut reader);
@@ -312,11 +314,11 @@ fn assemble(
         errors.extend(validate::check(&plan, &script.gaps, limit, has_all_workloads));
     } else {
         // Some node definitions are invalid, so "unknown node" errors could be spurious.
-        let later_errors = errors.split_off(errors_after_nodes);
+        let later_errors = errors.split_off(error_count_after_nodes);
         errors.extend(later_errors.into_iter().filter(|error| error.topic != Topic::UnknownNode));
     }
 
-    let (command_notes, command_errors) = newer_commands::commands(&plan);
+    let (command_notes, command_errors) = newer_commands::check_support(&plan);
     errors.extend(command_errors);
     plan.notes.extend(command_notes);
     plan.notes.extend(plan.incompatible_replicas());
@@ -435,7 +437,7 @@ impl ValueReader<'_> {
 
     /// Parses a value such as a duration or a size. Returns `default` if the value is missing or
     /// invalid.
-    fn unit<T>(
+    fn parse_or<T>(
         &mut self,
         what: &str,
         text: Option<&Located<String>>,

@@ -12,17 +12,21 @@ use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::{is_later_and_not_modelled, later};
 
-/// Returns notes for commands that a node's version lacks, and errors for commands that are not
-/// modelled.
-pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
+/// Checks the commands that were added after Redis 6.2 against the version of the node that
+/// receives them. Returns notes and errors.
+///
+/// A command that the version lacks is a note in a redis-cli step, and an error in any other step.
+/// A command that the version has is an error if the simulator does not model it.
+pub(super) fn check_support(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
     let Plan { steps, roster, nodes, source, .. } = plan;
     // The set sorts the notes by source offset, and drops the duplicates from `repeat` blocks.
     let mut notes = BTreeSet::new();
     let mut errors = Vec::new();
     for step in steps {
-        for (node, words) in sent(&step.step, roster) {
+        for (node, words) in sent_commands(&step.step, roster) {
             let Some((since, name)) = later(&words) else { continue };
             let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
+            // The command table names a subcommand as `command|subcommand`.
             let name = name.replace('|', " ");
 
             if since.is_in(config.version.release()) {
@@ -61,14 +65,16 @@ fn split_words(line: &str) -> Vec<String> {
 
 /// Returns the commands that a step sends, as pairs of a target node and the command's arguments.
 /// The first node stands in for a target that is only known at run time.
-pub(super) fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
+pub(super) fn sent_commands(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
+    const FIRST_NODE: NodeNo = NodeNo(0);
+
     match step {
         Step::Command(Command::RedisCli(cli)) => {
             let node = match cli.manner {
                 CliRunMode::Direct(node) => node,
                 _ => roster.find(&cli.port().to_string()).ok(),
             };
-            let node = node.unwrap_or(NodeNo(0));
+            let node = node.unwrap_or(FIRST_NODE);
 
             let mut commands = vec![(node, cli.command().to_vec())];
             // In an interactive session, each input line is a command.
@@ -79,10 +85,11 @@ pub(super) fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
         }
         Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
             let node = match &inquiry.asked {
-                QueryTarget::Nodes(nodes) => nodes.first().copied().unwrap_or(NodeNo(0)),
-                QueryTarget::Running | QueryTarget::AnyNode => NodeNo(0),
+                QueryTarget::Nodes(nodes) => nodes.first().copied().unwrap_or(FIRST_NODE),
+                QueryTarget::Running | QueryTarget::AnyNode => FIRST_NODE,
                 QueryTarget::Cluster(node) => *node,
             };
+            // A repeated command is represented by its first repetition.
             vec![(node, inquiry.command_at(0).collect())]
         }
         _ => Vec::new(),

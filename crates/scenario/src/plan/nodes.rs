@@ -140,8 +140,12 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Adds `masters` equal shards on consecutive ports. Returns `None` after an error, or if the
     /// cluster does not start formed.
-    fn add_even_cluster(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<Formed> {
-        let masters = self.read_master_count(cluster, table)?;
+    fn add_even_cluster(
+        &mut self,
+        cluster: &ClusterTable,
+        table_span: &ByteSpan,
+    ) -> Option<Formed> {
+        let masters = self.read_master_count(cluster, table_span)?;
         let replicas = value_or(&cluster.replicas_per_master, 0);
         let first_port = value_or(&cluster.first_port, 7_000);
         let is_formed = value_or(&cluster.formed, false);
@@ -153,17 +157,17 @@ impl<'a, 's> Builder<'a, 's> {
         self.must_be_in_cluster_mode();
 
         // If there are too many nodes, point at the larger of the two counts.
-        let count = u64::from(masters) * (1 + u64::from(replicas));
+        let node_count = u64::from(masters) * (1 + u64::from(replicas));
         let count_span = match &cluster.replicas_per_master {
             Some(key) if replicas > masters => &key.span,
             _ => &cluster.masters.span,
         };
-        if let Some(error) = too_many(masters, count, first_port, is_formed, count_span) {
+        if let Some(error) = size_error(masters, node_count, first_port, is_formed, count_span) {
             self.reader.report(error);
             return None;
         }
 
-        for port in (first_port..=PORT_MAX).take(count as usize) {
+        for port in (first_port..=PORT_MAX).take(node_count as usize) {
             let config = self.configure(port, &Directives::default(), self.version);
             self.add(SocketAddr::new(DEFAULT_IP, port), config, cluster.masters.span.clone());
         }
@@ -171,20 +175,23 @@ impl<'a, 's> Builder<'a, 's> {
             self.assign_zones(&zones.value, &zones.span, masters as usize);
         }
 
-        let (start, spread) = start::of(cluster, is_formed, self.header, self.reader);
+        // This comes before the early return, because it also reports keys that have no effect in
+        // an unformed cluster.
+        let (start, spread) = start::read(cluster, is_formed, self.header, self.reader);
         if !is_formed {
             return None;
         }
-        // `too_many` has already rejected counts that do not fit.
-        let running = u32::try_from(count).ok()?;
-        let masters = world::Formation::even(masters, replicas).masters;
-        Some((Formation { running, current_epoch: None, start, spread }, masters))
+        // `size_error` has already rejected counts that do not fit.
+        let running = u32::try_from(node_count).ok()?;
+        let shards = world::Formation::even(masters, replicas).masters;
+        Some((Formation { running, current_epoch: None, start, spread }, shards))
     }
 
     /// Returns `masters` of a `[cluster]` without a listing, unless it is missing or zero.
-    fn read_master_count(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<u32> {
+    fn read_master_count(&mut self, cluster: &ClusterTable, table_span: &ByteSpan) -> Option<u32> {
         let Located { value: masters, span } = cluster.masters.clone();
 
+        // An absent key defaults to 0 and has an empty span.
         let is_missing = masters == 0 && span.is_empty();
         if is_missing {
             // An invalid `masters` has already been reported and removed, so do not report it as
@@ -193,7 +200,7 @@ impl<'a, 's> Builder<'a, 's> {
                 return None;
             }
             let message = "`[cluster]` needs `masters` or `nodes`";
-            let error = Diagnostic::new(message, table.clone(), "missing in this table");
+            let error = Diagnostic::new(message, table_span.clone(), "missing in this table");
             let hint = "`masters` is the number of masters; `nodes` is the CLUSTER NODES output of an existing cluster";
             self.reader.report(error.hint(hint));
             return None;
@@ -250,7 +257,10 @@ impl<'a, 's> Builder<'a, 's> {
 
         let mut all_names_valid = true;
         for zone in zones {
-            all_names_valid &= self.check_group_name(GroupKind::Zone, zone);
+            let is_valid = self.check_group_name(GroupKind::Zone, zone);
+            if !is_valid {
+                all_names_valid = false;
+            }
         }
         if !all_names_valid {
             return;
@@ -334,8 +344,12 @@ impl<'a, 's> Builder<'a, 's> {
         if config.mode == Mode::Standalone {
             self.reject_cluster_keys(node);
         }
-        let ip =
-            self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
+        let ip = self.reader.parse_or(
+            "a unicast IP address",
+            node.ip.as_ref(),
+            DEFAULT_IP,
+            units::address,
+        );
         let address = SocketAddr::new(ip, port);
 
         let Some(Located { value: true, span: member_span }) = &node.member else {
@@ -351,6 +365,7 @@ impl<'a, 's> Builder<'a, 's> {
         self.change_member(node, address, config);
     }
 
+    /// Adds the node that a `[[node]]` table defines outside `[cluster]`.
     fn add_from_table(
         &mut self,
         table: &NodeTable,
@@ -379,30 +394,31 @@ impl<'a, 's> Builder<'a, 's> {
     }
 
     /// Applies a `[[node]]` with `member = true` to the matching `[cluster]` node.
-    fn change_member(&mut self, node: &NodeTable, address: SocketAddr, config: Config) {
+    fn change_member(&mut self, table: &NodeTable, address: SocketAddr, config: Config) {
         let Some(member) = self.roster.at(address) else {
             let message = format!("`[cluster]` has no node {address}");
             let label = "`member = true` requires a node that `[cluster]` defines";
-            self.reader.report(Diagnostic::new(message, node.port.span.clone(), label));
+            self.reader.report(Diagnostic::new(message, table.port.span.clone(), label));
             return;
         };
 
         let label = "not allowed with `member = true`";
-        if let Some(real) = node.real.as_ref().filter(|real| real.value) {
+        if let Some(real) = table.real.as_ref().filter(|real| real.value) {
             let message = "a `[cluster]` node cannot be a real server";
             self.reader.report(Diagnostic::new(message, real.span.clone(), label));
         }
-        for (key, span) in [("id", span_of(&node.id)), ("nodes-conf", span_of(&node.nodes_conf))] {
+        for (key, span) in [("id", span_of(&table.id)), ("nodes-conf", span_of(&table.nodes_conf))]
+        {
             let Some(span) = span else { continue };
             let message = format!("cannot set `{key}` for a `[cluster]` node");
             self.reader.report(Diagnostic::new(message, span, label));
         }
 
-        let pids = self.pids(node);
-        let clock_offset = self.clock_offset(node.clock_offset.as_ref());
-        self.join_groups(node, member);
+        let pids = self.pids(table);
+        let clock_offset = self.clock_offset(table.clock_offset.as_ref());
+        self.join_groups(table, member);
         self.roster.configure(member, &config);
-        let server = self.server(node, config.version);
+        let server = self.server(table, config.version);
 
         let plan = &mut self.nodes[member.index()];
         plan.config = config;
@@ -444,7 +460,7 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Parses a clock offset, and checks that the resulting date is in the supported range.
     fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
-        let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
+        let offset = self.reader.parse_or("a duration", text, 0, units::signed_duration);
         let date = self.header.start.0.checked_add_signed(offset).map(Wall);
         if let Some(text) = text
             && !date.is_some_and(units::is_supported_date)
@@ -461,11 +477,11 @@ impl<'a, 's> Builder<'a, 's> {
     fn add(&mut self, address: SocketAddr, config: Config, span: ByteSpan) -> Option<NodeNo> {
         let added = match self.roster.add(address) {
             Ok(added) => added,
-            Err(taken) => {
+            Err(existing_node) => {
                 let message = format!("two nodes have the address {address}");
-                let first = self.places[taken.index()].clone();
+                let first_use = self.places[existing_node.index()].clone();
                 let error = Diagnostic::new(message, span, "used again here");
-                self.reader.report(error.see(first, "first used here"));
+                self.reader.report(error.see(first_use, "first used here"));
                 return None;
             }
         };
@@ -537,7 +553,8 @@ impl<'a, 's> Builder<'a, 's> {
             }
         }
 
-        // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
+        // Redis defaults to `cluster-enabled no`, so a cluster node needs this line. It goes
+        // directly after `port`.
         let is_explicit = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_ENABLED));
         if config.mode == Mode::Cluster && !is_explicit {
             lines.insert(1, (CLUSTER_ENABLED.to_owned(), "yes".to_owned()));
@@ -603,7 +620,8 @@ impl<'a, 's> Builder<'a, 's> {
         pids.iter().map(|pid| pid.value).collect()
     }
 
-    /// Returns the contents of a node's initial nodes.conf. `true` stands for a node without peers.
+    /// Returns the contents of a node's initial nodes.conf, or `None` if it starts without one.
+    /// `nodes-conf = true` generates a file that lists only the node itself.
     fn nodes_conf(&mut self, conf: &Located<NodesConf>, id: Option<NodeId>) -> Option<String> {
         match (&conf.value, id) {
             (NodesConf::Exists(false), _) => None,
@@ -642,7 +660,7 @@ impl<'a, 's> Builder<'a, 's> {
 }
 
 /// Returns an error if the cluster needs more slots, ports or nodes than are available.
-fn too_many(
+fn size_error(
     masters: u32,
     count: u64,
     first_port: u16,

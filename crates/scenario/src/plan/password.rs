@@ -1,7 +1,7 @@
 //! The password with which a script's commands authenticate.
 
 use crate::plan::Plan;
-use crate::plan::newer_commands::sent;
+use crate::plan::newer_commands::sent_commands;
 use crate::step::{CliRunMode, Command, Step};
 
 impl Plan {
@@ -31,7 +31,7 @@ impl Plan {
                 _ => {}
             }
 
-            for (node, _) in sent(&planned.step, &self.roster) {
+            for (node, _) in sent_commands(&planned.step, &self.roster) {
                 let password = self.nodes.get(node.index())?.config.get("requirepass");
                 if password.is_some_and(|password| !password.is_empty()) {
                     let place = self.source.location(planned.span.start);

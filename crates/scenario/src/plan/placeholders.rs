@@ -24,7 +24,7 @@ pub(super) struct PlaceholderScope<'a> {
     /// The names defined anywhere in the script.
     pub(super) all_names: &'a BTreeSet<String>,
     /// Whether the step is inside a `repeat` block.
-    pub(super) repeated: bool,
+    pub(super) in_repeat: bool,
 }
 
 /// The reason why a placeholder is invalid.
@@ -55,8 +55,10 @@ impl PlaceholderScope<'_> {
         self.find(line, |inner| self.problem_in_step(inner))
     }
 
-    /// Checks the text between braces. Returns `None` if it is valid or may be a hash tag.
+    /// Checks the placeholder `{inner}` in a step. Returns `None` if it is valid, or if it may be a
+    /// Redis hash tag, which also uses braces.
     fn problem_in_step(&self, inner: &str) -> Option<Problem> {
+        // `{n}` is the repetition number of an `N times` query.
         if self.is_known(inner) || inner == "n" {
             return None;
         }
@@ -107,7 +109,7 @@ impl PlaceholderScope<'_> {
     fn is_known(&self, inner: &str) -> bool {
         let named = |name: &str| self.names.get(name).copied();
         match template::resolve(inner, self.roster, named) {
-            Some(template::PlaceholderValue::Round) => self.repeated,
+            Some(template::PlaceholderValue::Round) => self.in_repeat,
             meaning => meaning.is_some(),
         }
     }
@@ -121,7 +123,7 @@ impl PlaceholderScope<'_> {
     /// Returns the valid placeholders, for use in hints.
     fn known(&self) -> Vec<String> {
         let mut known = Vec::new();
-        if self.repeated {
+        if self.in_repeat {
             known.push("round".to_owned());
         }
         known.extend(self.names.keys().cloned());

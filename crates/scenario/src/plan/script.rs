@@ -60,11 +60,17 @@ pub(super) fn read(
         context: Context { roster: &roster, start },
         names: earlier.iter().filter_map(|step| defined_name(&step.step)).collect(),
         all_names,
-        invalid: Vec::new(),
+        invalid_offsets: Vec::new(),
         reader,
     };
-    let steps = step_reader.read(&script.value.steps, false);
-    let gaps = step_reader.invalid.iter().map(|&offset| first_step_after(offset, &steps)).collect();
+    let in_repeat = false;
+    let steps = step_reader.read(&script.value.steps, in_repeat);
+    // Record where invalid lines were dropped, so that validation avoids follow-on errors.
+    let gaps = step_reader
+        .invalid_offsets
+        .iter()
+        .map(|&offset| first_step_after(offset, &steps))
+        .collect();
 
     // Do not report an empty script if its entries were dropped because of errors. Also allow an
     // empty generated script (one without a span), since its steps are added later.
@@ -96,7 +102,7 @@ struct StepReader<'a, 's> {
     /// Collected at the first ambiguous condition, because most scripts have none.
     writes: Option<ScriptWrites>,
     /// The file offsets of invalid lines that might have changed the cluster.
-    invalid: Vec<usize>,
+    invalid_offsets: Vec<usize>,
     reader: &'a mut ValueReader<'s>,
 }
 
@@ -106,8 +112,8 @@ struct ScriptWrites {
 }
 
 impl StepReader<'_, '_> {
-    /// Parses a list of entries and unrolls its loops. `repeated` is true inside a `repeat` block.
-    fn read(&mut self, entries: &[Located<ScriptStep>], repeated: bool) -> Vec<PlannedStep> {
+    /// Parses a list of entries and unrolls its loops. `in_repeat` is true inside a `repeat` block.
+    fn read(&mut self, entries: &[Located<ScriptStep>], in_repeat: bool) -> Vec<PlannedStep> {
         let mut steps: Vec<PlannedStep> = Vec::new();
         // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
         let mut last_is_valid = true;
@@ -115,8 +121,8 @@ impl StepReader<'_, '_> {
             let text = match &entry.value {
                 ScriptStep::Line(text) => text,
                 ScriptStep::Repeat(table) => {
-                    let rounds = self.repeat(table, &entry.span, steps.len());
-                    steps.extend(rounds);
+                    let unrolled = self.repeat(table, &entry.span, steps.len());
+                    steps.extend(unrolled);
                     last_is_valid = true;
                     continue;
                 }
@@ -126,19 +132,20 @@ impl StepReader<'_, '_> {
             match Sequence::split(Line::new(text.clone(), entry.span.clone(), self.source)) {
                 Ok(Sequence { rounds: None, steps: lines }) => {
                     for line in lines {
-                        last_is_valid = self.read_line(line, repeated, last_is_valid, &mut steps);
+                        last_is_valid = self.read_line(line, in_repeat, last_is_valid, &mut steps);
                     }
                 }
                 Ok(Sequence { rounds: Some(rounds), steps: lines }) => {
+                    let in_repeat = true;
                     let mut block = Vec::new();
                     for line in lines {
-                        last_is_valid = self.read_line(line, true, last_is_valid, &mut block);
+                        last_is_valid = self.read_line(line, in_repeat, last_is_valid, &mut block);
                     }
                     steps.extend(self.unroll(block, &rounds, steps.len()));
                 }
                 Err(error) => {
                     last_is_valid = false;
-                    self.invalid.push(entry.span.start);
+                    self.invalid_offsets.push(entry.span.start);
                     self.reader.report(error);
                 }
             }
@@ -146,30 +153,34 @@ impl StepReader<'_, '_> {
         steps
     }
 
-    /// Adds a step or an input line to `steps`. Returns false if the latest step is invalid.
+    /// Parses a line, which is either a step or `> input` for the preceding redis-cli step, and
+    /// adds it to `steps`.
+    ///
+    /// Returns the new value of `last_is_valid`: whether the most recent step could be parsed. An
+    /// input line that parses leaves it unchanged, even if no step accepts the input.
     fn read_line(
         &mut self,
         line: Line,
-        repeated: bool,
+        in_repeat: bool,
         last_is_valid: bool,
         steps: &mut Vec<PlannedStep>,
     ) -> bool {
-        let text = line.text.clone();
+        let original_text = line.text.clone();
         let span = line.span.clone();
         let line = match self.strip_prompt(line, steps) {
             Ok(line) => line,
             Err(error) => {
-                self.reject(&text, &span, error);
+                self.reject(&original_text, &span, error);
                 return false;
             }
         };
-        if let Some(error) = self.placeholder_error(&line, repeated) {
+        if let Some(error) = self.placeholder_error(&line, in_repeat) {
             self.reject(&line.text, &span, error);
             return false;
         }
 
         // Placeholders are resolved at run time, so parse the line with sample values.
-        let expanded = template::expand(&line.text, |name| self.sample_value(name, repeated));
+        let expanded = template::expand(&line.text, |name| self.sample_value(name, in_repeat));
         let has_names = expanded.text != line.text;
         let parsed = if has_names {
             self.parse(&Line::example(expanded, span.clone(), self.source))
@@ -190,8 +201,8 @@ impl StepReader<'_, '_> {
             }
             Ok(Entry::Typed(_)) if last_is_valid => {
                 let typed = TypedLine { text: typed(&line.text), span: line.whole() };
-                if let Err(typed) = type_into(steps.last_mut(), typed, has_names) {
-                    self.reject(&text, &span, unexpected_input(typed, steps.last()));
+                if let Err(typed) = attach_input(steps.last_mut(), typed, has_names) {
+                    self.reject(&original_text, &span, unexpected_input(typed, steps.last()));
                 }
                 true
             }
@@ -247,9 +258,9 @@ impl StepReader<'_, '_> {
                     if is_number { BoundValue::Number(1) } else { BoundValue::Node(NodeNo(0)) };
                 self.names.insert(name.to_owned(), example);
             }
-            (Some("wait"), Some("for")) => self.invalid.push(span.start),
+            (Some("wait"), Some("for")) => self.invalid_offsets.push(span.start),
             (Some("expect" | "wait" | "log" | "note"), _) => {}
-            _ => self.invalid.push(span.start),
+            _ => self.invalid_offsets.push(span.start),
         }
     }
 
@@ -261,6 +272,7 @@ impl StepReader<'_, '_> {
         let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
 
+        // Rewrite `127.0.0.1:7000> GET k` as the input line `> GET k`.
         let mut input = line.clone();
         input.replace(0..prompted.typed, "> ");
         let Some((host, port)) = &prompted.address else { return Ok(input) };
@@ -293,7 +305,7 @@ impl StepReader<'_, '_> {
                 span.clone(),
                 "expected at least one step and one repetition",
             );
-            self.invalid.push(span.start);
+            self.invalid_offsets.push(span.start);
             self.reader.report(
                 error.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"),
             );
@@ -302,19 +314,21 @@ impl StepReader<'_, '_> {
         self.unroll(block, &table.repeat, before)
     }
 
-    /// Returns the steps of all rounds of a loop that follows `before` other steps.
+    /// Returns the steps of all rounds of a loop that follows `steps_before` other steps.
+    ///
+    /// If the script would become too long, reports an error and returns a single round.
     fn unroll(
         &mut self,
         block: Vec<PlannedStep>,
         count: &Located<u64>,
-        before: usize,
+        steps_before: usize,
     ) -> Vec<PlannedStep> {
         if block.is_empty() {
             return block;
         }
 
         let rounds = count.value;
-        let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
+        let total = (block.len() as u64).saturating_mul(rounds).saturating_add(steps_before as u64);
         if total > STEPS_MAX {
             let label = format!("{}, {rounds} times", plural(block.len(), "step"));
             let message = format!("the script has more than {STEPS_MAX} steps");
@@ -333,19 +347,19 @@ impl StepReader<'_, '_> {
     }
 
     /// Returns an error if the line contains an unknown placeholder.
-    fn placeholder_error(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
+    fn placeholder_error(&self, line: &Line, in_repeat: bool) -> Option<Diagnostic> {
         let scope = PlaceholderScope {
             roster: self.context.roster,
             names: &self.names,
             all_names: &self.all_names,
-            repeated,
+            in_repeat,
         };
         if step::is_comment(line) { scope.in_comment(line) } else { scope.in_step(line) }
     }
 
     /// Returns a sample value for a placeholder, so that the step can be validated before the real
     /// value is known.
-    fn sample_value(&self, placeholder: &str, repeated: bool) -> Option<String> {
+    fn sample_value(&self, placeholder: &str, in_repeat: bool) -> Option<String> {
         let roster = self.context.roster;
         match template::resolve(placeholder, roster, |name| self.names.get(name).copied())? {
             PlaceholderValue::Name(_) | PlaceholderValue::Port(_) if roster.is_empty() => None,
@@ -354,7 +368,7 @@ impl StepReader<'_, '_> {
             PlaceholderValue::Number(number) => Some(number.to_string()),
             PlaceholderValue::Id(_) => Some("0".repeat(40)),
             PlaceholderValue::SavedId(id) => Some(id.to_string()),
-            PlaceholderValue::Round => repeated.then(|| "1".to_owned()),
+            PlaceholderValue::Round => in_repeat.then(|| "1".to_owned()),
         }
     }
 }
@@ -444,7 +458,7 @@ fn typed(text: &str) -> String {
 
 /// Attaches an input line to a redis-cli step. If `step` is not a redis-cli step, returns the line
 /// in `Err`.
-fn type_into(
+fn attach_input(
     step: Option<&mut PlannedStep>,
     typed: TypedLine,
     has_names: bool,

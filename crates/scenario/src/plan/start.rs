@@ -13,37 +13,38 @@ const SPREAD: Span = Span::secs(1);
 
 const NAMED: [(&str, Start); 2] = [("settled", Start::Settled), ("cold", Start::Cold)];
 
-/// Returns the start mode and the spread. Setting `spread` without `start` implies a cold start.
-pub(super) fn of(
+/// Returns the cluster's start mode and its `spread`, the period within which the nodes start in a
+/// cold start. Setting `spread` without `start` implies a cold start.
+pub(super) fn read(
     table: &ClusterTable,
     formed: bool,
     header: &Header,
     reader: &mut ValueReader<'_>,
 ) -> (Start, Span) {
     if !formed {
-        has_no_effect("spread", table.spread.as_ref(), reader);
-        has_no_effect("start", table.start.as_ref(), reader);
+        report_needs_formed("spread", table.spread.as_ref(), reader);
+        report_needs_formed("start", table.start.as_ref(), reader);
     }
 
     let start = match (&table.start, &table.spread) {
-        (Some(given), _) => named(given, reader),
+        (Some(start_key), _) => named(start_key, reader),
         (None, Some(_)) => Start::Cold,
         (None, None) => Start::Settled,
     };
 
     if start == Start::Settled
-        && let Some(given) = &table.start
+        && let Some(start_key) = &table.start
         && let Some(spread) = &table.spread
     {
         let label = "the nodes of a settled cluster are already running";
         let error = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
         let hint = "set `start = \"cold\"`, or remove `spread`";
-        reader.report(error.see(given.span.clone(), "the start mode is set here").hint(hint));
+        reader.report(error.see(start_key.span.clone(), "the start mode is set here").hint(hint));
     }
     (start, spread(table.spread.as_ref(), header, reader))
 }
 
-fn has_no_effect(key: &str, given: Option<&Located<String>>, reader: &mut ValueReader<'_>) {
+fn report_needs_formed(key: &str, given: Option<&Located<String>>, reader: &mut ValueReader<'_>) {
     if let Some(given) = given {
         let message = format!("`{key}` has no effect");
         let label = "only applies to a formed cluster";
@@ -64,7 +65,7 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
 }
 
 fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueReader<'_>) -> Span {
-    let spread = reader.unit("a duration", given, SPREAD, units::duration);
+    let spread = reader.parse_or("a duration", given, SPREAD, units::duration);
     if let Some(text) = given
         && spread > header.limit
     {

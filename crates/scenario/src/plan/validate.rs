@@ -46,8 +46,11 @@ pub(super) fn check_continuation(plan: &Plan, executed: usize, limit: Span) -> V
     check_from(plan, &[], limit, true, Some(executed))
 }
 
-/// Returns the errors in the script. See [`check`] and [`check_continuation`] for the
-/// parameters.
+/// Walks through the script, tracking the known state of each node, and returns the errors.
+///
+/// `gaps` are the indices of the steps that follow an invalid line. `knows_workloads` is false if a
+/// workload definition was invalid. `executed` is the number of steps that have already run, if the
+/// script is being continued.
 fn check_from(
     plan: &Plan,
     gaps: &[usize],
@@ -63,6 +66,7 @@ fn check_from(
         if gaps.contains(&index) {
             check.forget();
         }
+        // This includes the first new step, to discard the errors of the last executed one.
         if executed.is_some_and(|executed| index <= executed) {
             check.forget_executed_steps();
         }
@@ -78,10 +82,13 @@ fn check_from(
         if !lacks_history && !lacks_workloads {
             check.check_step(step);
         }
+        // `wait` steps for a background redis-cli are skipped after a gap, so do not track it.
         if is_after_gap {
             check.background = None;
         }
-        check.is_untouched &= prompts::is_read_only(step);
+        if !prompts::is_read_only(step) {
+            check.is_untouched = false;
+        }
     }
 
     let is_whole_script = gaps.is_empty() && executed.is_none();
@@ -153,7 +160,7 @@ struct ScriptCheck<'a> {
     earliest: Time,
     status: Vec<KnownStatus>,
     /// The number of nodes in the initially formed cluster. They come first in the roster.
-    formed: usize,
+    formed_nodes: usize,
     /// True if the steps so far have only started nodes, which means that the state of every node
     /// is known exactly.
     is_untouched: bool,
@@ -172,9 +179,10 @@ impl<'a> ScriptCheck<'a> {
         let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
 
         // The running nodes of a formed cluster come first in the roster.
-        let formed = plan.formation.map_or(0, Formation::nodes).try_into().unwrap_or(usize::MAX);
+        let formed_nodes =
+            plan.formation.map_or(0, Formation::nodes).try_into().unwrap_or(usize::MAX);
         let mut status = vec![KnownStatus::NeverStarted; plan.roster.len()];
-        for status in status.iter_mut().take(formed) {
+        for status in status.iter_mut().take(formed_nodes) {
             *status = KnownStatus::Running(None);
         }
 
@@ -186,7 +194,7 @@ impl<'a> ScriptCheck<'a> {
             limit,
             earliest: Time::ZERO,
             status,
-            formed,
+            formed_nodes,
             is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
             addresses: KnownAddresses::new(&plan.roster),
             workloads: workloads::Workloads::new(workloads),
@@ -248,7 +256,7 @@ impl<'a> ScriptCheck<'a> {
             Some(period) if step.step.is_assertion() => period,
             _ => Span::ZERO,
         };
-        let latest = latest_end(&step.step, self.earliest) + assertion_period;
+        let may_end_at = latest_end(&step.step, self.earliest) + assertion_period;
 
         match &step.step {
             Step::Wait(range) => self.earliest += range.low,
@@ -258,6 +266,7 @@ impl<'a> ScriptCheck<'a> {
                     let label = format!("the script cannot reach this step before +{earliest}");
                     self.report("the random partitions end before they start", step, label);
                 }
+                // A step with `after` runs in the background, so the script does not wait for it.
                 if step.after.is_none() {
                     self.earliest = self.earliest.max(partitions.until);
                 }
@@ -268,10 +277,11 @@ impl<'a> ScriptCheck<'a> {
         if was_within_limit {
             if self.earliest > deadline {
                 self.errors.push(self.starts_too_late(step, self.earliest).hint(RAISE_LIMIT));
-            } else if step.after.is_none() && latest > deadline {
-                self.may_last_too_long(step, latest);
+            } else if step.after.is_none() && may_end_at > deadline {
+                self.report_possible_overrun(step, may_end_at);
             }
         }
+        // This is added last, so that a long assertion is not reported as starting too late.
         self.earliest += assertion_period;
     }
 
@@ -281,7 +291,7 @@ impl<'a> ScriptCheck<'a> {
         Diagnostic::new("this step would run after the time limit", step.span.clone(), label)
     }
 
-    fn may_last_too_long(&mut self, step: &PlannedStep, latest: Time) {
+    fn report_possible_overrun(&mut self, step: &PlannedStep, latest: Time) {
         let latest = elapsed(latest);
         let limit = human(self.limit);
         let label = format!("may run until +{latest}, but the limit is {limit}");
@@ -313,7 +323,7 @@ impl<'a> ScriptCheck<'a> {
         if start > deadline {
             self.errors.push(self.starts_too_late(step, start));
         } else if latest_end(&step.step, Time::ZERO) > deadline {
-            self.may_last_too_long(step, latest_end(&step.step, start));
+            self.report_possible_overrun(step, latest_end(&step.step, start));
         }
 
         match &step.step {
@@ -459,7 +469,7 @@ impl<'a> ScriptCheck<'a> {
         let status = &self.status[node.index()];
         let span = step.span.clone();
 
-        if let Some((problem, cause)) = impossible(action, status) {
+        if let Some((problem, cause)) = why_impossible(action, status) {
             let label = "this step would fail";
             let mut error = if *status == KnownStatus::NeverStarted {
                 self.never_started(node, step, label)
@@ -488,7 +498,10 @@ impl<'a> ScriptCheck<'a> {
         };
     }
 
+    /// Checks a redis-cli step's target and input lines, and applies it to the known state.
     fn check_redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
+        // A plain Redis command needs a started node. With placeholders (`has_names`), the node is
+        // only known at run time.
         match cli.manner {
             CliRunMode::Direct(Some(node)) if !step.has_names => self.require_started(node, step),
             CliRunMode::Direct(_) => self.require_any_started(step),
@@ -645,7 +658,7 @@ impl<'a> ScriptCheck<'a> {
     fn never_started(&self, node: NodeNo, step: &PlannedStep, label: &str) -> Diagnostic {
         let name = self.roster.name(node);
         let message = format!("node {name} was never started");
-        let hint = match self.formed {
+        let hint = match self.formed_nodes {
             0 => format!(
                 "add `start {name}` before this step, or set `formed = true` in `[cluster]`"
             ),
@@ -657,7 +670,7 @@ impl<'a> ScriptCheck<'a> {
 
 /// Checks whether `action` is valid for a process with this status. If not, returns the reason and
 /// the span of the step responsible.
-fn impossible(
+fn why_impossible(
     action: ProcessAction,
     status: &KnownStatus,
 ) -> Option<(&'static str, Option<ByteSpan>)> {

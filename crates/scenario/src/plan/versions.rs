@@ -65,10 +65,11 @@ pub(super) fn read(
     }
 
     if let Some((first, second)) = version.contradiction() {
-        // Use the same kind of name as the scenario does.
+        // A rule has a display name and an alias. Use the kind that the scenario uses.
         let has_alias = overrides.iter().any(RuleOverride::uses_alias);
-        let name = if has_alias { Rule::name } else { Rule::display_name };
-        let message = format!("`{}` and `{}` are mutually exclusive", name(first), name(second));
+        let name_of = if has_alias { Rule::name } else { Rule::display_name };
+        let message =
+            format!("`{}` and `{}` are mutually exclusive", name_of(first), name_of(second));
         let label = format!("{} would have both rules", version.product());
         let error = Diagnostic::new(message, rules.span.clone(), label);
         reader.report(error.hint("disable one of them with `-`"));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::plan::Plan;
-use crate::plan::newer_commands::sent;
+use crate::plan::newer_commands::sent_commands;
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
 use sim_node::config::Config;
@@ -22,14 +22,14 @@ impl Plan {
     #[must_use]
     pub fn ignored_directives(&self) -> Vec<String> {
         let configs = self.distinct_versions();
-        let evicts = self.nodes.iter().any(|node| node.config.evicts());
+        let would_evict = self.nodes.iter().any(|node| node.config.evicts());
 
         let mut warnings = Vec::new();
         for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
         {
             let behaviour = match configs.iter().find_map(|config| config.ignores(&name, &value)) {
                 Some(behaviour) => behaviour,
-                None if evicts && name.eq_ignore_ascii_case("maxmemory") => {
+                None if would_evict && name.eq_ignore_ascii_case("maxmemory") => {
                     "keys are never evicted"
                 }
                 None => continue,
@@ -49,8 +49,8 @@ impl Plan {
         warnings
     }
 
-    /// Makes the nodes accept the ignored directives that steps set. These have a warning, so they
-    /// need not fail the run.
+    /// Lets steps change directives that the simulator ignores. The user already gets a warning for
+    /// these, so the nodes accept them instead of failing the run.
     pub(super) fn allow_ignored_settings(&mut self) {
         let settings = self.settings_of_steps();
         if settings.is_empty() {
@@ -85,7 +85,8 @@ impl Plan {
     fn settings_of_steps(&self) -> Vec<Setting<'_>> {
         let mut found = Vec::new();
         for step in &self.steps {
-            let commands = sent(&step.step, &self.roster).into_iter().map(|(_, words)| words);
+            let commands =
+                sent_commands(&step.step, &self.roster).into_iter().map(|(_, words)| words);
             for words in commands.chain(called(&step.step)) {
                 for [name, value] in settings(&words).iter().cloned() {
                     found.push(Setting { name, value, span: &step.span });

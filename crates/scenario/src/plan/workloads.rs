@@ -89,7 +89,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         library: library(table, reader),
         site: site(table.beside.as_ref(), roster, reader),
         quorum: quorum(table, reader),
-        reads_per_mille: reader.unit(
+        reads_per_mille: reader.parse_or(
             "a percentage such as `10%`",
             table.reads.as_ref(),
             0,
@@ -104,7 +104,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         report_reads_with_checks(table, reader);
     }
 
-    settings.back_off = reader.unit("a duration", back_off, settings.back_off, units::duration);
+    settings.back_off = reader.parse_or("a duration", back_off, settings.back_off, units::duration);
     settings.timeout = timeout(table.timeout.as_ref(), settings.timeout, reader);
     check_pipeline(table, keys.min(PIPELINE_MAX), reader);
     settings
@@ -118,7 +118,7 @@ fn report_reads_with_checks(table: &WorkloadTable, reader: &mut ValueReader<'_>)
 }
 
 fn timeout(key: Option<&Located<String>>, default: Span, reader: &mut ValueReader<'_>) -> Span {
-    let timeout = reader.unit("a duration", key, default, units::duration);
+    let timeout = reader.parse_or("a duration", key, default, units::duration);
     if timeout == Span::ZERO {
         let span = key.map_or(0..0, |key| reader.inside_quotes(&key.span));
         let message = "`timeout` must not be zero";
@@ -196,6 +196,7 @@ fn at_least_one(
     given.value.max(1)
 }
 
+/// Returns how often a workload sends commands, given its `rate` or `unbounded` key.
 fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> Pace {
     let unbounded = table.unbounded.as_ref().filter(|unbounded| unbounded.value);
     let Some(rate) = &table.rate else {
@@ -235,7 +236,7 @@ fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueRea
 /// Parses `wait` and `wait-limit`, the arguments of the workload's WAIT command.
 fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum> {
     let limit = table.wait_limit.as_ref();
-    let timeout = reader.unit("a duration", limit, WAIT_LIMIT, units::duration);
+    let timeout = reader.parse_or("a duration", limit, WAIT_LIMIT, units::duration);
     let Some(wait) = &table.wait else {
         if let Some(limit) = limit {
             let message = "`wait-limit` requires `wait`";
@@ -252,7 +253,7 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
     }
     // WAIT takes its timeout in milliseconds, and 0 would block forever.
     if timeout.as_millis() == 0 {
-        let span = limit.map_or(0..0, |limit| reader.inside_quotes(&limit.span));
+        let span = limit.map(|limit| reader.inside_quotes(&limit.span)).unwrap_or_default();
         let message = "`wait-limit` is too short";
         reader.report(Diagnostic::new(message, span, "expected at least `1ms`"));
     }

@@ -18,6 +18,8 @@ use sim_store::id::NodeId;
 
 impl Builder<'_, '_> {
     /// Adds the nodes of a listing. Running nodes are numbered before those that are down.
+    ///
+    /// Returns the cluster's initial state and its masters, or `None` after reporting an error.
     pub(super) fn add_listing(
         &mut self,
         text: &Located<String>,
@@ -51,20 +53,21 @@ impl Builder<'_, '_> {
         self.add_short_names(&listing.nodes, &numbers);
 
         // `zone-hosts` takes precedence over the zones in the listing.
-        let assigned = match &cluster.zone_hosts {
+        let in_zone_hosts = match &cluster.zone_hosts {
             Some(zones) => self.apply_zone_hosts(&zones.value, &listing.nodes, &numbers),
             None => BTreeMap::new(),
         };
         for node in &listing.nodes {
             let number = numbers[&node.id];
             if let Some(zone) = &node.facts.zone
-                && !assigned.contains_key(&number)
+                && !in_zone_hosts.contains_key(&number)
             {
                 self.roster.join(GroupKind::Zone, zone, number);
             }
         }
 
-        let (start, spread) = start::of(cluster, true, self.header, self.reader);
+        let is_formed = true;
+        let (start, spread) = start::read(cluster, is_formed, self.header, self.reader);
         let running = u32::try_from(up.len()).ok()?;
         let current_epoch = listing.current_epoch.map(Epoch);
         let formation = Formation { running, current_epoch, start, spread };
@@ -73,6 +76,7 @@ impl Builder<'_, '_> {
 
     /// Reports `[cluster]` keys that conflict with `nodes`.
     fn reject_conflicting_keys(&mut self, cluster: &ClusterTable) {
+        // `masters` has an empty span if the file does not set it.
         let masters = Some(&cluster.masters.span).filter(|span| !span.is_empty());
         let keys = [
             ("masters", masters),
@@ -111,7 +115,8 @@ impl Builder<'_, '_> {
         self.roster.join(GroupKind::Host, &ip.to_string(), number);
         if let Some(name) = &node.host_name {
             self.roster.join(GroupKind::Host, name, number);
-            self.roster.add_alias(number, &format!("{name}:{port}"), listing::is_synthetic(ip));
+            let replaces_address = listing::is_synthetic(ip);
+            self.roster.add_alias(number, &format!("{name}:{port}"), replaces_address);
         }
         if let Some(pod) = &node.facts.pod {
             self.roster.set_pod(number, pod);
@@ -139,7 +144,8 @@ impl Builder<'_, '_> {
         }
     }
 
-    /// Assigns nodes to zones according to `zone-hosts`, and returns those nodes.
+    /// Assigns nodes to zones according to `zone-hosts`. Returns those nodes, each with the span of
+    /// the entry that assigned it. Stops at the first node that is assigned twice.
     fn apply_zone_hosts(
         &mut self,
         zones: &ZoneHosts,

@@ -7,7 +7,8 @@ const MAX_LENGTH: usize = 64 << 20;
 /// The minimum length of a run that is worth encoding as `byte*count`.
 const MIN_RUN: usize = 5;
 
-/// Appends the encoded bytes, with a space before each word.
+/// Appends `bytes` as run-length encoded hex, with a space before each word. A long run of one byte
+/// becomes a word such as `00*64`.
 pub(super) fn write(bytes: &[u8], text: &mut String) {
     let mut in_word = false;
     for run in bytes.chunk_by(|byte, next| byte == next) {
@@ -29,7 +30,8 @@ pub(super) fn write(bytes: &[u8], text: &mut String) {
     }
 }
 
-/// Decodes `text`. Returns `None` if it is invalid or too long.
+/// Decodes run-length encoded hex, in which a word is either plain hex or a repeated byte such as
+/// `00*64`. Returns `None` if `text` is invalid or too long.
 pub(super) fn read(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     for word in text.split_ascii_whitespace() {

@@ -53,7 +53,8 @@ impl ScriptCheck<'_> {
         self.status.fill(KnownStatus::Unknown);
     }
 
-    /// Checks the faults of one step, which are all of the same kind.
+    /// Reports a step that undoes a fault which is not active, and records the faults that it
+    /// leaves active. The faults of one step are all of the same kind.
     pub(super) fn check_faults(&mut self, faults: &[Fault], step: &PlannedStep) {
         match faults {
             [Fault::Partition(_) | Fault::Cut(_)] => self.active_faults.cut = true,
@@ -76,6 +77,7 @@ impl ScriptCheck<'_> {
                 let hint = "set one first, for example with `crash 7001 before fsync`";
                 self.report_no_effect("there is no crash point to disarm", step, hint);
             }
+            // The node may be a placeholder, which is only resolved at run time.
             _ if step.has_names => self.track_faults_on_unknown_node(faults),
             _ => {
                 for fault in faults {
@@ -117,7 +119,7 @@ impl ScriptCheck<'_> {
                     step,
                     "the disk can only be changed while the node is stopped",
                 );
-                self.must_be_copied(node, step);
+                self.require_snapshot(node, step);
             }
             Fault::LoseDisk(node) => {
                 self.must_not_run(
@@ -152,7 +154,7 @@ impl ScriptCheck<'_> {
         self.errors.push(error.hint(hint));
     }
 
-    fn must_be_copied(&mut self, node: NodeNo, step: &PlannedStep) {
+    fn require_snapshot(&mut self, node: NodeNo, step: &PlannedStep) {
         if !self.active_faults.copied.contains(&node) {
             let name = self.roster.name(node);
             let message = format!("node {name} has no disk snapshot");

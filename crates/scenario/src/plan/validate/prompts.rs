@@ -48,13 +48,14 @@ impl ScriptCheck<'_> {
         }
 
         let Some(nodes) = self.contacted_nodes(cli) else { return false };
+        // These commands only prompt once their own checks of the nodes have passed.
         match cli.cluster_command() {
             Some("create") => {
                 let Some(replicas) = replicas(cli) else { return false };
                 let has_three_shards = nodes.len() >= 3 * (1 + replicas);
                 has_three_shards && nodes.iter().all(|&node| self.is_running_and_empty(node))
             }
-            Some("reshard") => nodes.iter().all(|node| node.index() < self.formed),
+            Some("reshard") => nodes.iter().all(|node| node.index() < self.formed_nodes),
             _ => false,
         }
     }
@@ -73,7 +74,7 @@ impl ScriptCheck<'_> {
     fn is_running_and_empty(&self, node: NodeNo) -> bool {
         matches!(self.status[node.index()], KnownStatus::Running(_))
             && self.nodes[node.index()].nodes_conf.is_none()
-            && node.index() >= self.formed
+            && node.index() >= self.formed_nodes
             && self.roster.is_member(node)
     }
 }

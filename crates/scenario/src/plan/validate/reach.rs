@@ -35,7 +35,7 @@ pub(super) struct KnownAddresses {
     /// The current address of each moved node. `None` if the move is delayed or temporary.
     moved: BTreeMap<NodeNo, Option<SocketAddr>>,
     /// True if an earlier step may have moved a node, but which node is not known until run time.
-    unclear: bool,
+    has_unknown_move: bool,
     /// The connection error for each redis-cli step, keyed by source offset. The value is `None` if
     /// the step can connect in at least one `repeat` iteration.
     connection_errors: BTreeMap<usize, Option<Diagnostic>>,
@@ -47,13 +47,13 @@ impl KnownAddresses {
         KnownAddresses {
             nodes,
             moved: BTreeMap::new(),
-            unclear: false,
+            has_unknown_move: false,
             connection_errors: BTreeMap::new(),
         }
     }
 
     pub(super) fn forget(&mut self) {
-        self.unclear = true;
+        self.has_unknown_move = true;
     }
 
     pub(super) fn into_errors(self) -> impl Iterator<Item = Diagnostic> {
@@ -82,7 +82,7 @@ impl ScriptCheck<'_> {
         let Step::Command(Command::RedisCli(cli)) = &step.step else { return };
 
         let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
-        let is_address_known = !step.has_names && !self.addresses.unclear && !is_direct;
+        let is_address_known = !step.has_names && !self.addresses.has_unknown_move && !is_direct;
         let may_fail = expects_connection_error(following) || reconnects(cli);
         let error =
             if is_address_known && !may_fail { self.connection_error(cli, step) } else { None };
@@ -102,17 +102,18 @@ impl ScriptCheck<'_> {
         to: SocketAddr,
         step: &PlannedStep,
     ) -> Option<Diagnostic> {
-        let is_certain = self.strict && step.after.is_none() && !self.addresses.unclear;
+        let is_certain = self.strict && step.after.is_none() && !self.addresses.has_unknown_move;
         let holder = *self.addresses.nodes.get(&to)?;
         if !is_certain || holder == node {
             return None;
         }
 
-        let has_left =
+        // A delayed or temporary move (`None`) may also have freed the address.
+        let may_have_left =
             self.addresses.moved.get(&holder).is_some_and(|current| *current != Some(to));
         let is_running =
             matches!(self.status[holder.index()], KnownStatus::Running(_) | KnownStatus::Paused(_));
-        if has_left || !is_running {
+        if may_have_left || !is_running {
             return None;
         }
 

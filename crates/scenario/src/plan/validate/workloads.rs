@@ -45,6 +45,7 @@ impl ScriptCheck<'_> {
         }
     }
 
+    /// Reports a workload that starts when it has no node to connect to.
     fn require_reachable_node(&mut self, plan: &WorkloadPlan, span: ByteSpan) {
         let name = &plan.settings.name;
         if self.roster.members().next().is_none() {
