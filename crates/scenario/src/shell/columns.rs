@@ -43,13 +43,13 @@ impl CutFields {
                     ranges = Some(parse_ranges(index, list)?);
                     selects_fields = name == "fields";
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
             }
         }
 
         let Some(ranges) = ranges else {
             let problem = "`cut` needs a list of fields or characters";
-            return Err(RefusedCommand::new(0, problem, "expected `-f` or `-c`"));
+            return Err(RefusedCommand::at_program(problem, "expected `-f` or `-c`"));
         };
         Ok(CutFields { delimiter: selects_fields.then_some(delimiter), ranges, only_delimited })
     }
@@ -129,13 +129,13 @@ impl Awk {
                 // `-F` is the only option.
                 ParsedArg::Option(_, text) => separator = parse_separator(index, text)?,
                 ParsedArg::Operand(text) if program.is_none() => program = Some((index, text)),
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
             }
         }
 
         let Some((index, text)) = program else {
             let label = "expected a program such as `'{print $1}'`";
-            return Err(RefusedCommand::new(0, "`awk` needs a program", label));
+            return Err(RefusedCommand::at_program("`awk` needs a program", label));
         };
         let Some((lines, columns)) = parse_program(text) else {
             let label = "expected `{print $1, $2}`, optionally after `/PATTERN/`";

@@ -79,7 +79,7 @@ fn part(words: &[String], sign: char) -> Result<TextPart, RefusedCommand> {
             ParsedArg::Option(..) => continue,
             // The obsolete form `tail +5`.
             ParsedArg::Operand(word) if sign == '+' && word.starts_with('+') => (word, false),
-            ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+            ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
         };
         let is_signed = text.starts_with(sign);
         let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
@@ -126,7 +126,7 @@ impl WordCount {
                         *counted |= known.name == name;
                     }
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
             }
         }
 

@@ -45,7 +45,7 @@ const PATTERN_BYTES_MAX: usize = 10 << 20;
 #[derive(Debug, Clone)]
 pub(super) struct Grep {
     /// Finds the start of the leftmost match.
-    first: Regex,
+    leftmost: Regex,
     /// Finds the longest match at a given start, as POSIX requires.
     longest: Regex,
     style: Style,
@@ -96,12 +96,12 @@ impl Grep {
         if patterns.is_empty() {
             if operands.is_empty() {
                 let label = "expected a pattern after the options";
-                return Err(RefusedCommand::new(0, "`grep` needs a pattern", label));
+                return Err(RefusedCommand::at_program("`grep` needs a pattern", label));
             }
             patterns.push(operands.remove(0));
         }
         if let Some((index, _)) = operands.first() {
-            return Err(RefusedCommand::file(*index));
+            return Err(RefusedCommand::file_operand(*index));
         }
 
         Grep::compile(&patterns, style)
@@ -127,23 +127,24 @@ impl Grep {
             combined = format!("(?i:{combined})");
         }
 
-        let too_large = |_| RefusedCommand::new(0, "the combined patterns are too large", "");
-        let first = regex(&combined, MatchKind::LeftmostFirst).map_err(too_large)?;
+        // POSIX matching is leftmost-longest: one regex finds the start, and the other the end.
+        let too_large = |_| RefusedCommand::at_program("the combined patterns are too large", "");
+        let leftmost = regex(&combined, MatchKind::LeftmostFirst).map_err(too_large)?;
         let longest = regex(&combined, MatchKind::All).map_err(too_large)?;
-        Ok(Grep { first, longest, style })
+        Ok(Grep { leftmost, longest, style })
     }
 
     /// Filters the input. The exit code is 1 if no line was selected.
     pub(super) fn run(&self, input: &[u8]) -> FilterOutput {
         let style = &self.style;
         let lines = lines(input);
-        let mut printer = GrepOutput { style, out: Vec::new(), shown: 0 };
+        let mut printer = GrepOutput { style, out: Vec::new(), shown_until: 0 };
         let mut selected = 0;
         let mut context_left = 0;
 
         for (index, line) in lines.iter().enumerate() {
             let is_at_limit = style.max_count.is_some_and(|max| selected >= max);
-            let is_selected = !is_at_limit && self.first.is_match(*line) != style.invert;
+            let is_selected = !is_at_limit && self.leftmost.is_match(*line) != style.invert;
             if is_selected {
                 selected += 1;
                 if style.quiet {
@@ -179,7 +180,7 @@ impl Grep {
         }
 
         // The line counts as shown even if it has no match to print.
-        printer.shown = index + 1;
+        printer.shown_until = index + 1;
         if self.style.invert {
             return;
         }
@@ -187,7 +188,9 @@ impl Grep {
         let mut offset = 0;
         while offset <= line.len() {
             // POSIX requires the longest of the leftmost matches, which takes a second search.
-            let Some(leftmost) = self.first.find(Input::new(line).range(offset..)) else { break };
+            let Some(leftmost) = self.leftmost.find(Input::new(line).range(offset..)) else {
+                break;
+            };
             let start = leftmost.start();
             let anchored = Input::new(line).range(start..).anchored(Anchored::Yes);
             let end = self.longest.find(anchored).map_or(start, |longest| longest.end());
@@ -236,16 +239,16 @@ struct GrepOutput<'a> {
     style: &'a Style,
     out: Vec<u8>,
     /// The index just past the last input line that was printed.
-    shown: usize,
+    shown_until: usize,
 }
 
 impl GrepOutput<'_> {
     /// Prints the context before a match, preceded by `--` if it is not adjacent to the previous
     /// output.
     fn leading_context(&mut self, lines: &[&[u8]], at: usize) {
-        let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown);
+        let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown_until);
         let has_context = self.style.before.is_some() || self.style.after.is_some();
-        if has_context && self.shown > 0 && first > self.shown {
+        if has_context && self.shown_until > 0 && first > self.shown_until {
             self.out.extend(b"--\n");
         }
         for (at, line) in lines.iter().enumerate().take(at).skip(first) {
@@ -254,14 +257,14 @@ impl GrepOutput<'_> {
     }
 
     fn context(&mut self, at: usize, line: &[u8]) {
-        self.shown = at + 1;
+        self.shown_until = at + 1;
         if !self.style.only_matching {
             self.line(at, b'-', line);
         }
     }
 
     fn line(&mut self, at: usize, mark: u8, line: &[u8]) {
-        self.shown = at + 1;
+        self.shown_until = at + 1;
         if self.style.numbers {
             // Writing to a `Vec` cannot fail.
             let _ = write!(self.out, "{}{}", at + 1, char::from(mark));

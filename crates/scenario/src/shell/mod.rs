@@ -69,8 +69,13 @@ impl RefusedCommand {
         RefusedCommand { word, problem: problem.into(), label: label.into() }
     }
 
+    /// Returns an error that points at the program name.
+    fn at_program(problem: impl Into<String>, label: impl Into<String>) -> RefusedCommand {
+        RefusedCommand::new(0, problem, label)
+    }
+
     /// Returns the error for a file operand.
-    fn file(word: usize) -> RefusedCommand {
+    fn file_operand(word: usize) -> RefusedCommand {
         RefusedCommand::new(word, "piped programs cannot read files", "unexpected file name")
     }
 }
@@ -101,15 +106,16 @@ impl Filter {
             "tr" => FilterProgram::Translate(Translate::parse(&words)?),
             "awk" => FilterProgram::Columns(Awk::parse(&words)?),
             "cat" => {
-                let given = options::read(&words, &[])?;
-                match given.iter().find(|(_, given)| *given != ParsedArg::Operand("-")) {
-                    Some((word, _)) => return Err(RefusedCommand::file(*word)),
+                // The only supported operand is `-`, the standard input.
+                let args = options::read(&words, &[])?;
+                match args.iter().find(|(_, arg)| *arg != ParsedArg::Operand("-")) {
+                    Some((index, _)) => return Err(RefusedCommand::file_operand(*index)),
                     None => FilterProgram::Cat,
                 }
             }
             other => {
                 let problem = format!("unsupported program `{other}` in a pipeline");
-                return Err(RefusedCommand::new(0, problem, "not simulated"));
+                return Err(RefusedCommand::at_program(problem, "not simulated"));
             }
         };
         Ok(Filter { words, program })

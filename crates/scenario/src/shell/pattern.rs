@@ -38,7 +38,7 @@ pub(super) fn translate(pattern: &str, syntax: Syntax) -> Result<String, &'stati
         chars: pattern.chars().peekable(),
         out: String::new(),
         groups: Vec::new(),
-        atom: None,
+        last_atom: None,
     };
     while let Some(token) = translator.token()? {
         translator.emit(token)?;
@@ -58,11 +58,14 @@ struct Translator<'p> {
     groups: Vec<usize>,
     /// The offset in `out` of the last atom, which a repetition operator would apply to. `None` at
     /// the start of an expression.
-    atom: Option<usize>,
+    last_atom: Option<usize>,
 }
 
 impl Translator<'_> {
     /// Reads the next character or backslash escape.
+    ///
+    /// In POSIX basic syntax, `(`, `{`, `|` and the like are operators only when escaped. In
+    /// extended syntax, it is the reverse.
     fn token(&mut self) -> Result<Option<Token>, &'static str> {
         let Some(c) = self.chars.next() else { return Ok(None) };
         let is_extended = self.syntax == Syntax::Extended;
@@ -94,39 +97,41 @@ impl Translator<'_> {
 
     /// Appends the translation of a token, and tracks the atom that a repetition would apply to.
     fn emit(&mut self, token: Token) -> Result<(), &'static str> {
+        // In POSIX basic syntax, `^` and `$` are anchors only at the start and end of an
+        // expression, and a repetition operator with nothing to repeat is a literal.
         let is_extended = self.syntax == Syntax::Extended;
         match token {
             Token::Literal(c) => self.literal(c),
-            Token::Class(class) => self.atom(class),
-            Token::Operator('.') => self.atom("."),
+            Token::Class(class) => self.push_atom(class),
+            Token::Operator('.') => self.push_atom("."),
             Token::Operator('[') => {
                 let class = self.bracket()?;
-                self.atom(&class);
+                self.push_atom(&class);
             }
             Token::Operator('(') => {
                 self.groups.push(self.out.len());
                 self.out.push_str("(?:");
-                self.atom = None;
+                self.last_atom = None;
             }
             Token::Operator(')') => match self.groups.pop() {
                 Some(begin) => {
                     self.out.push(')');
-                    self.atom = Some(begin);
+                    self.last_atom = Some(begin);
                 }
                 None if is_extended => self.literal(')'),
                 None => return Err("unmatched closing parenthesis"),
             },
             Token::Operator('|') => {
                 self.out.push('|');
-                self.atom = None;
+                self.last_atom = None;
             }
-            Token::Operator('^') if is_extended || self.atom.is_none() => {
-                // `atom` stays unset, so a following `*` is a literal in a basic expression.
+            Token::Operator('^') if is_extended || self.last_atom.is_none() => {
+                // `last_atom` stays unset, so a following `*` is a literal in a basic expression.
                 self.out.push('^');
             }
             Token::Operator('$') if is_extended || self.ends_here() => self.out.push('$'),
             Token::Operator('{') => self.interval()?,
-            Token::Operator(c @ ('*' | '+' | '?')) => match self.atom {
+            Token::Operator(c @ ('*' | '+' | '?')) => match self.last_atom {
                 Some(_) => self.repeat(&c.to_string()),
                 None if is_extended => return Err("repetition operator without an expression"),
                 None => self.literal(c),
@@ -136,13 +141,13 @@ impl Translator<'_> {
         Ok(())
     }
 
-    fn atom(&mut self, text: &str) {
-        self.atom = Some(self.out.len());
+    fn push_atom(&mut self, text: &str) {
+        self.last_atom = Some(self.out.len());
         self.out.push_str(text);
     }
 
     fn literal(&mut self, c: char) {
-        self.atom = Some(self.out.len());
+        self.last_atom = Some(self.out.len());
         push_escaped(&mut self.out, c);
     }
 
@@ -156,7 +161,7 @@ impl Translator<'_> {
     /// Applies a repetition to the last atom. The atom is wrapped in a group, because `a+?` would
     /// otherwise become a lazy match.
     fn repeat(&mut self, quantifier: &str) {
-        let begin = self.atom.unwrap_or(self.out.len());
+        let begin = self.last_atom.unwrap_or(self.out.len());
         self.out.insert_str(begin, "(?:");
         self.out.push(')');
         self.out.push_str(quantifier);
@@ -179,7 +184,7 @@ impl Translator<'_> {
             self.literal('{');
             return Ok(());
         }
-        if self.atom.is_none() {
+        if self.last_atom.is_none() {
             return Err("repetition operator without an expression");
         }
 

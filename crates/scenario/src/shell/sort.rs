@@ -36,6 +36,7 @@ struct SortKey {
 }
 
 impl Sort {
+    /// Parses a `sort` command line.
     pub(super) fn parse(words: &[String]) -> Result<Sort, RefusedCommand> {
         let mut sort = Sort::default();
         for (index, arg) in options::read(words, &SORT)? {
@@ -51,10 +52,11 @@ impl Sort {
                     };
                     sort.keys.push(key);
                 }
+                // `-t` is the only other option.
                 ParsedArg::Option(_, text) => {
                     sort.separator = Some(options::single_byte(index, text, "field separator")?);
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(index)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
             }
         }
 
@@ -208,7 +210,7 @@ impl Unique {
                 ParsedArg::Option("count", _) => unique.count = true,
                 ParsedArg::Option("repeated", _) => unique.repeated = true,
                 ParsedArg::Option(..) => unique.single = true,
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
             }
         }
         Ok(unique)

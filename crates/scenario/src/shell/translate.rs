@@ -15,6 +15,7 @@ pub(super) struct Translate {
 }
 
 impl Translate {
+    /// Parses a `tr` command line into a table with the replacement for each byte.
     pub(super) fn parse(words: &[String]) -> Result<Translate, RefusedCommand> {
         let mut delete = false;
         let mut squeeze = false;
@@ -22,6 +23,7 @@ impl Translate {
         for (index, arg) in options::read(words, &OPTIONS)? {
             match arg {
                 ParsedArg::Option("delete", _) => delete = true,
+                // `-s` is the only other option.
                 ParsedArg::Option(..) => squeeze = true,
                 ParsedArg::Operand(text) => {
                     let set = expand_set(text).map_err(|reason| {
@@ -50,7 +52,7 @@ impl Translate {
             }
             _ => {
                 let label = "expected two sets, or one set with `-d` or `-s`";
-                return Err(RefusedCommand::new(0, "invalid arguments for `tr`", label));
+                return Err(RefusedCommand::at_program("invalid arguments for `tr`", label));
             }
         }
 
