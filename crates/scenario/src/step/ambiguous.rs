@@ -25,7 +25,8 @@ pub struct AmbiguousWrite {
 }
 
 impl AmbiguousWrite {
-    /// Returns the writes in a step or in a line of redis-cli input.
+    /// Returns the writes to keys that have the name of a node field, such as `set run_id x`, in a
+    /// step or in a line of redis-cli input.
     #[must_use]
     pub fn all_in(text: &str) -> Vec<AmbiguousWrite> {
         let line = Line::detached(text);
@@ -59,7 +60,8 @@ impl AmbiguousWrite {
             _ => Vec::new(),
         };
 
-        // With `redis-cli -x`, the value is on the next line.
+        // The stored value is unknown if the command computes it, if it is on the next line
+        // (`redis-cli -x`), or if it has a placeholder. Otherwise, it is one of the operands.
         let has_value = STORING.contains(&spec.name) && operands.len() > 1;
         let may_have_placeholder = text.contains('{');
         let mut writes = Vec::new();
@@ -93,7 +95,8 @@ pub(crate) struct AmbiguousComparison<'l> {
 }
 
 impl<'l> AmbiguousComparison<'l> {
-    /// Finds the first ambiguous comparison in an `expect` or `wait` step.
+    /// Finds the first `NAME = VALUE` in an `expect` or `wait` step where `NAME` could be either a
+    /// key or a field of the node.
     pub(crate) fn find(line: &'l Line) -> Option<AmbiguousComparison<'l>> {
         if !line.text.contains('=')
             || !matches!(from_verb(&line.text).next(), Some("expect" | "wait"))
@@ -119,8 +122,10 @@ impl<'l> AmbiguousComparison<'l> {
         None
     }
 
-    /// Chooses a reading, and returns it with a note for the user. Returns `None` if the script does
-    /// not write the key. `earlier` are the writes before this step, and `all` those of the script.
+    /// Decides whether the name means a key or a field, and returns the parsed step with a note for
+    /// the user. Returns `None` if the script does not write the key.
+    ///
+    /// `earlier` are the writes before this step, and `all` those of the whole script.
     pub(crate) fn resolve(
         &self,
         earlier: &[AmbiguousWrite],
@@ -133,10 +138,11 @@ impl<'l> AmbiguousComparison<'l> {
         }
 
         let as_key = self.as_key(context)?;
-        let is_stored =
+        let key_may_hold_value =
             earlier.iter().any(|write| write.key == *name && write.may_store(&self.value));
         let (entry, meaning) = match step::parse(self.line, context) {
-            Ok(as_field) if !is_stored => (as_field, "the field"),
+            Ok(as_field) if !key_may_hold_value => (as_field, "the field"),
+            // In this case, `as_key` already holds the condition "key or field".
             Ok(as_field) if self.accepts_both(&as_field) => (as_key, "whichever has this value"),
             _ => (as_key, "the key"),
         };

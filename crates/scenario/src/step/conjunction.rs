@@ -67,6 +67,7 @@ fn parse_several(
     let mut part_start = 0;
     for pair in split_points.take(CONJUNCTIONS_MAX) {
         let separator = &pair[0];
+        let next_word = &pair[1];
         let part = line.trimmed_part(part_start..separator.at);
         match parse_part(&part, roster, parse) {
             Ok(Step::Expect(condition) | Step::WaitUntil(condition, None)) => {
@@ -81,7 +82,7 @@ fn parse_several(
             return Err(mixed_connectives(separator));
         }
         connective = Connective::of(separator);
-        part_start = pair[1].at;
+        part_start = next_word.at;
     }
     let Some(connective) = connective else { return Ok(None) };
 

@@ -43,7 +43,8 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
         let error = Diagnostic::new(message, name.span.clone(), "expected a Redis command");
         return Err(error.hint(format!("try `{} 7000 cluster nodes`", on.text)));
     }
-    redis_cli(cursor, name, Some(node), &[])
+    let no_options = [];
+    redis_cli(cursor, name, Some(node), &no_options)
 }
 
 /// Parses a Redis command with no target node. The command must be one that any node can answer or

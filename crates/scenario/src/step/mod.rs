@@ -315,12 +315,13 @@ pub(crate) fn parse_with_note(
         None => command.words()?,
     };
 
-    // Split off `for DURATION`. Conditions are reworded from the text of the line, so the text is
-    // shortened along with the words.
+    // Split off `for DURATION`. It is cut from the text as well as the words, because synonyms in a
+    // condition are replaced in the text.
     let (step_words, lasts) = timing::split_duration(&words)?;
     let for_keyword = words.get(step_words.len());
-    let shortened = for_keyword.map(|keyword| command.part(0..keyword.at));
-    let mut cursor = Cursor::new(shortened.as_ref().unwrap_or(command), step_words, context.roster);
+    let without_duration = for_keyword.map(|keyword| command.part(0..keyword.at));
+    let mut cursor =
+        Cursor::new(without_duration.as_ref().unwrap_or(command), step_words, context.roster);
 
     // Parse `[at TIME] [after DURATION] VERB…`.
     let at =

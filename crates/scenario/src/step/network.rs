@@ -291,7 +291,8 @@ pub(super) fn path_list(
     while cursor.take_if("and").is_some() {
         let new_paths = path_spec(cursor, stop)?;
 
-        // In an example, two placeholders may have been given the same sample value.
+        // A line with placeholders is checked as an example, in which two placeholders may have the
+        // same sample value. Duplicates are then allowed.
         let known: BTreeSet<&(Site, Site)> = paths.iter().collect();
         if !cursor.is_example()
             && let Some(&(from, to)) = new_paths.iter().find(|path| known.contains(path))

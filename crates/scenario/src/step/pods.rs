@@ -273,13 +273,14 @@ fn parse_target(
     cursor: &mut Cursor<'_>,
     word: &Word,
     action: PodAction,
-    is_first: bool,
+    is_first_target: bool,
 ) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
     let roster = cursor.roster();
     // kubectl also accepts a resource type, as in `pod/cache-2` and `statefulset/cache`.
     let name = word.text.rsplit('/').next().unwrap_or_default();
     let has_resource_type = name != word.text;
 
+    // Try the name as a group of pods: a StatefulSet, a worker or `all`.
     let group = match action {
         PodAction::RollingRestart => stateful_set(roster, name),
         PodAction::Drain | PodAction::Delete if name == "all" => roster.members().collect(),
@@ -296,7 +297,7 @@ fn parse_target(
         let pod = Word { text: name.to_owned(), ..word.clone() };
         return Ok(vec![(node(&pod, roster)?, pod.span)]);
     }
-    cursor.node_or_group().map_err(|error| explain(error, word, action, is_first, roster))
+    cursor.node_or_group().map_err(|error| explain(error, word, action, is_first_target, roster))
 }
 
 /// Returns the nodes of a step that names no target.
@@ -325,15 +326,17 @@ fn explain(
     error: Diagnostic,
     word: &Word,
     action: PodAction,
-    is_first: bool,
+    is_first_target: bool,
     roster: &Roster,
 ) -> Diagnostic {
+    // Keep an error that is about another word, or about part of this one.
     if error.span != word.span {
         return error;
     }
 
+    // Ports, addresses and pod names contain a digit, and placeholders contain a brace.
     let may_be_node = word.text.contains(|c: char| c.is_ascii_digit() || c == '{');
-    if !may_be_node && !is_first {
+    if !may_be_node && !is_first_target {
         return unknown_name(word, "an option", OPTIONS.split(' ').collect());
     }
     match action {
@@ -416,10 +419,11 @@ fn parse_option(
             options.keeps_data = true;
         }
         "without" => {
-            let only_data =
+            let loses_only_data =
                 cursor.one_of("`volume` or `data`", &[("volume", false), ("data", true)])?;
-            options.keeps_volume = only_data;
-            options.keeps_data = !only_data;
+            options.keeps_volume = loses_only_data;
+            // `keeps_data` only matters if the volume is kept, and otherwise has its default.
+            options.keeps_data = !loses_only_data;
         }
         name @ ("same" | "new") => {
             cursor.keyword("address")?;

@@ -72,18 +72,19 @@ impl Sequence {
         }
 
         let mut steps = Vec::new();
-        while let Some((comma, next)) = find_separator(&rest) {
+        while let Some((comma, next_step)) = find_separator(&rest) {
             let step = rest.trimmed_part(0..comma);
             reject_delay(&step)?;
             steps.push(step);
-            rest = rest.part(next..rest.text.len());
+            rest = rest.part(next_step..rest.text.len());
         }
         steps.push(rest);
 
+        // A step may omit its nodes, as `restart` does in `kill 7000, wait 5s, restart`.
         if steps.len() > 1 {
-            let mut previous = None;
+            let mut previous_nodes = None;
             for step in &mut steps {
-                fill_in_nodes(step, &mut previous)?;
+                fill_in_nodes(step, &mut previous_nodes)?;
             }
         }
         Ok(Sequence { rounds, steps })
@@ -220,10 +221,12 @@ fn reject_delay(step: &Line) -> Result<(), Diagnostic> {
         .hint("start the sequence with a `wait`, or write separate steps, each with its `after`"))
 }
 
-/// Inserts the `previous` nodes into a step that omits its own, or else updates them.
+/// Inserts `previous_nodes` into a step that omits its nodes. A fault that names its own nodes
+/// replaces `previous_nodes` instead.
 ///
-/// Conditions do not update them, so `kill 7002, wait until 7005 is master, restart` restarts 7002.
-fn fill_in_nodes(step: &mut Line, previous: &mut Option<String>) -> Result<(), Diagnostic> {
+/// A condition does not replace them, so `kill 7002, wait until 7005 is master, restart` restarts
+/// 7002.
+fn fill_in_nodes(step: &mut Line, previous_nodes: &mut Option<String>) -> Result<(), Diagnostic> {
     let canonical = normalise_line(step.clone())?;
     let Ok(words) = canonical.words() else { return Ok(()) };
     // Skip `at TIME` and `after DURATION`.
@@ -231,10 +234,10 @@ fn fill_in_nodes(step: &mut Line, previous: &mut Option<String>) -> Result<(), D
     let words = words.get(verb_index..).unwrap_or_default();
 
     let Some(operands) = operands_without_nodes(words) else {
-        update_target(words, previous);
+        update_target(words, previous_nodes);
         return Ok(());
     };
-    let Some(nodes) = previous else {
+    let Some(nodes) = previous_nodes else {
         let label = "no earlier fault on this line has a single target";
         return Err(Diagnostic::new("this step needs a node", step.whole(), label));
     };

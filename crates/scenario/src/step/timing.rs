@@ -46,7 +46,7 @@ pub(super) fn split_duration(words: &[Word]) -> Result<(&[Word], Option<Span>), 
         return Ok((words, None));
     }
 
-    // The verb follows any `at TIME` and `after DURATION`.
+    // The verb follows any `at TIME` and `after DURATION`, which are two words each.
     let verb = words.iter().step_by(2).find(|word| word.text != "at" && word.text != "after");
     let has_duration = match verb.map(|word| word.text.as_str()) {
         // In `expect on all get for same`, `for` is a key.
@@ -72,7 +72,7 @@ pub(super) fn check(
     verb: Option<&Word>,
     after: Option<Span>,
     lasts: Option<Span>,
-    nodes: u32,
+    node_count: u32,
 ) -> Result<(), Diagnostic> {
     let Some(verb) = verb else { return Ok(()) };
 
@@ -82,7 +82,7 @@ pub(super) fn check(
             let error = Diagnostic::new(message, verb.span.clone(), "can only be checked once");
             return Err(error.hint("put a `wait` step before it"));
         }
-        if !step.is_assertion() && !can_be_undone(step, nodes) {
+        if !step.is_assertion() && !can_be_undone(step, node_count) {
             let message = "this step does not accept `for DURATION`";
             return Err(Diagnostic::new(message, verb.span.clone(), "cannot be undone"));
         }

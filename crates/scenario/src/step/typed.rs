@@ -356,6 +356,9 @@ const WITH_VALUE: [&str; 12] =
 
 /// Returns the indices of redis-cli's own options, excluding their values and the Redis command.
 pub(super) fn option_indices(words: &[&str]) -> Vec<usize> {
+    // `call` and its address.
+    const CALL_OPERANDS: usize = 2;
+
     let mut indices = Vec::new();
     let mut cluster_operands = 0;
     let mut index = 0;
@@ -368,7 +371,7 @@ pub(super) fn option_indices(words: &[&str]) -> Vec<usize> {
 
         // The Redis command starts at the first operand, or after `--cluster call ADDRESS`.
         let earlier = &words[..index];
-        let follows_call = earlier.contains(&"call") && cluster_operands == 2;
+        let follows_call = earlier.contains(&"call") && cluster_operands == CALL_OPERANDS;
         if !earlier.contains(&"--cluster") || follows_call {
             break;
         }

@@ -36,14 +36,18 @@ fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
         return Ok(Step::WaitHeard(text, limit(cursor)?));
     }
 
-    let first = cursor.peek().map(|word| word.span.clone());
+    let first_word_span = cursor.peek().map(|word| word.span.clone());
     let condition = condition::parse(cursor)?;
     if let Condition::Output(_) = innermost(&condition)
-        && let Some(first) = first
+        && let Some(first_word_span) = first_word_span
     {
         let message = "cannot wait for output";
-        return Err(Diagnostic::new(message, first, "the previous command's output never changes")
-            .hint("use `expect output contains …` after the command"));
+        return Err(Diagnostic::new(
+            message,
+            first_word_span,
+            "the previous command's output never changes",
+        )
+        .hint("use `expect output contains …` after the command"));
     }
     Ok(Step::WaitUntil(condition, limit(cursor)?))
 }

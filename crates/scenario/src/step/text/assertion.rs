@@ -123,31 +123,31 @@ fn subjects(each: &[(NodeNo, Condition)]) -> Vec<NodeNo> {
     nodes
 }
 
-/// Formats the shared predicate of a multi-node condition.
+/// Formats the predicate that all nodes of a multi-node condition share, such as `sees 7002 fail`.
 fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
     let Some((first_node, condition)) = each.first() else { return String::new() };
-    let not = if let Condition::Not(_) = condition { "not " } else { "" };
+    let negation_prefix = if let Condition::Not(_) = condition { "not " } else { "" };
     let Condition::Sees(_, _, status) = without_not(condition) else {
         let (_, predicate) = words(without_not(condition), roster);
-        return format!("{not}{predicate}");
+        return format!("{negation_prefix}{predicate}");
     };
 
     // `sees` is stored as one condition per observer and peer. Unless each node observes itself,
     // all observers have the same peers, so list those of the first.
     let mut peers = Vec::new();
-    let mut is_myself = each.len() > 1;
+    let mut each_observes_itself = each.len() > 1;
     for (_, part) in each {
         let Condition::Sees(observer, peer, _) = without_not(part) else { continue };
         if observer == first_node {
             peers.push(*peer);
         }
         if observer != peer {
-            is_myself = false;
+            each_observes_itself = false;
         }
     }
 
-    let peers = if is_myself { "myself".to_owned() } else { names(&peers, roster) };
-    format!("{not}sees {peers} {}", flag(*status, roster))
+    let peers = if each_observes_itself { "myself".to_owned() } else { names(&peers, roster) };
+    format!("{negation_prefix}sees {peers} {}", flag(*status, roster))
 }
 
 fn without_not(condition: &Condition) -> &Condition {

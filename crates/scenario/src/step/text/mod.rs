@@ -128,16 +128,19 @@ impl Entry {
             _ => return Ok(line),
         };
 
-        let Some((last, before)) = groups.split_last() else { return Ok(line) };
-        let before: BTreeSet<NodeNo> = before.iter().flatten().copied().collect();
-        let is_rest = roster.all().filter(|node| !before.contains(node)).eq(last.iter().copied());
-        if !is_rest || last.len() < 2 {
+        let Some((last_group, earlier_groups)) = groups.split_last() else { return Ok(line) };
+        let earlier_nodes: BTreeSet<NodeNo> = earlier_groups.iter().flatten().copied().collect();
+        let is_rest = roster
+            .all()
+            .filter(|node| !earlier_nodes.contains(node))
+            .eq(last_group.iter().copied());
+        if !is_rest || last_group.len() < 2 {
             return Ok(line);
         }
 
         // Groups are disjoint, so this string can only match the last group.
-        let named = format!("| {}", names(last, roster));
-        Ok(line.replacen(&named, "| rest", 1))
+        let last_group_text = format!("| {}", names(last_group, roster));
+        Ok(line.replacen(&last_group_text, "| rest", 1))
     }
 }
 
@@ -166,6 +169,8 @@ fn lines(
             return Err(UnwritableStep::Misread { line, why });
         }
     };
+    // Normalise the step as the parser would: input is on separate lines, and a partition with one
+    // group gains `| rest`.
     let round_trips = match parsed {
         Entry::Step { begin, .. } => {
             let step = without_input(step).with_rest(roster);
@@ -221,7 +226,8 @@ fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
     let source = Source::new("", text);
     let line = step::normalise_line(Line::new(text.to_owned(), span.clone(), &source))?;
 
-    // Unescape the braces, and note the first placeholder. In a comment, any pair of braces is one.
+    // Unescape the braces. The callback substitutes nothing, and only records the first
+    // placeholder. In a comment, any pair of braces counts as a placeholder.
     let is_comment = step::is_comment(&line);
     let mut placeholder = None;
     let expanded = template::expand(&line.text, |inner| {

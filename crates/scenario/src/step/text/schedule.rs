@@ -33,8 +33,10 @@ pub fn schedule_lines(
         if *due == begin {
             immediate.extend(step.lines(roster)?);
         } else {
-            let delay = due.since(begin);
-            delayed.extend(lines(None, Some(delay), None, &step, roster)?);
+            let at = None;
+            let after = Some(due.since(begin));
+            let lasts = None;
+            delayed.extend(lines(at, after, lasts, &step, roster)?);
         }
     }
 

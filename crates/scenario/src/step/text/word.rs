@@ -67,11 +67,13 @@ fn may_be_placeholder(inner: &str) -> bool {
 
 /// Escapes a pair of braces by doubling it if `needs_escape` returns true. Nested braces always get
 /// an extra pair, because the parser strips one.
+///
+/// `needs_escape` receives the offset of the innermost opening brace and the text inside the pair.
 fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
-    let mut written = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find('{') {
-        written.push_str(&rest[..start]);
+        escaped.push_str(&rest[..start]);
 
         // Read a run of opening braces, the text inside them, and a run of closing braces.
         let (opening, after_opening) = split_while(&rest[start..], |c| c == '{');
@@ -82,12 +84,12 @@ fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
         let brace_offset = text.len() - after_opening.len() - 1;
         let depth = opening.len().min(closing.len());
         if depth > 1 || (depth == 1 && needs_escape(brace_offset, inner)) {
-            written.extend(["{", opening, inner, closing, "}"]);
+            escaped.extend(["{", opening, inner, closing, "}"]);
         } else {
-            written.extend([opening, inner, closing]);
+            escaped.extend([opening, inner, closing]);
         }
     }
-    written + rest
+    escaped + rest
 }
 
 /// Splits `text` before the first character that does not match.
