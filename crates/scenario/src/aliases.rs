@@ -62,6 +62,8 @@ fn integer(table: &TreeTable<'_>, key: &str) -> Option<u64> {
 
 /// Renames `alias` to `canonical`. If both keys are present, the alias is left in place and later
 /// reported as an unknown key.
+///
+/// Returns an error, and removes the alias, if its value is an ambiguous replica count.
 fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> Option<Diagnostic> {
     let key = cluster.keys().find(|key| key.get_ref() == alias)?.clone();
     if cluster.get(canonical).is_some() {
@@ -122,7 +124,8 @@ fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
     let cluster_offset = table_mut(root, "cluster").and_then(|cluster| version_offset(cluster));
 
     // Command-line overrides have offsets past the end of the file.
-    let has_override = top_level_offset.max(cluster_offset) > Some(file_length);
+    let has_override =
+        top_level_offset.max(cluster_offset).is_some_and(|offset| offset > file_length);
     if cluster_offset.is_some() && !has_override {
         return;
     }
@@ -133,7 +136,7 @@ fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
         root.insert(Spanned::new(key.span(), "cluster".into()), empty);
     }
 
-    // If both are set, the later one wins.
+    // If both are set, the later one wins. An absent key (`None`) sorts before any offset.
     if top_level_offset > cluster_offset
         && let Some(cluster) = table_mut(root, "cluster")
     {

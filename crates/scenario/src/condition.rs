@@ -250,7 +250,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
         "nodes" => cursor.keyword("agree").map(|_| Condition::NodesAgree),
         "epochs" => cursor.keyword("differ").map(|_| Condition::EpochsDiffer),
         "slot" => slot_owner(cursor),
-        "all" => for_each(cursor.roster().members(), cursor).map(Condition::Every),
+        "all" => predicate_for_each(cursor.roster().members(), cursor).map(Condition::Every),
         "others" => others(cursor),
         "output" => {
             cursor.keyword("contains")?;
@@ -277,7 +277,7 @@ fn negation(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
 }
 
 /// Parses one predicate and applies it to each of `nodes`.
-fn for_each(
+fn predicate_for_each(
     nodes: impl Iterator<Item = NodeNo>,
     cursor: &mut Cursor<'_>,
 ) -> Result<Vec<(NodeNo, Condition)>, Diagnostic> {
@@ -288,10 +288,10 @@ fn for_each(
 
     // Parse the same words once for each node.
     let mut conditions = Vec::new();
-    let mut lookahead = cursor.clone();
+    let mut after_predicate = cursor.clone();
     for node in nodes {
-        lookahead = cursor.clone();
-        for condition in predicate(node, &mut lookahead)? {
+        after_predicate = cursor.clone();
+        for condition in predicate(node, &mut after_predicate)? {
             conditions.push((node, if is_negated { condition.negated() } else { condition }));
         }
     }
@@ -301,7 +301,7 @@ fn for_each(
         let error = Diagnostic::new(message, cursor.last_span(), "no nodes are left to check");
         return Err(error.about(Topic::UnknownNode));
     }
-    *cursor = lookahead;
+    *cursor = after_predicate;
     Ok(conditions)
 }
 
@@ -323,7 +323,7 @@ fn others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     ahead.keyword("sees")?;
     let seen = ahead.node_list()?;
     let observers = cursor.roster().members().filter(|node| !seen.contains(node));
-    for_each(observers, cursor).map(Condition::Every)
+    predicate_for_each(observers, cursor).map(Condition::Every)
 }
 
 /// Parses the rest of `slot 0 owner 7000` or `slot 0-999 owner none`.
@@ -354,18 +354,18 @@ fn slot_range(text: &str) -> Result<[u64; 2], InvalidValue> {
     Ok([first, last])
 }
 
-/// Parses a condition that starts with one or more nodes. `first` is the cursor's next word.
-fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
-    let looks_like_node = first.text.starts_with(|c: char| c.is_ascii_digit() || c == '[')
-        || matches!(first.text.as_str(), "zone" | "host")
-        || cursor.begins_with_node(first);
+/// Parses a condition that starts with one or more nodes. `first_word` is the cursor's next word.
+fn of_nodes(first_word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
+    let looks_like_node = first_word.text.starts_with(|c: char| c.is_ascii_digit() || c == '[')
+        || matches!(first_word.text.as_str(), "zone" | "host")
+        || cursor.begins_with_node(first_word);
     if !looks_like_node {
-        return Err(unknown_condition(first));
+        return Err(unknown_condition(first_word));
     }
 
     let nodes = cursor.node_list()?;
     let is_negated = is_negation(cursor);
-    let mut per_node = for_each(nodes.into_iter(), cursor)?;
+    let mut per_node = predicate_for_each(nodes.into_iter(), cursor)?;
 
     // `7000 is not master` describes 7000's own view, so it also requires 7000 to be running.
     if is_negated && !per_node.iter().any(|(_, part)| negates_process_state(part)) {
@@ -397,23 +397,23 @@ const EXAMPLES: &str = "try `cluster is ok`, `7003 is master` or `7000 sees 7002
 /// Parses the predicate that follows a node. `sees` with several nodes yields one condition per
 /// node.
 fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
-    let is_key = is_key(cursor);
-    let predicate = cursor.take("a condition such as `is master` or `sees NODE fail`")?;
-    let condition = match predicate.text.as_str() {
+    let precedes_equals_sign = is_key(cursor);
+    let word = cursor.take("a condition such as `is master` or `sees NODE fail`")?;
+    let condition = match word.text.as_str() {
         // A quoted word is always a key, even if it matches a keyword.
-        _ if predicate.quoted => key(node, predicate, cursor)?,
+        _ if word.quoted => key(node, word, cursor)?,
         "sees" => return sees(node, cursor),
         "state" => Condition::State(node, cursor.one_of("`ok` or `fail`", &STATES)?),
         "knows" => return knows(node, cursor),
-        "owns" if !is_key => slot_count(node, cursor)?,
+        "owns" if !precedes_equals_sign => slot_count(node, cursor)?,
         "running" => Condition::Running(node, true),
         "stopped" => Condition::Running(node, false),
-        "joined" if !is_key => Condition::joined(node, cursor.roster()),
+        "joined" if !precedes_equals_sign => Condition::joined(node, cursor.roster()),
         "cluster_state" => {
             cursor.take_if("=");
             Condition::State(node, cursor.one_of("`ok` or `fail`", &STATES)?)
         }
-        _ => field_or_key(node, predicate, cursor)?,
+        _ => field_or_key(node, word, cursor)?,
     };
     Ok(vec![condition])
 }
@@ -480,6 +480,7 @@ fn field_or_key(
     if !cursor.peek_is("=") {
         return Err(bad_predicate(word));
     }
+    // `NAME = VALUE` compares a key, but the user may have meant an INFO field of that name.
     if fields::is_likely_key(name) {
         cursor.add_note(Some(format!(
             "`{name}` is treated as a key; write `info {name}` for the INFO field, or quote the \

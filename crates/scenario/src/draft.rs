@@ -50,8 +50,8 @@ pub fn read_all<T>(
 
     read(&texts_with_offsets).or_else(|errors| {
         // Offsets are relative to the start of the first file.
-        let origin = Located { span: 0..0, value: String::new() };
-        reject(source, listing_mistakes(&origin, errors))
+        let start_of_source = Located { span: 0..0, value: String::new() };
+        reject(source, listing_mistakes(&start_of_source, errors))
     })
 }
 
@@ -72,7 +72,7 @@ pub fn generate(cluster: &ListedCluster) -> String {
 /// Generates a scenario for `cluster` whose nodes run `version`.
 #[must_use]
 pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> String {
-    let version = version.map_or_else(String::new, |version| {
+    let version_line = version.map_or_else(String::new, |version| {
         format!("version = \"{version}\" # see `sim versions` for the choices\n")
     });
     let nodes = &cluster.nodes;
@@ -97,7 +97,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
          [config] # redis.conf directives for all nodes; adjust these to match your cluster\n\
          cluster-node-timeout = 15000\n\n\
          [cluster] # each master is followed by its replicas\n\
-         {version}\
+         {version_line}\
          nodes = '''\n{}'''\n\n\
          [test] # `sim test` omits node IDs, times and counters\n\
          stable = true\n\n\
@@ -144,13 +144,13 @@ fn eligible_replicas<'n>(
 
 /// Returns the steps that kill `victim` and follow the failover from `witness`.
 fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) -> Vec<String> {
-    let dead = victim.display_name();
-    let observer = witness.display_name();
+    let victim_name = victim.display_name();
+    let witness_name = witness.display_name();
     let address = witness.address;
     let mut steps = vec![
         "wait 5s".to_owned(),
-        format!("kill {dead}"),
-        format!("wait until {observer} sees {dead} fail within 1m"),
+        format!("kill {victim_name}"),
+        format!("wait until {witness_name} sees {victim_name} fail within 1m"),
         "wait until cluster ok within 1m".to_owned(),
         format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),
     ];
@@ -159,9 +159,9 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) 
     let replicas: Vec<_> = eligible_replicas(&cluster.nodes, victim).collect();
     if let [replica] = replicas[..]
         && let Some(slots) = victim.slots()
-        && let Some((first, _)) = slots.runs().next()
+        && let Some((first_slot, _)) = slots.runs().next()
     {
-        steps.push(format!("expect slot {first} owner {}", replica.display_name()));
+        steps.push(format!("expect slot {first_slot} owner {}", replica.display_name()));
     }
     steps
 }

@@ -157,6 +157,8 @@ impl<'a> Imports<'a> {
     }
 
     /// Reads the file `name`, which is referenced at `reference`, and adds it to the source.
+    ///
+    /// Returns the file's text and its span in the source.
     pub(super) fn import(
         &mut self,
         name: &str,
@@ -172,7 +174,8 @@ impl<'a> Imports<'a> {
             Diagnostic::new(format!("cannot read {name}"), reference.clone(), reason).hint(HINT)
         })?;
 
-        // Fail only if nothing was decoded. Text in a legacy encoding is expected only in comments.
+        // Tolerate invalid bytes, since a legacy encoding is expected only in comments. Fail only
+        // if nothing could be decoded.
         let (text, encoding_error) = text::decode(&bytes);
         if text.is_empty()
             && let Some(Diagnostic { message, label, hint, .. }) = encoding_error
@@ -229,8 +232,8 @@ impl<'a> Imports<'a> {
         for file in &self.outside {
             let starts = errors.iter().map(|error| error.span.start);
             let inside = starts.filter(|&start| file.contains(start));
-            let Some(first) = inside.min() else { continue };
-            let location = source.location(first);
+            let Some(first_error) = inside.min() else { continue };
+            let location = source.location(first_error);
             let message = format!("error in line {} of {}", location.line, location.name);
             let label = "the file is outside the scenario's directory, so its content is not shown";
             let hint = "copy the file into the scenario's directory to see the details";

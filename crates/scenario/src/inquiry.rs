@@ -88,7 +88,7 @@ impl ClientQuery {
         Some(Condition::Sees(*node, *node, status))
     }
 
-    fn counted(&self, word: &Word) -> ArgTemplate {
+    fn template(&self, word: &Word) -> ArgTemplate {
         if self.counts { ArgTemplate::new(word) } else { ArgTemplate::plain(word.text.clone()) }
     }
 }
@@ -296,7 +296,7 @@ fn split_assertion<'a>(
         [command @ .., contains, text, comparison, number, times]
             if contains.is_keyword("contains") && times.text == "times" =>
         {
-            Ok((command, occurrence_check(query.counted(text), comparison, number)?))
+            Ok((command, occurrence_check(query.template(text), comparison, number)?))
         }
         // `= VALUE`, `contains TEXT` and the like
         [command @ .., operator, value] if !operator.quoted => {
@@ -347,8 +347,8 @@ fn binary_check(
 ) -> Result<Option<ReplyCheck>, Diagnostic> {
     let check = match operator.text.as_str() {
         "=" => ReplyCheck::Equal(expected_value(value, query)),
-        "contains" => ReplyCheck::Contains(query.counted(value)),
-        "matches" => ReplyCheck::Matches(query.counted(value)),
+        "contains" => ReplyCheck::Contains(query.template(value)),
+        "matches" => ReplyCheck::Matches(query.template(value)),
         other => {
             let Some((_, comparison)) = COMPARISONS.iter().find(|(sign, _)| *sign == other) else {
                 return Ok(None);
@@ -368,7 +368,7 @@ fn expected_value(value: &Word, query: &ClientQuery) -> ArgTemplate {
     match (query.field.as_deref(), value.text.as_str()) {
         (Some("role"), "replica") => ArgTemplate::plain("slave".to_owned()),
         (Some("role"), "primary") => ArgTemplate::plain("master".to_owned()),
-        _ => query.counted(value),
+        _ => query.template(value),
     }
 }
 
@@ -397,7 +397,7 @@ fn finish(
     }
 
     check_command(cursor, words)?;
-    let command = expand(words)?.iter().map(|word| query.counted(word)).collect();
+    let command = expand(words)?.iter().map(|word| query.template(word)).collect();
     Ok(ClientQuery { command, ..query })
 }
 

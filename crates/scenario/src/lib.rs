@@ -147,7 +147,8 @@ fn finish(
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
             plan.unknown_directives = std::mem::take(&mut imports.not_understood);
-            imports.redact(&mut plan.source, &mut Vec::new());
+            let mut no_errors = Vec::new();
+            imports.redact(&mut plan.source, &mut no_errors);
             Ok(plan)
         }
         Err((mut source, mut errors)) => {
@@ -236,6 +237,8 @@ pub fn tables<T: DeserializeOwned>(
 }
 
 /// Reads the tables of a file, and lets `normalise` rewrite them before the schema check.
+///
+/// `Ok` also carries the recoverable errors, so that the caller can report them with its own.
 fn normalised_tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
@@ -272,9 +275,14 @@ fn normalised_tables<T: DeserializeOwned>(
     }
 
     // The schema check removes invalid entries, so that the rest can still be deserialised.
-    let end = text.trim_end().len();
+    let end_of_file = text.trim_end().len();
     errors.extend(normalise(&mut table, text.len()));
-    errors.extend(shape::check(&mut table, kind.schema, end..end, kind.description));
+    errors.extend(shape::check(
+        &mut table,
+        kind.schema,
+        end_of_file..end_of_file,
+        kind.description,
+    ));
     errors.extend(syntax_errors);
 
     if kind.schema["properties"].get("script").is_some() {
@@ -284,6 +292,7 @@ fn normalised_tables<T: DeserializeOwned>(
     match deserialize(table) {
         Ok(file) => Ok((file, source, errors)),
         Err(error) if errors.is_empty() => reject(source, vec![error]),
+        // The failure is probably a consequence of the errors that were already found.
         Err(_) => reject(source, errors),
     }
 }

@@ -86,18 +86,18 @@ pub fn parse_condition<T>(
     // Consume the rest of the line, and retry with a copy of it in canonical wording.
     cursor.rest_words();
     let Some(written) = start.rest_of_line() else { return Err(error) };
-    let line = separate_operators(written.clone());
-    let line = rewrite(&line, &CONDITION_SYNONYMS).unwrap_or(line);
-    if line.text != written.text {
-        let words = line.words()?;
-        match parse_to_end(&mut Cursor::new(&line, &words, cursor.roster()), &parse) {
+    let separated = separate_operators(written.clone());
+    let canonical = rewrite(&separated, &CONDITION_SYNONYMS).unwrap_or(separated);
+    if canonical.text != written.text {
+        let words = canonical.words()?;
+        match parse_to_end(&mut Cursor::new(&canonical, &words, cursor.roster()), &parse) {
             Ok(parsed) => return Ok(parsed),
             Err(retry_error) => error = retry_error,
         }
     }
 
     // A phrase that is known to be ambiguous has a more specific error.
-    match advise(&line, conditions::ADVICE) {
+    match advise(&canonical, conditions::ADVICE) {
         Some(advice) => Err(Diagnostic { span: written.whole(), ..advice }),
         None => Err(error),
     }
@@ -113,6 +113,8 @@ fn parse_to_end<T>(
 }
 
 /// Splits `cluster_state:ok` and `cluster_size>=3` into a field, an operator and a value.
+///
+/// Only the first such word is split.
 fn separate_operators(mut line: Line) -> Line {
     const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
     const WORDS_SEARCHED: usize = 6;
@@ -126,8 +128,10 @@ fn separate_operators(mut line: Line) -> Line {
 
         let Some(name_length) = word.text.find(SIGNS) else { continue };
         let (name, rest) = word.text.split_at(name_length);
+        // The offsets below are only valid for a word without quotes or escapes.
         let is_verbatim = !word.quoted && line.text[word.at..].starts_with(&word.text);
-        if !is_verbatim || !fields::is_reserved(name) {
+        let is_field_name = fields::is_reserved(name);
+        if !is_verbatim || !is_field_name {
             continue;
         }
 
@@ -312,6 +316,7 @@ fn length_of(token: &str, words: &[Word]) -> Option<usize> {
         }
         "EOL" => words.is_empty().then_some(0),
 
+        // The `not` is optional, so this always matches.
         "NOT" => Some(optional_not(words)),
         "PORTS" if is_ip(&first?.text) => None,
         "NODES" | "PEERS" | "PORTS" => node_list(words),
@@ -369,6 +374,7 @@ fn is_in_class(class: &str, word: &str) -> bool {
         // `cluster_` prefix, and `INFO` matches an INFO field.
         "FIELD" => fields::is_counter(&lowercase()),
         "SHORT" => fields::is_short_counter(&lowercase()),
+        // `role` is excluded because it has phrases of its own.
         "INFO" => fields::is_info_field(&lowercase()) && lowercase() != "role",
         _ => unreachable!("unknown token {class} in a phrase pattern"),
     }

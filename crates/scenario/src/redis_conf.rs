@@ -120,9 +120,9 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Parses one line. `has_saved` tracks whether a `save` line has already been seen in the
+    /// Parses one line. `has_seen_save` tracks whether a `save` line has already been seen in the
     /// current file.
-    fn read_line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
+    fn read_line(&mut self, line: &str, span: ByteSpan, has_seen_save: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
             let message = "unbalanced quotes in redis.conf";
             self.errors.push(Diagnostic::new(message, span, "in this directive"));
@@ -138,6 +138,7 @@ impl ConfReader<'_, '_> {
             }
             return;
         }
+        // The file is applied to all nodes, so skip one node's addresses and file names.
         if NODE_SPECIFIC.contains(&name.as_str()) {
             return;
         }
@@ -148,10 +149,12 @@ impl ConfReader<'_, '_> {
         if let Err(error) = result {
             self.handle_rejected(directive, &error);
         } else if directive.is("save") {
-            self.save(directive, !*has_saved);
-            *has_saved = true;
+            let is_first_in_file = !*has_seen_save;
+            self.merge_save_points(directive, is_first_in_file);
+            *has_seen_save = true;
         } else if CREDENTIALS.contains(&directive.name.value.as_str()) {
-            self.ignore(&directive.name.value, &directive.name.span);
+            // Simulated clients do not authenticate.
+            self.note_ignored(&directive.name.value, &directive.name.span);
         } else {
             self.directives.push(directive);
         }
@@ -159,7 +162,7 @@ impl ConfReader<'_, '_> {
 
     /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
     /// or the first `save` line of a file resets them.
-    fn save(&mut self, line: Directive, is_first: bool) {
+    fn merge_save_points(&mut self, line: Directive, is_first: bool) {
         let Some(index) = self.save else {
             self.save = Some(self.directives.len());
             return self.directives.push(line);
@@ -181,10 +184,12 @@ impl ConfReader<'_, '_> {
         let span = &directive.name.span;
         match error {
             ConfigError::Unknown(_) => self.handle_unknown(name, span),
-            ConfigError::NotModelled(_) => self.ignore(name, span),
-            ConfigError::Value { .. } if CREDENTIALS.contains(&name) => self.ignore(name, span),
+            ConfigError::NotModelled(_) => self.note_ignored(name, span),
+            ConfigError::Value { .. } if CREDENTIALS.contains(&name) => {
+                self.note_ignored(name, span)
+            }
             ConfigError::Value { .. } if may_be_valid_later(name, value) => {
-                self.ignore(&format!("{name} {value}"), span);
+                self.note_ignored(&format!("{name} {value}"), span);
             }
             // Keep the directive, so that the error is reported when the nodes are built.
             ConfigError::Value { .. } => self.directives.push(directive),
@@ -201,12 +206,12 @@ impl ConfReader<'_, '_> {
             let error = Diagnostic::new(message, span.clone(), "not a redis.conf directive");
             self.errors.push(error.hint(format!("did you mean `{near}`?")));
         } else {
-            self.ignore(name, span);
+            self.note_ignored(name, span);
         }
     }
 
     /// Records an ignored directive, skipping duplicates.
-    fn ignore(&mut self, directive: &str, span: &ByteSpan) {
+    fn note_ignored(&mut self, directive: &str, span: &ByteSpan) {
         // Do not name the directive if the file is outside the scenario's directory. Any word is
         // accepted as a module directive, so the note could leak the contents of an arbitrary file.
         let entry = if self.imports.is_outside(span) {
@@ -241,7 +246,7 @@ impl ConfReader<'_, '_> {
         match include::matching(file, &mut |directory| self.imports.read(directory)) {
             // A note must not quote a file outside the scenario's directory.
             Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
-                self.ignore(file, span);
+                self.note_ignored(file, span);
             }
             Ok(found) if found.is_empty() => {
                 self.notes.push(format!("redis.conf: no files match {file}"));

@@ -34,6 +34,8 @@ pub fn relocate(
     overrides: &[String],
     options: &[OptionOrigin],
 ) -> Rejected {
+    const START_OF_FILE: ByteSpan = 0..0;
+
     let (text, _) = text::decode(bytes);
     let mut original = Source::new(name, text);
     let original_items = items_with_overrides(&mut original, overrides);
@@ -48,9 +50,9 @@ pub fn relocate(
 
     let mut diagnostics = generated.diagnostics.clone();
     for Diagnostic { span, context, .. } in &mut diagnostics {
-        *span = mapper.map(span).unwrap_or(0..0);
+        *span = mapper.map(span).unwrap_or(START_OF_FILE);
         for (span, _) in context {
-            *span = mapper.map(span).unwrap_or(0..0);
+            *span = mapper.map(span).unwrap_or(START_OF_FILE);
         }
     }
     diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
@@ -69,8 +71,12 @@ struct SpanMapper<'a> {
 
 impl SpanMapper<'_> {
     /// Returns the origin of a span in the generated source, if it has one.
+    ///
+    /// If the origin is an imported file or a command-line option, its text is added to the
+    /// original source, so that the result can point into it.
     fn map(&mut self, span: &ByteSpan) -> Option<ByteSpan> {
         let piece = self.generated.piece(span.start);
+        // The scenario itself is at offset 0, and imported files follow it.
         let is_imported = piece.start > 0;
         if is_imported {
             let new_start = self.original.adopt(piece);

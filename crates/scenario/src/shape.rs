@@ -55,18 +55,22 @@ impl<'a> Shape<'a> {
     fn check_value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
         let alternatives = self.alternatives(schema);
         let kind = json_type(value.get_ref(), schema);
-        let Some(&chosen) = alternatives.iter().find(|choice| types(choice).contains(&kind)) else {
+        let Some(&matching_schema) =
+            alternatives.iter().find(|choice| types(choice).contains(&kind))
+        else {
             self.report_wrong_type(value, schema, &alternatives, key);
             return false;
         };
 
         let span = value.span();
         match value.get_mut() {
-            DeValue::Table(table) => self.check_table(table, chosen, &span, &format!("`{key}`")),
+            DeValue::Table(table) => {
+                self.check_table(table, matching_schema, &span, &format!("`{key}`"))
+            }
             DeValue::Array(items) => {
                 // Drop the invalid items, but keep the array.
                 for mut item in std::mem::replace(items, DeArray::new()) {
-                    let is_valid = self.check_value(&mut item, &chosen["items"], key);
+                    let is_valid = self.check_value(&mut item, &matching_schema["items"], key);
                     if is_valid {
                         items.push(item);
                     }
@@ -75,7 +79,7 @@ impl<'a> Shape<'a> {
             }
             DeValue::Integer(number) => {
                 let number = i128::from_str_radix(number.as_str(), number.radix());
-                self.check_range(number.ok(), span, chosen, key)
+                self.check_range(number.ok(), span, matching_schema, key)
             }
             _ => true,
         }
@@ -98,7 +102,7 @@ impl<'a> Shape<'a> {
         let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
 
-        let mut hint = meaning(key, schema);
+        let mut hint = description_hint(key, schema);
         if let Some(text) = value.get_ref().as_str() {
             let is_quoted_integer = text.parse::<i64>().is_ok() && allowed.contains(&"integer");
             let is_quoted_boolean =
@@ -251,7 +255,7 @@ fn missing_key(key: &str, schema: &Json, span: &ByteSpan, table_name: &str) -> D
     let table = if table_name == format!("`{key}`") { "this table" } else { table_name };
     let message = format!("{table} is missing the key `{key}`");
     Diagnostic::new(message, span.clone(), format!("expected `{key}`"))
-        .maybe_hint(meaning(key, &schema["properties"][key]))
+        .maybe_hint(description_hint(key, &schema["properties"][key]))
 }
 
 /// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.
@@ -271,7 +275,7 @@ fn types(schema: &Json) -> Vec<&str> {
 }
 
 /// Returns the schema's description of a key, for use as a hint.
-fn meaning(key: &str, schema: &Json) -> Option<String> {
+fn description_hint(key: &str, schema: &Json) -> Option<String> {
     schema["description"].as_str().map(|meaning| format!("`{key}`: {meaning}"))
 }
 

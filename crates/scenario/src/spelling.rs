@@ -10,6 +10,9 @@ use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_invisible};
 const FENCE: &str = "```";
 
 /// Replaces typographic spaces and quotes with ASCII ones. Valid TOML is returned unchanged.
+///
+/// Also blanks out the fences of a Markdown code block. Byte offsets are preserved, so that spans
+/// apply to the original text.
 pub(super) fn as_toml(text: &str) -> String {
     let is_fenced = text.trim_start().starts_with(FENCE);
     let is_plain = text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n'));

@@ -116,6 +116,7 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         }
         _ => false,
     };
+    // An unknown value is only safe to ignore if the directive does not affect the simulation.
     is_plausible && !directive.is_modelled()
 }
 

@@ -33,6 +33,7 @@ impl Cursor<'_> {
         let Some(&(_, kind)) = kind else {
             return self.comma_separated();
         };
+        // Consume `zone` or `host`.
         self.next += 1;
 
         let word = self.take(&format!("a {} name", kind.word()))?;

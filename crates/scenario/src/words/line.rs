@@ -273,6 +273,9 @@ impl Line {
 
 /// Returns the source offset of each byte of a TOML string's value, or `None` if `text` cannot be
 /// aligned with `raw`.
+///
+/// `text` is the value, `raw` is the literal with its quotes and escapes, and `start` is the
+/// literal's offset in the source.
 fn source_offsets(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
     let has_escapes = quote.starts_with('"');
