@@ -26,10 +26,10 @@ pub(super) fn write_lines(
         return writeln!(f, "whether keys were lost is unknown");
     }
     let names = Names::in_full(&plan.roster);
-    let problems = data_loss::problems(data, &names);
-    let Some((first, others)) = problems.split_first() else { return Ok(()) };
+    let totals = data_loss::problems(data, &names);
+    let Some((headline, other_totals)) = totals.split_first() else { return Ok(()) };
 
-    writeln!(f, "{first}")?;
+    writeln!(f, "{headline}")?;
     for (event, text) in data_loss::events(data, &names) {
         // A timeline counts from the first fault, whose time of day is in its heading.
         let elapsed = Span(event.at.0);
@@ -37,7 +37,7 @@ pub(super) fn write_lines(
         let line = format!("at {time_of_day} UTC ({} into the run), {text}", human(elapsed));
         write!(f, "{}", Width::default().hanging("- ", &line))?;
     }
-    others.iter().try_for_each(|text| writeln!(f, "{text}"))
+    other_totals.iter().try_for_each(|text| writeln!(f, "{text}"))
 }
 
 /// The JSON form of a [`DataRecord`]. Unknown values are null.

@@ -28,6 +28,7 @@ impl fmt::Display for ViolationReport<'_> {
 }
 
 impl ViolationReport<'_> {
+    /// Writes each violation with its invariant, or a line that states that there were none.
     fn write_violations(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationReport { report, plan } = self;
         for violation in report.violations() {

@@ -178,8 +178,9 @@ fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-fn kind<'a>(what: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
-    match what {
+/// Converts an event of the run to its JSON representation.
+fn kind<'a>(record_event: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
+    match record_event {
         RecordEvent::Begin { title, seed, nodes, .. } => {
             let seed = seed.0;
             RecordKind::Begin { title, seed, seed_text: seed.to_string(), nodes: *nodes }

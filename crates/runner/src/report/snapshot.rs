@@ -48,6 +48,8 @@ pub fn capture<E>(
     let mut bytes = Vec::new();
     let mut names = StableNames::default();
     let mut transcript = Transcript::new(&mut bytes);
+    // Records pass through the selection, then the stable filter if any, into the transcript. A
+    // stable snapshot omits the details that depend on the seed or the backend.
     let mut stable_records;
     let sink: &mut dyn Sink = if plan.test.is_stable {
         transcript = transcript.without_clock();
@@ -151,7 +153,7 @@ impl<'p> Selection<'p> {
 
     /// Returns true if the line contains one of the phrases. Matching is by whole words and is
     /// case-insensitive.
-    fn selects(&mut self, line: &str) -> bool {
+    fn match_phrases(&mut self, line: &str) -> bool {
         let line = words(line);
         let mut is_selected = false;
         for phrase in &mut self.phrases {
@@ -176,15 +178,15 @@ impl<'p> Selection<'p> {
     }
 
     /// Treats the most recent redis-cli as the background job if it has not exited.
-    fn note_background(&mut self) {
+    fn move_running_to_background(&mut self) {
         if let Some(is_selected) = self.is_running_selected.take() {
             self.is_background_selected = is_selected;
         }
     }
 
     fn begin_command(&mut self, record: &Record, line: &str) {
-        self.is_selected = self.selects(line);
-        self.note_background();
+        self.is_selected = self.match_phrases(line);
+        self.move_running_to_background();
         if line.contains("redis-cli") {
             self.is_running_selected = Some(self.is_selected);
         }
@@ -207,7 +209,7 @@ impl<'p> Selection<'p> {
     }
 
     fn typed(&mut self, record: &Record, line: &str) -> ControlFlow<()> {
-        let is_selected = self.selects(line);
+        let is_selected = self.match_phrases(line);
         let Some(session) = &mut self.session else { return self.sink.record(record) };
         session.is_line_selected = is_selected;
         let prompt = std::mem::take(&mut session.prompt);
@@ -260,18 +262,18 @@ impl Sink for Selection<'_> {
                 self.is_selected
             }
             RecordEvent::Step(line, _) => {
-                self.is_selected = self.selects(line);
+                self.is_selected = self.match_phrases(line);
                 // A delayed redis-cli is reported as a step, not as a command.
                 if self.is_selected && line.contains("redis-cli") {
                     self.is_delayed_selected = true;
                 }
                 self.is_selected
             }
-            RecordEvent::Pod(event) => self.selects(&event.text),
+            RecordEvent::Pod(event) => self.match_phrases(&event.text),
 
             // These belong to an earlier command or step.
             RecordEvent::Output(Job::Background, ..) => {
-                self.note_background();
+                self.move_running_to_background();
                 self.is_background_selected
             }
             RecordEvent::Output(Job::Beside(_), ..) => self.is_delayed_selected,

@@ -29,13 +29,13 @@ pub struct Transcript<W> {
     /// The width at which comments are wrapped, if any.
     width: Option<Width>,
     shows_clock: bool,
-    last: Last,
+    last: LastOutput,
     error: Option<io::Error>,
 }
 
 /// The kind of the most recent output, which determines the separator before the next record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Last {
+enum LastOutput {
     Nothing,
     /// A note, which is printed directly above the step that it describes.
     Note,
@@ -54,7 +54,7 @@ enum Last {
 impl<W: Write> Transcript<W> {
     /// Creates a transcript that writes to `out` and does not wrap comments.
     pub fn new(out: W) -> Transcript<W> {
-        Transcript { out, width: None, shows_clock: true, last: Last::Nothing, error: None }
+        Transcript { out, width: None, shows_clock: true, last: LastOutput::Nothing, error: None }
     }
 
     /// Wraps comments at `width`. Program output is never wrapped.
@@ -76,12 +76,13 @@ impl<W: Write> Transcript<W> {
         }
     }
 
+    /// Prints a record, and remembers its kind, which decides the separator before the next one.
     fn print(&mut self, record: &Record) -> io::Result<()> {
         match &record.what {
             // Commands and their output appear as they would in a terminal.
             RecordEvent::Command(text) => self.print_command(text),
-            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), Last::Typed),
-            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
+            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), LastOutput::Typed),
+            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, LastOutput::Line),
             RecordEvent::Output(Job::Background | Job::Beside(_), _, text) => {
                 self.print_background_output(text)
             }
@@ -91,9 +92,9 @@ impl<W: Write> Transcript<W> {
             // Other events appear as shell comments.
             RecordEvent::Begin { title, servers, seed, .. } => {
                 if !title.is_empty() {
-                    self.comment(title, Last::Line)?;
+                    self.comment(title, LastOutput::Line)?;
                 }
-                self.comment(&format!("{servers}, seed {}", seed.0), Last::Line)
+                self.comment(&format!("{servers}, seed {}", seed.0), LastOutput::Line)
             }
             RecordEvent::Note(text) => self.print_note(text),
             RecordEvent::Step(text, took) => {
@@ -103,11 +104,11 @@ impl<W: Write> Transcript<W> {
             RecordEvent::Aborted { requests, last } => {
                 self.end_line()?;
                 let text = format!("aborted after request {requests}: {last}");
-                self.timed(record.wall, &text, Last::Line)
+                self.timed(record.wall, &text, LastOutput::Line)
             }
             RecordEvent::Workload(outcome) => {
                 for line in workload::lines(outcome) {
-                    self.hanging("  ", &line, Last::Step)?;
+                    self.hanging("  ", &line, LastOutput::Step)?;
                 }
                 Ok(())
             }
@@ -117,20 +118,20 @@ impl<W: Write> Transcript<W> {
     }
 
     fn print_command(&mut self, text: &str) -> io::Result<()> {
-        if self.last != Last::Note {
+        if self.last != LastOutput::Note {
             self.end_block()?;
         }
         writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Visible(text))?;
-        self.last = Last::Typed;
+        self.last = LastOutput::Typed;
         Ok(())
     }
 
     fn print_background_output(&mut self, text: &str) -> io::Result<()> {
         // Separate background output from the unrelated command or step above it.
-        if !matches!(self.last, Last::Typed | Last::Background | Last::Open) {
+        if !matches!(self.last, LastOutput::Typed | LastOutput::Background | LastOutput::Open) {
             self.end_block()?;
         }
-        self.raw(text, Last::Background)
+        self.raw(text, LastOutput::Background)
     }
 
     fn print_log_line(&mut self, line: &LogLine, node: Option<&str>) -> io::Result<()> {
@@ -139,29 +140,29 @@ impl<W: Write> Transcript<W> {
             write!(self.out, "{node} | ")?;
         }
         writeln!(self.out, "{}", Visible(&line.to_string()))?;
-        self.last = Last::Line;
+        self.last = LastOutput::Line;
         Ok(())
     }
 
     fn print_note(&mut self, text: &str) -> io::Result<()> {
-        if self.last != Last::Note {
+        if self.last != LastOutput::Note {
             self.end_block()?;
         }
-        self.comment(text, Last::Note)
+        self.comment(text, LastOutput::Note)
     }
 
     fn print_step(&mut self, wall: Wall, text: &str) -> io::Result<()> {
-        if !matches!(self.last, Last::Note | Last::Step) {
+        if !matches!(self.last, LastOutput::Note | LastOutput::Step) {
             self.end_block()?;
         }
-        self.timed(wall, text, Last::Step)
+        self.timed(wall, text, LastOutput::Step)
     }
 
-    fn comment(&mut self, text: &str, kind: Last) -> io::Result<()> {
+    fn comment(&mut self, text: &str, kind: LastOutput) -> io::Result<()> {
         self.hanging("", text, kind)
     }
 
-    fn timed(&mut self, wall: Wall, text: &str, kind: Last) -> io::Result<()> {
+    fn timed(&mut self, wall: Wall, text: &str, kind: LastOutput) -> io::Result<()> {
         if !self.shows_clock {
             return self.comment(text, kind);
         }
@@ -169,7 +170,7 @@ impl<W: Write> Transcript<W> {
     }
 
     /// Prints a comment with `before` as a prefix and a hanging indent.
-    fn hanging(&mut self, before: &str, text: &str, kind: Last) -> io::Result<()> {
+    fn hanging(&mut self, before: &str, text: &str, kind: LastOutput) -> io::Result<()> {
         let text = Visible(text).to_string();
         let lines = match self.width {
             Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).lines(&text),
@@ -187,28 +188,28 @@ impl<W: Write> Transcript<W> {
     }
 
     /// Prints a chunk of program output. Sets `self.last` to `whole` if the chunk ends with a
-    /// newline, and to `Last::Open` otherwise.
-    fn raw(&mut self, text: &str, whole: Last) -> io::Result<()> {
+    /// newline, and to `LastOutput::Open` otherwise.
+    fn raw(&mut self, text: &str, whole: LastOutput) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }
         write!(self.out, "{}", Visible(text))?;
-        self.last = if text.ends_with('\n') { whole } else { Last::Open };
+        self.last = if text.ends_with('\n') { whole } else { LastOutput::Open };
         // Flush so that the prompt appears before the input that follows it.
-        if self.last == Last::Open { self.out.flush() } else { Ok(()) }
+        if self.last == LastOutput::Open { self.out.flush() } else { Ok(()) }
     }
 
     fn end_line(&mut self) -> io::Result<()> {
-        if self.last == Last::Open {
+        if self.last == LastOutput::Open {
             writeln!(self.out)?;
-            self.last = Last::Line;
+            self.last = LastOutput::Line;
         }
         Ok(())
     }
 
     fn end_block(&mut self) -> io::Result<()> {
         self.end_line()?;
-        if self.last == Last::Nothing { Ok(()) } else { writeln!(self.out) }
+        if self.last == LastOutput::Nothing { Ok(()) } else { writeln!(self.out) }
     }
 }
 

@@ -67,17 +67,21 @@ impl PromptsReport<'_> {
             );
         }
         writeln!(out, "Questions you can ask about this run:\n")?;
-        let width = self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
-        let columns =
-            [Column::right(7), Column::left(width.unwrap_or(0).min(WHAT_MAX)), Column::left(0)];
+        let longest_description =
+            self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
+        let columns = [
+            Column::right(7),
+            Column::left(longest_description.unwrap_or(0).min(WHAT_MAX)),
+            Column::left(0),
+        ];
         for Prompt { at, what, question } in self.prompts {
             let cells = [offset(*at, self.zero), capitalise(what), shell::quote(question)];
             writeln!(out, "{}", Visible(&padded_row(&columns, &cells)))?;
         }
 
-        let mut command = vec!["sim", "why", self.scenario, &self.prompts[0].question];
-        command.extend(options.iter().map(String::as_str));
-        writeln!(out, "\n  {}", Visible(&shell::join(command)))
+        let mut example_command = vec!["sim", "why", self.scenario, &self.prompts[0].question];
+        example_command.extend(options.iter().map(String::as_str));
+        writeln!(out, "\n  {}", Visible(&shell::join(example_command)))
     }
 
     /// Writes one line of JSON per question.

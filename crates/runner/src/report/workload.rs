@@ -95,9 +95,10 @@ fn losses(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
+/// Describes how many acknowledged writes an event lost, and why. `nodes` holds the node names.
 fn lost_by(event: &Event, nodes: &[String]) -> String {
     let name = |node: NodeNo| nodes.get(node.index()).map_or("?", String::as_str);
-    let how = match event.cause {
+    let cause_text = match event.cause {
         Cause::Failover { heir, master: Some(master), epoch } => format!(
             "the failover of {} to {heir} at epoch {epoch}: {heir} did not have them",
             name(master),
@@ -106,19 +107,20 @@ fn lost_by(event: &Event, nodes: &[String]) -> String {
         Cause::Failover { heir, master: None, epoch } => {
             format!("the failover to {} at epoch {epoch}", name(heir))
         }
-        Cause::Merge { master, heir, epoch, over } => format!(
+        Cause::Merge { master, heir, epoch, over: has_dropped_data } => format!(
             "{}, replaced by {} at epoch {epoch}: {}",
             name(master),
             name(heir),
-            if over { "it dropped its data" } else { "it has not noticed yet" }
+            if has_dropped_data { "it dropped its data" } else { "it has not noticed yet" }
         ),
         Cause::Restart(node) => format!("the restart of {}", name(node)),
         Cause::Flush(node) => format!("a flush of {}", name(node)),
         Cause::Unseen(node) => format!("{}, for an unknown reason", name(node)),
     };
-    format!("{} lost by {how} (+{})", event.lost, human(Span(event.at.0)))
+    format!("{} lost by {cause_text} (+{})", event.lost, human(Span(event.at.0)))
 }
 
+/// Returns a line of totals, followed by a line for each outage unless there are too many.
 fn outages(summary: &Summary) -> Vec<String> {
     let outages = &summary.outages;
     if outages.is_empty() {
@@ -126,9 +128,9 @@ fn outages(summary: &Summary) -> Vec<String> {
     }
 
     let longest = human(summary.longest_outage());
-    let seconds = summary.slot_seconds();
+    let slot_seconds = summary.slot_seconds();
     let mut lines = vec![format!(
-        "{}, the longest {longest}: {seconds} slot-seconds without a write",
+        "{}, the longest {longest}: {slot_seconds} slot-seconds without a write",
         plural(outages.len(), "outage")
     )];
     if outages.len() > LISTED_MAX {
@@ -138,8 +140,11 @@ fn outages(summary: &Summary) -> Vec<String> {
     for outage in outages {
         let lasted = human(outage.to.since(outage.from));
         let begin = human(Span(outage.from.0));
-        let end = if outage.recovered { "" } else { ", ongoing" };
-        lines.push(format!("slots {}-{}: {lasted} from +{begin}{end}", outage.first, outage.last));
+        let ongoing = if outage.recovered { "" } else { ", ongoing" };
+        lines.push(format!(
+            "slots {}-{}: {lasted} from +{begin}{ongoing}",
+            outage.first, outage.last
+        ));
     }
     lines
 }

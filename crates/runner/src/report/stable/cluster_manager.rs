@@ -51,18 +51,18 @@ fn collapse_moves(lines: &[String], out: &mut Vec<String>) -> usize {
     let mut moves: Vec<PrintedMove<'_>> = lines
         .iter()
         .map_while(|line| PrintedMove::parse(line))
-        .take_while(|next| next.indent.len() == indentation(&lines[0]))
+        .take_while(|slot_move| slot_move.indent.len() == indentation(&lines[0]))
         .collect();
     let consumed = moves.len();
-    moves.sort_by_key(|next| next.first);
+    moves.sort_by_key(|slot_move| slot_move.first);
 
     let mut ranges: Vec<PrintedMove<'_>> = Vec::new();
-    for next in moves {
+    for slot_move in moves {
         match ranges.last_mut() {
-            Some(range) if range.route == next.route && next.first - range.last == 1 => {
-                range.last = next.last;
+            Some(range) if range.route == slot_move.route && slot_move.first - range.last == 1 => {
+                range.last = slot_move.last;
             }
-            _ => ranges.push(next),
+            _ => ranges.push(slot_move),
         }
     }
 

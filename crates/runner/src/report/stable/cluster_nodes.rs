@@ -75,6 +75,7 @@ pub(super) fn prepare_for_pipe(output: &str, names: &StableNames) -> String {
     lines.join("\n")
 }
 
+/// Sorts each CLUSTER NODES listing in `lines` by stable node name, and rewrites it with `format`.
 fn sort_listings(
     lines: &mut [String],
     names: &StableNames,
@@ -86,12 +87,13 @@ fn sort_listings(
         let mut sorted = listing.clone();
         sorted.sort_by_cached_key(|entry| (names.get(entry.id), entry.address));
 
-        // Array indices stay where they are.
+        // The prefix, such as an array index that redis-cli prints, stays on its original line.
         let mut rewritten = Vec::new();
         for (original, entry) in listing.iter().zip(sorted) {
             rewritten.push(format(ListingColumns { prefix: original.prefix, ..entry }));
         }
         lines[start..start + rewritten.len()].swap_with_slice(&mut rewritten);
+        // If no listing starts here, move on by one line.
         start += rewritten.len().max(1);
     }
 }

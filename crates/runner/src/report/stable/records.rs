@@ -30,6 +30,7 @@ impl StableRecords<'_> {
 }
 
 impl Sink for StableRecords<'_> {
+    /// Forwards a record without the details that depend on timing or on the backend.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let mut record = record.clone();
         match &mut record.what {
@@ -39,8 +40,8 @@ impl Sink for StableRecords<'_> {
             }
             RecordEvent::Step(_, took) => {
                 // Whether a wait was already over is a matter of timing, but a skipped step is not.
-                let already = took.already.take().filter(|why| why.starts_with("skipped"));
-                *took = StepDuration { already, ..StepDuration::default() };
+                let skip_reason = took.already.take().filter(|why| why.starts_with("skipped"));
+                *took = StepDuration { already: skip_reason, ..StepDuration::default() };
             }
             RecordEvent::Pod(event) => event.text = mask_durations(&event.text),
             // A line without a role is printed without its process ID and date.

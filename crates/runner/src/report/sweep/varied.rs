@@ -28,16 +28,17 @@ pub struct VariedReport<'a> {
 impl VariedReport<'_> {
     /// Writes one table per measure, with a row for each value of the setting.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Some((_, first)) = self.cases.first() else { return Ok(()) };
+        let Some((_, first_case)) = self.cases.first() else { return Ok(()) };
+        let measures = &first_case.measures;
         if !self.title.is_empty() {
             writeln!(out, "{}", Visible(self.title))?;
         }
-        let units = units(&first.measures);
+        let units = units(measures);
         writeln!(out, "For each {}: {}, {units}", self.key, runs_of(self.seeds))?;
 
         // One table with blank rows keeps the columns of all measures aligned.
         let mut rows = Vec::new();
-        for (index, measure) in first.measures.iter().enumerate() {
+        for (index, measure) in measures.iter().enumerate() {
             let header = head(&measure.name);
             rows.push(vec![String::new(); header.len()]);
             rows.push(header);
@@ -49,7 +50,7 @@ impl VariedReport<'_> {
         let mut failures = Vec::new();
         for (value, results) in self.cases {
             let failed = results.failures().count();
-            if failed > 0 || first.measures.is_empty() {
+            if failed > 0 || measures.is_empty() {
                 failures.push(format!("{value}: {failed} of {} runs failed", self.seeds.count()));
             }
         }

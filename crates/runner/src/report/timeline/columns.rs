@@ -37,9 +37,9 @@ pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
-/// Lays out the columns. At most `single_max` nodes get their own column. In a larger cluster, only
-/// the shards that appear in `lines` are eligible.
-fn lay_out(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
+/// Lays out the columns. At most `node_columns_max` nodes get their own column. In a larger
+/// cluster, only the shards that appear in `lines` are eligible.
+fn lay_out(node_columns_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let node_count: usize = timeline.shards.iter().map(shard_size).sum();
 
     // A shard gets columns for all of its nodes or for none.
@@ -47,8 +47,9 @@ fn lay_out(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<Timel
     let mut other_masters = Vec::new();
     let mut other_replicas = Vec::new();
     for shard in &timeline.shards {
-        let is_eligible = node_count <= single_max || lines.iter().any(|line| line.involves(shard));
-        if is_eligible && columns.len() + shard_size(shard) <= single_max {
+        let is_eligible =
+            node_count <= node_columns_max || lines.iter().any(|line| line.involves(shard));
+        if is_eligible && columns.len() + shard_size(shard) <= node_columns_max {
             columns.extend(shard_columns(timeline, shard));
         } else {
             other_masters.push(shard.master);

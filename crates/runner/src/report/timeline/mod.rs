@@ -58,6 +58,7 @@ impl TimelineReport<'_> {
 
     /// Writes the timeline as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        // List items wrap with a hanging indent.
         for line in self.heading().lines() {
             match line.strip_prefix("- ") {
                 Some(item) => write!(out, "{}", width.hanging("- ", item))?,

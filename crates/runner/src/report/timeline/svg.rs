@@ -136,26 +136,30 @@ impl TimelineReport<'_> {
         let (from, to) = self.window();
         let mut lanes = self.lanes();
         let label_width = lanes.iter().map(|lane| width(&lane.label)).max().unwrap_or(0);
-        let length = to.0.saturating_sub(from.0).max(1);
-        let axis = TimeAxis { from, length, left: MARGIN + label_width + 2 * MARGIN };
+        let duration_us = to.0.saturating_sub(from.0).max(1);
+        let axis = TimeAxis { from, length: duration_us, left: MARGIN + label_width + 2 * MARGIN };
         self.sample(&mut lanes, axis);
 
-        let mut events = moments(self.story);
-        events.retain(|moment| moment.name.is_some() && (from..=to).contains(&moment.at));
-        let numbered = &events[..events.len().min(EVENTS_MAX)];
+        let mut key_events = moments(self.story);
+        key_events.retain(|moment| moment.name.is_some() && (from..=to).contains(&moment.at));
+        let numbered = &key_events[..key_events.len().min(EVENTS_MAX)];
 
         // The body is buffered, because the opening tag needs the final height.
         let mut body = Vec::new();
         self.draw_title(&mut body)?;
-        let bottom = draw_lanes(&mut body, &lanes, axis, LANES_TOP)?;
-        draw_markers(&mut body, numbered, axis, LANES_TOP, bottom)?;
-        self.draw_ticks(&mut body, axis, bottom)?;
-        draw_legend(&mut body, &lanes, bottom + LEGEND_OFFSET)?;
-        let height =
-            self.draw_captions(&mut body, numbered, events.len(), bottom + CAPTIONS_OFFSET)?;
+        let lanes_bottom = draw_lanes(&mut body, &lanes, axis, LANES_TOP)?;
+        draw_markers(&mut body, numbered, axis, LANES_TOP, lanes_bottom)?;
+        self.draw_ticks(&mut body, axis, lanes_bottom)?;
+        draw_legend(&mut body, &lanes, lanes_bottom + LEGEND_OFFSET)?;
+        let height = self.draw_captions(
+            &mut body,
+            numbered,
+            key_events.len(),
+            lanes_bottom + CAPTIONS_OFFSET,
+        )?;
 
-        let width = axis.left + PLOT_WIDTH + 2 * MARGIN;
-        write_document(out, width, height, &body)
+        let image_width = axis.left + PLOT_WIDTH + 2 * MARGIN;
+        write_document(out, image_width, height, &body)
     }
 
     fn draw_title(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -239,7 +243,7 @@ impl TimelineReport<'_> {
         &self,
         out: &mut dyn Write,
         numbered: &[Moment],
-        total: usize,
+        event_count: usize,
         top: u64,
     ) -> io::Result<u64> {
         const MARKER_X: u64 = MARGIN + 8;
@@ -257,8 +261,8 @@ impl TimelineReport<'_> {
             }
         }
 
-        if total > numbered.len() {
-            text(out, TEXT_X, y, "faint", &format!("and {} more", total - numbered.len()))?;
+        if event_count > numbered.len() {
+            text(out, TEXT_X, y, "faint", &format!("and {} more", event_count - numbered.len()))?;
             y += LINE_HEIGHT;
         }
         Ok(y)
@@ -287,6 +291,7 @@ fn shard_state(service: ShardService) -> LaneState {
     LaneState::new(fill, label, "")
 }
 
+/// Returns the fill, label and short label of a node's lane at the playback's current time.
 fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState {
     if let Some(reason) = playback.down_reason(node) {
         return LaneState::new(Fill::DOWN, reason, "down");
@@ -370,6 +375,10 @@ fn draw_markers(
     top: u64,
     bottom: u64,
 ) -> io::Result<()> {
+    let marker_y = top - 26;
+    let line_start_y = top - 18;
+    let bend_y = top - 4;
+
     let mut leftmost = 0;
     for (event, number) in events.iter().zip(1..) {
         // Stay clear of the previous marker, and leave room for the remaining ones.
@@ -380,9 +389,9 @@ fn draw_markers(
         leftmost = centre + MARKER_WIDTH;
 
         // A dashed line leads from the marker to the event's time, and down across the lanes.
-        let points = format!("{centre},{} {x},{} {x},{bottom}", top - 18, top - 4);
+        let points = format!("{centre},{line_start_y} {x},{bend_y} {x},{bottom}");
         writeln!(out, r#"<polyline points="{points}" stroke-dasharray="2 2"/>"#)?;
-        marker(out, centre, top - 26, number)?;
+        marker(out, centre, marker_y, number)?;
     }
     Ok(())
 }
