@@ -108,11 +108,11 @@ impl OpenRun {
     /// Fails if the step fails, or a scheduled step that becomes due meanwhile.
     pub fn execute(&mut self, step: PlannedStep) -> RunResult<String> {
         let begin = self.stage().now();
-        let horizon = continuation::stated_end(&step, begin) + self.step_limit;
+        let deadline = continuation::stated_end(&step, begin) + self.step_limit;
         let index = self.plan.steps.len();
         let number = self.number;
         let mut printed = StepOutput::default();
-        let outcome = self.with_runner(horizon, &mut printed, |runner| {
+        let outcome = self.with_runner(deadline, &mut printed, |runner| {
             let outcome = runner.interpreter().run_step(index, number, &step);
             runner.kill_abandoned_tool();
             outcome
@@ -129,12 +129,13 @@ impl OpenRun {
             outcome => outcome?,
         }
 
+        let StepOutput(mut output) = printed;
         // A background redis-cli also prints between steps, when no sink collects its output.
         if matches!(step.step, Step::WaitForTool(_)) {
-            printed.0.clone_from(&self.run.as_ref().expect(IS_SUSPENDED).script.output);
+            output.clone_from(&self.run.as_ref().expect(IS_SUSPENDED).script.output);
         }
         self.remember(step);
-        Ok(printed.0)
+        Ok(output)
     }
 
     /// Applies a fault that lasts until it is repaired.

@@ -176,7 +176,9 @@ impl<'a> LiveSession<'a> {
         let number = plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
         let next_client = first_unused_client(&plan.recording);
         let names = run.script.names.clone();
-        let mut context = load(&text(&lenient(&base)))?;
+
+        // New steps are parsed after the earlier ones that they may depend on, such as `let`.
+        let mut context = load(&text(&non_strict_without_recording(&base)))?;
         context.steps.retain(|step| is_context(&step.step));
 
         Ok(LiveSession {
@@ -430,14 +432,14 @@ impl<'a> LiveSession<'a> {
         }
 
         // References are resolved now, because `master of key a` is another node after a failover.
-        let mut script = ScriptBuilder::new(self.context.clone());
+        let mut validator = ScriptBuilder::new(self.context.clone());
         let mut lines = Vec::new();
         for step in &sequence.steps {
             let line = self.with_node_names(&step.text)?;
-            script.parse(&[ExtraStep { place: "the step", text: &line }]);
+            validator.parse(&[ExtraStep { place: "the step", text: &line }]);
             lines.push(line);
         }
-        script.finish()?;
+        validator.finish()?;
         Ok(lines)
     }
 
@@ -489,7 +491,7 @@ impl<'a> LiveSession<'a> {
         with_clients: bool,
         keep_step: impl Fn(usize, &DoneStep) -> bool,
     ) -> Option<ScenarioFile> {
-        let mut file = lenient(&self.base);
+        let mut file = non_strict_without_recording(&self.base);
         let script = &mut file.script.value.steps;
         for (index, step) in self.done.iter().enumerate() {
             if keep_step(index, step) {
@@ -599,7 +601,7 @@ pub(super) fn is_context(step: &Step) -> bool {
 
 /// Returns a copy of the scenario with the recording removed and strict mode disabled. Strict mode
 /// is unsuitable because a session may end before a fault has had any effect.
-fn lenient(file: &ScenarioFile) -> ScenarioFile {
+fn non_strict_without_recording(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));
     file

@@ -143,7 +143,7 @@ impl StepClient {
                 StepClientStage::Connecting(client) => {
                     if let ClientEvent::Connected = net.take(client)? {
                         self.on_connected(net, client);
-                    } else if let Some(error) = self.on_refused(net) {
+                    } else if let Some(error) = self.retry_after_refusal(net) {
                         return self.end(Err(error));
                     }
                 }
@@ -158,6 +158,7 @@ impl StepClient {
                     let ClientEvent::Reply(_) = net.take(client)? else {
                         return self.on_connection_lost();
                     };
+                    // That was the reply to ASKING. The reply to the command follows.
                     call.stage = StepClientStage::Waiting(client);
                 }
                 StepClientStage::Waiting(client) => {
@@ -222,7 +223,7 @@ impl StepClient {
 
     /// Handles a refused connection by retrying the command on the seed node, which may know the
     /// slot's new owner. Returns an error if the command cannot be retried.
-    fn on_refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
+    fn retry_after_refusal(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
         let closed = call.to;
         self.owners.retain(|_, owner| *owner != closed);

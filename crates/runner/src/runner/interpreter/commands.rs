@@ -15,6 +15,7 @@ impl dyn Backend<'_> + '_ {
     /// Echoes a command at the prompt and runs it. `text` is the step as written.
     pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
         if let Command::RedisCli(cli) = command {
+            // A bare Redis command, such as `GET a`, is first given a node to connect to.
             if let Some(connected) = self.connect_direct(cli) {
                 return self.command(&Command::RedisCli(connected), text);
             }

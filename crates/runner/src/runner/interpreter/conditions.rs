@@ -39,6 +39,8 @@ impl<'a> WatchedCondition<'a> {
         self.evaluate(view, self.condition)
     }
 
+    /// Returns true if `condition` holds. Remembers the node that fails it, to speed up the next
+    /// call.
     fn evaluate<V: ClusterView + ?Sized>(&mut self, view: &V, condition: &Condition) -> bool {
         match condition {
             // Compound conditions.
@@ -75,11 +77,11 @@ impl<'a> WatchedCondition<'a> {
             Condition::Sees(node, subject, status) => sees(view, *node, *subject, *status),
             Condition::Field(node, field, comparison, operand) => {
                 let Some(info) = view.info(*node) else { return false };
-                let right = match operand {
+                let operand_value = match operand {
                     Operand::Number(value) => *value,
                     Operand::Field(other) => number(&info, other),
                 };
-                comparison.holds(number(&info, field), right)
+                comparison.holds(number(&info, field), operand_value)
             }
             Condition::Key(node, key, expected) => {
                 let Some(KeyValue::String(actual)) = view.key(*node, key) else { return false };
@@ -246,7 +248,7 @@ impl<'a> WatchedCondition<'a> {
                 reasons::detection_hint(view, *node)
             }
             Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
-                self.unmet(view, condition).and_then(|inner| self.advice(view, inner))
+                self.first_false_part(view, condition).and_then(|inner| self.advice(view, inner))
             }
             _ => None,
         }
@@ -254,7 +256,7 @@ impl<'a> WatchedCondition<'a> {
 
     /// Narrows a false condition down to an elementary one that makes it false.
     pub(crate) fn obstacle(&self, view: &dyn ClusterView, condition: &Condition) -> Condition {
-        if let Some(part) = self.unmet(view, condition) {
+        if let Some(part) = self.first_false_part(view, condition) {
             return self.obstacle(view, part);
         }
 
@@ -305,7 +307,11 @@ impl<'a> WatchedCondition<'a> {
     }
 
     /// Returns the first subcondition that is false.
-    fn unmet<'c>(&self, view: &dyn ClusterView, condition: &'c Condition) -> Option<&'c Condition> {
+    fn first_false_part<'c>(
+        &self,
+        view: &dyn ClusterView,
+        condition: &'c Condition,
+    ) -> Option<&'c Condition> {
         parts(self.plan, view, condition)
             .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
     }
@@ -331,7 +337,9 @@ fn was_removed<V: ClusterView + ?Sized>(plan: &Plan, view: &V, node: NodeNo) -> 
         if still_knows_node {
             return false;
         }
-        others_form_cluster |= view.known_nodes(other) > Some(1);
+        if view.known_nodes(other).is_some_and(|known| known > 1) {
+            others_form_cluster = true;
+        }
     }
     if !others_form_cluster {
         return false;

@@ -37,6 +37,7 @@ impl dyn Backend<'_> + '_ {
     pub(crate) fn apply_permanently(&mut self, fault: &Fault) -> Result<(), FaultError> {
         let faults = std::slice::from_ref(fault);
         self.forget_ended_pauses(faults);
+        // If a timed fault has put the same setting in place, only its end needs to change.
         let covered_until = Setting::of(fault).and_then(|setting| self.covered_until(setting));
         let only_prolongs = covered_until.is_some_and(|until| until != NEVER);
         if !only_prolongs {
@@ -44,6 +45,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.forget_repaired(fault);
 
+        // Register the setting without an end, so that the expiry of another fault keeps it.
         let id = self.script_mut().faults.new_id();
         for setting in self.settings_of(faults) {
             self.script_mut().faults.add(id, setting, NEVER);
@@ -62,7 +64,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Injects the faults of a step, which are all of the same kind, and schedules their end.
-    /// Returns a note if the step was skipped.
+    /// Returns `None` if they were injected, or a note that explains why the step was skipped.
     pub(super) fn start_faults(
         &mut self,
         step: &PlannedStep,
@@ -70,17 +72,17 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult<Already> {
         let faults = step.step.faults();
         let settings = self.settings_of(&faults);
-        let until = step.lasts.map_or(NEVER, |lasts| self.now() + lasts);
+        let ends_at = step.lasts.map_or(NEVER, |lasts| self.now() + lasts);
         self.forget_ended_pauses(&faults);
 
         // The step is redundant if active faults keep all of its settings in place for as long.
         // `None` is the minimum as soon as one setting is not in place at all.
         let covered_until =
             settings.iter().map(|&setting| self.covered_until(setting)).min().flatten();
-        let has_effect = covered_until.is_none_or(|covered| covered < until);
+        let has_effect = covered_until.is_none_or(|covered| covered < ends_at);
         if has_effect {
             self.check_repair_has_effect(&faults)?;
-            self.inject_changes(&faults, until, check)?;
+            self.inject_changes(&faults, ends_at, check)?;
         } else {
             match self.reject_redundant(&faults) {
                 // A timed fault inside a longer one is an ordinary overlap, not a mistake.
@@ -91,10 +93,10 @@ impl dyn Backend<'_> + '_ {
             }
         }
 
-        let active = &mut self.script_mut().faults;
-        let id = active.new_id();
+        let active_faults = &mut self.script_mut().faults;
+        let id = active_faults.new_id();
         for setting in settings {
-            active.add(id, setting, until);
+            active_faults.add(id, setting, ends_at);
         }
         self.schedule_expiry(step, id);
         Ok(None)
@@ -106,30 +108,30 @@ impl dyn Backend<'_> + '_ {
 
         // Each target falls back to the setting of an earlier fault, or to its healthy state.
         let mut repairs = Vec::new();
-        let mut reopened = Vec::new();
-        let mut released = Vec::new();
+        let mut reopened_paths = Vec::new();
+        let mut released_holds = Vec::new();
         for setting in self.settings_of(&faults) {
-            let Some(changed) = self.script_mut().faults.remove(id, setting.target()) else {
+            let Some(fallback) = self.script_mut().faults.remove(id, setting.target()) else {
                 continue;
             };
-            match changed {
-                Setting::Cut(from, to, _) => reopened.push((from, to)),
-                Setting::Hold(filter, _) => released.push(filter),
+            match fallback {
+                Setting::Cut(from, to, _) => reopened_paths.push((from, to)),
+                Setting::Hold(filter, _) => released_holds.push(filter),
                 Setting::Pause(node, _) => repairs.push(Fault::Resume(node)),
                 Setting::Delay(from, to, delay) => repairs.push(Fault::Delay(from, to, delay)),
                 Setting::Loss(from, to, loss) => repairs.push(Fault::Loss(from, to, loss)),
-                Setting::Disk(node, takes) => repairs.push(Fault::SlowDisk(node, takes)),
+                Setting::Disk(node, sync_time) => repairs.push(Fault::SlowDisk(node, sync_time)),
                 Setting::Drift(node, drift) => repairs.push(Fault::Drift(node, drift)),
             }
         }
-        if !reopened.is_empty() {
-            repairs.push(Fault::Mend(reopened));
+        if !reopened_paths.is_empty() {
+            repairs.push(Fault::Mend(reopened_paths));
         }
 
         // Clock jumps add up, so each one is undone by the opposite jump.
         for fault in faults {
-            if let Fault::ClockJump(node, by) = fault {
-                repairs.push(Fault::ClockJump(node, by.saturating_neg()));
+            if let Fault::ClockJump(node, offset) = fault {
+                repairs.push(Fault::ClockJump(node, offset.saturating_neg()));
             }
         }
 
@@ -137,7 +139,7 @@ impl dyn Backend<'_> + '_ {
             // This fails only if a paused process has been resumed or killed in the meantime.
             let _ = self.apply(repair);
         }
-        self.notify(ScriptEvent::Undone(&released))
+        self.notify(ScriptEvent::Undone(&released_holds))
     }
 
     /// Returns the network without its cuts, so that a new fault claims all of its paths.
@@ -209,27 +211,29 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Injects the faults that change the backend's state. The others only prolong a fault.
-    fn inject_changes(&mut self, faults: &[Fault], until: Time, check: EffectCheck) -> RunResult {
-        let mut checked = Vec::new();
+    fn inject_changes(&mut self, faults: &[Fault], ends_at: Time, check: EffectCheck) -> RunResult {
+        let mut must_have_effect = Vec::new();
         for fault in faults {
             let setting = Setting::of(fault);
-            if setting.is_some_and(|setting| self.covered_until(setting).is_some()) {
+            let is_in_place = setting.is_some_and(|setting| self.covered_until(setting).is_some());
+            if is_in_place {
                 continue;
             }
 
-            // A slow disk that is only suspended can still have its effect later.
-            let suspends_slow_disk = until != NEVER
+            // The effect check would treat an earlier fault on the same disk as ended. A timed
+            // fault only suspends it, so it can still have its effect later.
+            let suspends_slow_disk = ends_at != NEVER
                 && matches!(*fault, Fault::SlowDisk(node, _)
                     if self.script().faults.affects(Target::Disk(node)));
             if check == EffectCheck::Skipped || suspends_slow_disk {
                 self.must_apply(fault)?;
             } else {
-                checked.push(fault.clone());
+                must_have_effect.push(fault.clone());
             }
         }
 
         // `heal` takes effect even if it then reports that a partition blocked nothing.
-        let outcome = self.inject(&checked);
+        let outcome = self.inject(&must_have_effect);
         for fault in faults {
             self.forget_repaired(fault);
         }

@@ -22,19 +22,20 @@ pub(super) struct Subscriber {
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `listen on 7000 7001 subscribe news`, after disconnecting any
     /// earlier listeners.
-    pub(super) fn listen(&mut self, inquiry: &ClientQuery) {
+    pub(super) fn listen(&mut self, query: &ClientQuery) {
         for listener in std::mem::take(&mut self.script_mut().listeners) {
             self.transport().close(listener.client);
         }
 
+        let first_round = 0;
         let password = self.script().password.clone();
-        for node in self.target_nodes(&inquiry.asked) {
+        for node in self.target_nodes(&query.asked) {
             let net = self.transport();
             let client = net.connect(net.address(node));
             if let Some(password) = &password {
                 net.send(client, args(["AUTH", password.as_str()]).into());
             }
-            net.send(client, args(inquiry.command_at(0)).into());
+            net.send(client, args(query.command_at(first_round)).into());
 
             self.script_mut().listeners.push(Subscriber {
                 node,

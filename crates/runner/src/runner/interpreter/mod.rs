@@ -280,6 +280,8 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Executes one step whose variables have been resolved.
+    ///
+    /// `number` selects the step's random streams.
     pub(crate) fn step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         self.notify(ScriptEvent::Starting)?;
         if let Some(after) = step.after {
@@ -290,7 +292,7 @@ impl dyn Backend<'_> + '_ {
 
         let text = step.text.as_str();
         let begin = self.now();
-        let mut already = None;
+        let mut skip_reason = None;
         match &step.step {
             // These steps emit their own records, so they return without the report below.
             Step::Command(command) => return self.run_in_foreground(command, text),
@@ -327,10 +329,11 @@ impl dyn Backend<'_> + '_ {
                 self.advance(end)?;
             }
             Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) | Step::Upgrade(..) => {
-                self.change_machine_and_wait(&step.step, step.lasts.is_some())?;
+                let stays_down = step.lasts.is_some();
+                self.change_machine_and_wait(&step.step, stays_down)?;
             }
             Step::Disturb(_) | Step::Process(ProcessAction::Pause, _) => {
-                already = self.start_faults(step, EffectCheck::Required)?;
+                skip_reason = self.start_faults(step, EffectCheck::Required)?;
             }
             Step::Process(action, nodes) => self.process(*action, nodes)?,
             Step::Pods(pods) => {
@@ -338,17 +341,19 @@ impl dyn Backend<'_> + '_ {
                 self.wait_for_pods(Some(step))?;
             }
 
-            // Waits. `already` explains why one has returned immediately.
+            // Waits. `skip_reason` explains why one has returned immediately.
             Step::Wait(range) => {
                 let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
-            Step::WaitUntil(condition, within) => already = self.wait_until(condition, *within)?,
-            Step::WaitReply(query, within) => already = self.wait_reply(query, *within)?,
-            Step::WaitHeard(message, within) => {
-                already = self.wait_for_message(message, *within)?
+            Step::WaitUntil(condition, within) => {
+                skip_reason = self.wait_until(condition, *within)?
             }
-            Step::WaitForTool(within) => already = self.wait_for_background(*within)?,
+            Step::WaitReply(query, within) => skip_reason = self.wait_reply(query, *within)?,
+            Step::WaitHeard(message, within) => {
+                skip_reason = self.wait_for_message(message, *within)?
+            }
+            Step::WaitForTool(within) => skip_reason = self.wait_for_background(*within)?,
             Step::WaitForPods => self.wait_for_pods(None)?,
 
             // The log lines follow the report of the step.
@@ -357,7 +362,7 @@ impl dyn Backend<'_> + '_ {
         self.schedule_restart(step);
 
         self.notify(ScriptEvent::Completed(step))?;
-        let took = StepDuration { time: self.now().elapsed_since(begin), already };
+        let took = StepDuration { time: self.now().elapsed_since(begin), already: skip_reason };
         self.emit(RecordEvent::Step(step.text.clone(), took))?;
         if let Step::Log(nodes) = &step.step {
             self.show_logs(nodes)?;

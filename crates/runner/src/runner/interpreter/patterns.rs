@@ -77,7 +77,8 @@ impl dyn Backend<'_> + '_ {
                 let before = active.current(target);
                 if is_cut {
                     // The pattern is generated lazily, so this cut may end at any time.
-                    active.add(id, Setting::Cut(from, to, true), now);
+                    let guaranteed_until = now;
+                    active.add(id, Setting::Cut(from, to, is_cut), guaranteed_until);
                 } else {
                     active.remove(id, target);
                 }
@@ -94,7 +95,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Returns the faults of a pattern, or `None` if all its paths are cut permanently.
-    fn generate(&mut self, step: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
+    fn generate(&mut self, step_number: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
         let network = self.intact_network();
         match pattern {
             Pattern::Flap { groups, every, lasts } => {
@@ -119,7 +120,8 @@ impl dyn Backend<'_> + '_ {
             Pattern::Random(partitions) => {
                 let seed = self.script().seed;
                 let cuts = partitions.generate(&network, |node: NodeNo| {
-                    let stream_id = (step << 32) | u64::from(node.0);
+                    // Each step has a separate random stream for each node.
+                    let stream_id = (step_number << 32) | u64::from(node.0);
                     seed.small_stream(Purpose::Schedule, stream_id, 0)
                 });
 

@@ -135,14 +135,16 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
+    /// Deletes a pod and schedules its next check. If the pod cannot be deleted yet, retries later,
+    /// until the drain times out.
     fn try_delete_pod(
         &mut self,
         step: &PlannedStep,
-        pods: &PodStep,
+        pod_step: &PodStep,
         mut pod: Replacement,
     ) -> RunResult {
         let now = self.now();
-        let options = &pods.options;
+        let options = &pod_step.options;
         if self.script().timers.is_replacing(pod.node) {
             // Another step is replacing this pod, so its successor is deleted instead.
             self.check_pod_at(now + POLL, step, pod);
@@ -153,8 +155,8 @@ impl dyn Backend<'_> + '_ {
                 format!("is not evicted before the drain times out after {}", options.timeout);
             return self.abandon(&pod, &text);
         }
-        if let Some(obstacle) = self.deletion_obstacle(pods, pod.node) {
-            return self.postpone_deletion(step, pods, pod, &obstacle);
+        if let Some(obstacle) = self.deletion_obstacle(pod_step, pod.node) {
+            return self.postpone_deletion(step, pod_step, pod, &obstacle);
         }
 
         self.delete_pod(&mut pod, options)?;
@@ -243,16 +245,17 @@ impl dyn Backend<'_> + '_ {
     fn poll_readiness(
         &mut self,
         step: &PlannedStep,
-        pods: &PodStep,
+        pod_step: &PodStep,
         mut pod: Replacement,
         passing_since: Option<Time>,
     ) -> RunResult {
         let now = self.now();
-        let options = &pods.options;
+        let options = &pod_step.options;
         if let Err(reason) = self.probe(pod.node, options.readiness) {
             if now >= pod.deadline {
-                return self.stall(pods, &pod, &reason);
+                return self.stall(pod_step, &pod, &reason);
             }
+            // A failed probe restarts the `min_ready` period.
             pod.phase = Phase::Probing(None);
             self.check_pod_at(now + options.probe_period, step, pod);
             return Ok(());
@@ -401,21 +404,22 @@ impl dyn Backend<'_> + '_ {
         None
     }
 
-    /// Starts the new server. The faults fail if the script has started the node in the meantime,
-    /// or if its disk is empty already.
+    /// Starts the server of a replacement pod, with the volume and address that `options` specify.
     fn start_pod(&mut self, node: NodeNo, options: &PodOptions) -> RunResult {
         let old_address = self.view().address(node);
         let history = &mut self.script_mut().pods;
         history.replaced.push((node, old_address));
         history.stalled.retain(|(other, _)| *other != node);
 
-        let mut volume = "";
+        // Errors from `apply` are ignored below. They occur if the script has started the node in
+        // the meantime, or if its disk is already empty.
+        let mut volume_note = "";
         if !options.keeps_volume {
             let _ = self.apply(&Fault::LoseDisk(node));
-            volume = " with an empty volume";
+            volume_note = " with an empty volume";
         } else if !options.keeps_data {
             self.erase_dataset(node);
-            volume = " without its data";
+            volume_note = " without its data";
         }
         if !options.keeps_address {
             let address = self.new_address(node);
@@ -427,7 +431,7 @@ impl dyn Backend<'_> + '_ {
 
         self.set_load_time(node, options.loading);
         let _ = self.apply(&Fault::Start(node));
-        let text = format!("starts at {}{volume}", self.view().address(node));
+        let text = format!("starts at {}{volume_note}", self.view().address(node));
         self.report_pod(node, PodChange::Started, &text)
     }
 

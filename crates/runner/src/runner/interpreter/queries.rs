@@ -48,17 +48,21 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Executes a step such as `wait until 7005 info master_link_status = up within 10s`.
+    ///
+    /// Polls until the reply matches. Returns a note if the very first reply did, and `None` if a
+    /// later one did.
     pub(crate) fn wait_reply(
         &mut self,
-        inquiry: &ClientQuery,
+        query: &ClientQuery,
         within: Option<Span>,
     ) -> RunResult<Already> {
-        let (begin, deadline) = self.begin_wait(within);
-        let end = deadline.min(self.script().horizon);
+        let (begin, step_deadline) = self.begin_wait(within);
+        // The run's time limit may come before the step's own.
+        let give_up_at = step_deadline.min(self.script().horizon);
 
         let mut last_mismatch = None;
         loop {
-            let verdict = match self.inquire(inquiry, deadline) {
+            let verdict = match self.inquire(query, step_deadline) {
                 Ok(verdict) => verdict,
                 Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
                 Err(halt) => return Err(halt),
@@ -71,14 +75,14 @@ impl dyn Backend<'_> + '_ {
             }
 
             let next_attempt = self.now() + PERIOD;
-            self.advance(next_attempt.min(end))?;
-            if next_attempt > end {
+            self.advance(next_attempt.min(give_up_at))?;
+            if next_attempt > give_up_at {
                 break;
             }
         }
 
-        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&inquiry.asked));
-        let hit_run_limit = deadline > end;
+        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.asked));
+        let hit_run_limit = step_deadline > give_up_at;
         Err(self.timed_out(begin, hit_run_limit, Observed::found(&found)))
     }
 
@@ -96,8 +100,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Runs a query the requested number of times, stopping at the first unexpected reply. Returns
-    /// `Halt::TimeUp` if the deadline is reached.
+    /// Runs a query the requested number of times. The inner error describes the first unexpected
+    /// reply. The outer error halts the run, and is `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
         let nodes = self.target_nodes(&inquiry.asked);
         if nodes.is_empty() {
@@ -109,15 +113,16 @@ impl dyn Backend<'_> + '_ {
         let mut clients: Vec<StepClient> =
             nodes.iter().map(|&node| self.client_for(node, follows_redirects)).collect();
 
-        let mut verdict = Ok(None);
+        // `conclude` applies any negation to the result of the last round that ran.
+        let mut last_round = Ok(None);
         for round in 0..inquiry.times {
             let mut replies = Vec::new();
             for (&node, client) in nodes.iter().zip(&mut clients) {
                 let reply = self.call(client, args(inquiry.command_at(round)), deadline)?;
                 replies.push((self.plan().name(node), reply.map_err(NoReply::description)));
             }
-            verdict = replies::check_replies(inquiry, &replies, round);
-            if verdict.is_err() {
+            last_round = replies::check_replies(inquiry, &replies, round);
+            if last_round.is_err() {
                 break;
             }
         }
@@ -125,7 +130,7 @@ impl dyn Backend<'_> + '_ {
         for client in &mut clients {
             client.close(self.transport());
         }
-        Ok(replies::conclude(inquiry, verdict))
+        Ok(replies::conclude(inquiry, last_round))
     }
 
     fn client_for(&mut self, node: NodeNo, follows_redirects: bool) -> StepClient {
@@ -167,6 +172,9 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Sends a command and advances time until it completes.
+    ///
+    /// The inner error means that the connection failed. The outer error halts the run, for example
+    /// at `deadline` or at the run's time limit.
     fn call(
         &mut self,
         client: &mut StepClient,
@@ -179,10 +187,11 @@ impl dyn Backend<'_> + '_ {
                 return Ok(result);
             }
 
-            let end = deadline.min(self.script().horizon);
+            let give_up_at = deadline.min(self.script().horizon);
             let retry_at = client.wakes_at().unwrap_or(NEVER);
-            let had_event = self.tick(end.min(retry_at))?;
-            if !had_event && end <= retry_at {
+            let had_event = self.tick(give_up_at.min(retry_at))?;
+            let has_timed_out = !had_event && give_up_at <= retry_at;
+            if has_timed_out {
                 client.close(self.transport());
                 return Err(Halt::TimeUp);
             }

@@ -65,9 +65,9 @@ impl DownReason {
 
         let owners: Vec<PeerEntry> = peers(view, node).filter(|peer| peer.slot_count > 0).collect();
         let ranges = view.slot_ranges(node);
-        let assigned: u16 =
+        let assigned_slots: u16 =
             ranges.iter().map(|(first, last, _)| last.number() - first.number() + 1).sum();
-        if assigned == 0 {
+        if assigned_slots == 0 {
             let is_alone = view.known_nodes(node) == Some(1);
             return Some(if is_alone { DownReason::Alone } else { DownReason::NoSlots });
         }
@@ -85,16 +85,17 @@ impl DownReason {
             return Some(DownReason::Failed(names, slots));
         }
 
-        if assigned < SLOTS {
-            return Some(DownReason::Unassigned(SLOTS - assigned));
+        if assigned_slots < SLOTS {
+            return Some(DownReason::Unassigned(SLOTS - assigned_slots));
         }
+        // The node's view is healthy, which leaves only the delay after starting or rejoining.
         Some(DownReason::RejoinDelay)
     }
 
-    /// Describes the reason. `several` selects the plural form.
-    pub(crate) fn describe(&self, several: bool) -> String {
+    /// Describes the reason. `is_plural` selects the plural form.
+    pub(crate) fn describe(&self, is_plural: bool) -> String {
         match self {
-            DownReason::Alone if several => "they do not know each other".to_owned(),
+            DownReason::Alone if is_plural => "they do not know each other".to_owned(),
             DownReason::Alone => "it knows no other node".to_owned(),
             DownReason::NoSlots => "no slot is assigned to any node".to_owned(),
             DownReason::Minority(reachable, masters) => {

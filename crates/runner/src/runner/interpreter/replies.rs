@@ -36,8 +36,10 @@ impl CheckedText<'_> {
     }
 }
 
-/// Checks the replies to one repetition of the command. If a negated query matches, returns the
-/// replies as text for the failure message.
+/// Checks the replies to one repetition of the command, without applying the query's negation.
+///
+/// `Ok` means that they match. That is a failure for a negated query, so only then does it contain
+/// the replies as text, for the error message.
 pub(crate) fn check_replies(
     inquiry: &ClientQuery,
     replies: &[NamedReply],
@@ -76,6 +78,7 @@ fn text_to_check(
     node: &str,
     round: u64,
 ) -> Result<String, Unmet> {
+    // `Answered` accepts any reply except an error.
     if inquiry.test == ReplyCheck::Answered && reply.error().is_some() {
         return Err(Unmet::Mismatch(format!("{node}: {}", shown(&text(reply)))));
     }

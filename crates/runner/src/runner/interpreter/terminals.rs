@@ -144,12 +144,13 @@ impl dyn TerminalHost<'_> + '_ {
     /// input.
     pub fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.advance(self.now() + self.plan().header.start_up)?;
-        let hint = self.hint_for(cli);
+        // The hint describes the cluster as it is before the command runs.
+        let failure_hint = self.hint_for(cli);
         let mut terminal = self.open_terminal(cli);
-        let unread = self.interact(cli, &mut terminal)?;
+        let unread_line = self.interact(cli, &mut terminal)?;
 
         let tool = terminal.tool;
-        if cli.manner == CliRunMode::Background && unread.is_none() {
+        if cli.manner == CliRunMode::Background && unread_line.is_none() {
             if cli.is_session() {
                 // Close the input so that the session exits after its last command.
                 self.end_input(tool);
@@ -159,12 +160,13 @@ impl dyn TerminalHost<'_> + '_ {
             return Ok(());
         }
 
+        // Read the status first, because `conclude` releases the process.
         let has_failed =
             !matches!(self.tools().status(tool), Status::Ended(ExitCode(0)) | Status::Interrupted);
         self.conclude(terminal)?;
-        match unread {
-            Some(line) => Err(self.unread_input_error(line, hint)),
-            None => self.tool_exited(cli, has_failed, hint),
+        match unread_line {
+            Some(line) => Err(self.unread_input_error(line, failure_hint)),
+            None => self.tool_exited(cli, has_failed, failure_hint),
         }
     }
 

@@ -32,22 +32,26 @@ impl dyn Backend<'_> + '_ {
     /// Repeats a query for `period`, and fails at the first unexpected reply.
     pub(super) fn expect_reply_throughout(
         &mut self,
-        inquiry: &ClientQuery,
+        query: &ClientQuery,
         period: Span,
         text: &str,
     ) -> RunResult {
         let begin = self.now();
         let end = begin + period;
-        let mut held = Span::ZERO;
+        let mut held_for = Span::ZERO;
         loop {
-            if let Err(found) = self.check_reply(inquiry)? {
-                return Err(self.stopped_holding(held, period, Observed::found(&found)));
+            if let Err(unexpected_reply) = self.check_reply(query)? {
+                return Err(self.stopped_holding(
+                    held_for,
+                    period,
+                    Observed::found(&unexpected_reply),
+                ));
             }
             if self.now() >= end {
                 return self.report_held(begin, text);
             }
             self.advance(end.min(self.now() + PERIOD))?;
-            held = self.now().elapsed_since(begin);
+            held_for = self.now().elapsed_since(begin);
         }
     }
 

@@ -145,7 +145,10 @@ impl dyn Backend<'_> + '_ {
         // A disarmed crash point must not restart a node that is down for another reason.
         for fault in &faults {
             if let Fault::Disarm(node) = *fault {
-                timers.after_deaths.retain(|timer| !timer.is_crash_point || timer.nodes != [node]);
+                timers.after_deaths.retain(|timer| {
+                    let is_disarmed = timer.is_crash_point && timer.nodes == [node];
+                    !is_disarmed
+                });
             }
         }
 
@@ -184,6 +187,7 @@ impl dyn Backend<'_> + '_ {
         timers.restarts.extend(nodes.iter().map(|&node| (node, id)));
         if waits_for_exit {
             timers.after_deaths.push(AfterDeath { id, step, nodes, delay, is_crash_point: false });
+            // The nodes may have exited already.
             self.start_timers_of_dead_nodes();
         } else {
             timers.add(now + delay, Timer { step, action: TimerAction::Restart(id, nodes) });
@@ -265,7 +269,8 @@ impl dyn Backend<'_> + '_ {
             Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
 
             Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) => {
-                self.change_machine(&step.step, step.lasts.is_some())?;
+                let stays_down = step.lasts.is_some();
+                self.change_machine(&step.step, stays_down)?;
             }
             Step::Process(ProcessAction::Pause, _) => {
                 skip_reason = self.start_faults(step, EffectCheck::Skipped)?;

@@ -93,7 +93,8 @@ impl dyn Backend<'_> + '_ {
         Err(self.timed_out(begin, at_limit, found))
     }
 
-    /// Executes `wait until CONDITION`.
+    /// Executes `wait until CONDITION`. Returns a note if the condition held from the start, and
+    /// `None` if it became true later.
     pub(crate) fn wait_until(
         &mut self,
         condition: &Condition,
@@ -106,9 +107,11 @@ impl dyn Backend<'_> + '_ {
         let fail_condition = condition.with_pfail_as_fail();
         let mut goal = WaitGoal::new(plan, condition);
         if let Some(failed) = &fail_condition {
-            let has_failed_already = WatchedCondition::new(plan, failed, "").holds(&*self.view());
+            let no_output = "";
+            let has_failed_already =
+                WatchedCondition::new(plan, failed, no_output).holds(&*self.view());
             if !has_failed_already {
-                goal.failed = Some(WatchedCondition::new(plan, failed, ""));
+                goal.failed = Some(WatchedCondition::new(plan, failed, no_output));
             }
         }
 

@@ -87,11 +87,12 @@ impl ActionLog {
         write_number(u64::from(*client) + 1, block);
         write_number(at.0.wrapping_sub(self.last.at.0), block);
         write_number(args.len() as u64, block);
+        // Front coding: each argument omits the prefix that it shares with its predecessor.
         for (index, arg) in args.iter().enumerate() {
             let previous = self.last.args.get(index).map_or(&[][..], Vec::as_slice);
-            let shared = common_prefix(arg, previous);
-            write_number(shared as u64, block);
-            write_bytes(&arg[shared..], block);
+            let prefix_len = common_prefix(arg, previous);
+            write_number(prefix_len as u64, block);
+            write_bytes(&arg[prefix_len..], block);
         }
 
         // As text, each argument also needs a separator.

@@ -53,7 +53,7 @@ impl LiveSession<'_> {
         }
     }
 
-    /// Replaces each reference by key or slot with the name of its node.
+    /// Replaces each reference such as `master of key a` or `replica of slot 5` with a node name.
     pub(super) fn with_node_names(&self, text: &str) -> Result<String, StepError> {
         // `let` has its own syntax for references, and the parser reports unbalanced quotes.
         let line = Line::detached(text);
@@ -63,7 +63,7 @@ impl LiveSession<'_> {
         let Ok(words) = line.words() else { return Ok(text.to_owned()) };
 
         let mut rewritten = String::new();
-        let mut copied_bytes = 0;
+        let mut copied_up_to = 0;
         let mut index = 0;
         while index < words.len() {
             let Some(role) = role_at(&words[index..]) else {
@@ -77,22 +77,22 @@ impl LiveSession<'_> {
             if let Some(previous) = words[..index].last()
                 && unquoted(previous) == Some("is")
             {
-                rewritten += &text[copied_bytes..previous.at];
+                rewritten += &text[copied_up_to..previous.at];
                 rewritten += &self.role_predicate(role, slot)?;
             } else {
-                rewritten += &text[copied_bytes..words[index].at];
+                rewritten += &text[copied_up_to..words[index].at];
                 rewritten += &self.name_in_shard(role, slot)?;
             }
             rewritten.push(' ');
 
             index += REFERENCE_WORDS;
-            copied_bytes = words.get(index).map_or(text.len(), |next| next.at);
+            copied_up_to = words.get(index).map_or(text.len(), |next| next.at);
         }
 
         if rewritten.is_empty() {
             return Ok(text.to_owned());
         }
-        rewritten += &text[copied_bytes..];
+        rewritten += &text[copied_up_to..];
         Ok(rewritten.trim_end().to_owned())
     }
 

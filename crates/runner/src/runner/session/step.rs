@@ -109,6 +109,7 @@ impl RunningStep {
         let RunningStep { line, plan, step, number, begin, work, pace } = self;
 
         let mut printed = PrintedText::default();
+        // Only a step that runs in place has a run to give back to the session.
         let (run, outcome) = match work {
             StepWork::OnCopy(copy) => {
                 let (query, world) = *copy;
@@ -153,11 +154,14 @@ fn expect_on_copy(
 
     let found = match query::in_copy(plan, seed, password, inquiry, world, deadline, Some(pacer)) {
         Ok(None) => return Err(Halt::Cancelled),
-        Ok(Some(Ok(()))) => return Ok(()),
-        Ok(Some(Err(unexpected_reply))) => unexpected_reply,
+        Ok(Some(verdict)) => match verdict {
+            Ok(()) => return Ok(()),
+            Err(unexpected_reply) => unexpected_reply,
+        },
         Err(out_of_memory) => out_of_memory.to_string(),
     };
-    let failure = Diagnostic::new("this expectation is not met", 0..0, found);
+    let no_source_span = 0..0;
+    let failure = Diagnostic::new("this expectation is not met", no_source_span, found);
     Err(Halt::Failed(Ending::Unexpected, failure))
 }
 
@@ -245,6 +249,7 @@ impl LiveSession<'_> {
     /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
+        // The session cannot continue after a step that changes the cluster has stopped halfway.
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
 
         // A step that ran on a clone of the world has no run to return, and takes no time.
@@ -253,7 +258,7 @@ impl LiveSession<'_> {
             took = run.stage.now().elapsed_since(begin);
             self.names.clone_from(&run.script.names);
             self.run = Some(*run);
-            self.catch_up();
+            self.run_queued_client_actions();
         }
 
         // A replay omits the steps that were impossible or were cancelled cleanly.
@@ -283,7 +288,7 @@ impl LiveSession<'_> {
 
     /// Executes the client actions that were queued during the step, so that later actions cannot
     /// overtake them.
-    fn catch_up(&mut self) {
+    fn run_queued_client_actions(&mut self) {
         self.acted = Some((self.now(), Actor::Step));
         if !self.is_cut_short
             && let Some(last) = self.stage().external.last()

@@ -66,7 +66,7 @@ impl Runner<'_> {
     }
 
     /// Returns true if the rest of the run can be skipped.
-    pub(crate) fn can_end_early(&mut self) -> bool {
+    pub(crate) fn poll_early_end(&mut self) -> bool {
         if self.early_end.is_allowed && !self.early_end.is_over {
             self.early_end.is_over = if self.options.ends_despite_clients {
                 self.poll_quiescence_with_clients()
@@ -79,7 +79,8 @@ impl Runner<'_> {
 
     /// Tracks how long the cluster has been quiescent. Returns true once the outcome is final.
     fn poll_quiescence(&mut self) -> bool {
-        if !self.nothing_is_pending() || !self.stage.is_idle() {
+        let is_idle = self.nothing_is_pending() && self.stage.is_idle();
+        if !is_idle {
             self.early_end.since = None;
             // A run that still has work to do can only end early if it has stalled for good.
             if self.script.timers.is_empty()
@@ -110,7 +111,8 @@ impl Runner<'_> {
         };
         let has_verdict = self.try_conclude(&mut checker.borrow_mut(), quiescent_for);
 
-        // The end of a pause is not preceded by any activity, but it decides the downtime.
+        // A cluster with paused writes looks quiescent, but its downtime lasts until the pause
+        // ends.
         has_verdict && !self.any_node_pauses_writes()
     }
 

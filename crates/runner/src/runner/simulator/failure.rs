@@ -92,7 +92,8 @@ impl Runner<'_> {
         Some(obstacle)
     }
 
-    /// Returns a condition without which a query cannot get a regular reply.
+    /// Returns a condition that must hold for a query to get a regular reply. Returns `None` for a
+    /// query to all running nodes, which requires no particular node.
     fn precondition(&self, query: &ClientQuery) -> Option<Condition> {
         if query.asked == QueryTarget::Running {
             return None;
@@ -104,9 +105,9 @@ impl Runner<'_> {
         }
 
         let view = WorldView(&self.stage.world);
-        let mut parts = Vec::new();
+        let mut requirements = Vec::new();
         for node in (self as &dyn Backend<'_>).target_nodes(&query.asked) {
-            parts.push(Condition::Running(node, true));
+            requirements.push(Condition::Running(node, true));
 
             // A node in state `fail` refuses commands with keys, unless configured otherwise.
             let config = &self.plan.nodes[node.index()].config;
@@ -114,14 +115,14 @@ impl Runner<'_> {
                 config.get("cluster-allow-reads-when-down").is_some_and(|value| value == "yes");
             let is_cluster_node = view.state_ok(node).is_some();
             if query.key().is_some() && is_cluster_node && !reads_when_down {
-                parts.push(Condition::State(node, State::Ok));
+                requirements.push(Condition::State(node, State::Ok));
             }
 
             if let Some(owner) = self.redirection_target(query, node) {
-                parts.push(Condition::Running(owner, true));
+                requirements.push(Condition::Running(owner, true));
             }
         }
-        Some(Condition::All(parts))
+        Some(Condition::All(requirements))
     }
 
     /// Returns the node to which `node` redirects a query, if the query follows redirections.
@@ -134,23 +135,26 @@ impl Runner<'_> {
         self.plan.roster.members().find(|&other| view.id(other) == Some(owner))
     }
 
-    /// Waits for the step's condition, regardless of the run's time limit.
+    /// Continues the run past a failed assertion and past its time limit, to find out whether
+    /// waiting would have helped. Returns `None` if the step cannot be retried or the run halts.
     fn look_ahead(&mut self, step: &Step) -> Option<Outlook> {
         let begin = self.stage.now();
         let period = self.stage.node_timeout().times(LOOK_AHEAD_TIMEOUTS).max(LOOK_AHEAD_MIN);
         self.script.horizon = begin + period;
 
-        let run = self.interpreter();
+        let interpreter = self.interpreter();
         let outcome = match step {
             Step::Expect(condition) | Step::WaitUntil(condition, _)
                 if !condition.reads_output() =>
             {
-                run.wait_until(condition, Some(period))
+                interpreter.wait_until(condition, Some(period))
             }
-            Step::ExpectReply(query) if query.is_read_only() => run.wait_reply(query, Some(period)),
-            Step::WaitReply(query, _) => run.wait_reply(query, Some(period)),
+            Step::ExpectReply(query) if query.is_read_only() => {
+                interpreter.wait_reply(query, Some(period))
+            }
+            Step::WaitReply(query, _) => interpreter.wait_reply(query, Some(period)),
             Step::ExpectHeard(text) | Step::WaitHeard(text, _) => {
-                run.wait_for_message(text, Some(period))
+                interpreter.wait_for_message(text, Some(period))
             }
             _ => return None,
         };

@@ -45,23 +45,23 @@ impl Runner<'_> {
     }
 }
 
-/// Returns the error for an `expect` step at `span` that checks the invariants in `which`, or `None`
-/// if it passes. A step that names one invariant also fails if the run has not tested it.
+/// Returns the error for an `expect` step at `span` that checks the invariants in `expected`, or
+/// `None` if it passes. A step that names one invariant also fails if the run has not tested it.
 #[must_use]
 pub fn invariant_failure(
     report: &Report,
-    which: &[Invariant],
+    expected: &[Invariant],
     plan: &Plan,
     span: Range<usize>,
 ) -> Option<Diagnostic> {
     for violation in report.violations() {
-        if let Some(invariant) = violated_among(which, violation) {
+        if let Some(invariant) = violated_among(expected, violation) {
             let detail = describe_violation(violation, plan);
             return Some(invariant_error(invariant, "violated", &detail, plan, span));
         }
     }
 
-    let &[invariant] = which else { return None };
+    let &[invariant] = expected else { return None };
     let detail = if report.is_undecided(invariant) {
         "the cluster has not recovered yet, but still has time; wait longer"
     } else if report.count(invariant) == 0 {

@@ -68,8 +68,9 @@ impl Observer for LogStore {
 impl LogStore {
     /// Creates a store that retains the lines that `steps` will show. If `live` is true, every new
     /// line is also queued for live output.
-    pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogStore {
-        let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
+    pub(crate) fn new(node_count: usize, steps: &[PlannedStep], live: bool) -> LogStore {
+        let mut logs: Vec<KeptLog> =
+            std::iter::repeat_with(KeptLog::default).take(node_count).collect();
         for (index, step) in steps.iter().enumerate() {
             let (shown_nodes, shows_whole_file) = match &step.step {
                 Step::Log(nodes) => (nodes.as_slice(), false),

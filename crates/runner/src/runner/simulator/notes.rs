@@ -40,10 +40,12 @@ impl Runner<'_> {
         use ProcessAction::{Restart, Resume, Start};
         let victim = match &step.step {
             Step::Process(Start | Restart | Resume, _) => {
+                // A recovery supersedes the last fault.
                 self.recent.fault = None;
                 return;
             }
             Step::Process(_, nodes) => nodes.first().copied(),
+            // A partition is tracked too, but has no single victim.
             Step::Disturb(faults) if faults.iter().any(is_cut) => None,
             _ => return,
         };

@@ -12,8 +12,11 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// Runs a query on a throwaway clone of the `World`. Returns `None` if the pacer cancels the query,
-/// or an error if the clone exceeds the memory budget.
+/// Runs a query on a throwaway clone of the `World`, and returns the verdict on its replies. A
+/// missing reply is a negative verdict.
+///
+/// Returns `None` if the pacer cancels the query, or an error if the clone exceeds the memory
+/// budget.
 pub(crate) fn in_copy(
     plan: &Plan,
     seed: Seed,

@@ -13,30 +13,30 @@ use sim_store::time::{Span, Time};
 const PROGRESS: Span = Span::millis(500);
 
 impl Runner<'_> {
-    /// Advances virtual time to `time`.
-    pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
-        let end = time.min(self.script.horizon);
+    /// Advances virtual time to `target`. Fails if the run's time limit comes first.
+    pub(crate) fn pass_until(&mut self, target: Time) -> RunResult {
+        let capped_target = target.min(self.script.horizon);
         loop {
-            if self.can_end_early() {
-                self.skip_until(end);
+            if self.poll_early_end() {
+                self.skip_until(capped_target);
                 return Ok(());
             }
-            if self.stage.now() >= end {
+            if self.stage.now() >= capped_target {
                 break;
             }
 
             if self.can_batch() {
-                self.run_batch(end)?;
+                self.run_batch(capped_target)?;
             } else {
-                let had_event = self.next_event(end)?;
+                let had_event = self.next_event(capped_target)?;
                 if !had_event {
                     break;
                 }
             }
         }
 
-        // Run the events that are due exactly at `end`, and fail if `time` exceeds the horizon.
-        self.advance_until(time, |_| false)?;
+        // Run the events that are due at the very end, and report the time limit if it applies.
+        self.advance_until(target, |_| false)?;
         Ok(())
     }
 
@@ -63,6 +63,7 @@ impl Runner<'_> {
                 detached.iter().any(|terminal| !tools.status(terminal.tool).is_alive())
             })
             .unwrap_or(false);
+        // Timers are due only if the batch ran to its end.
         if !has_exited {
             self.interpreter().run_due_timers()?;
         }
@@ -101,19 +102,20 @@ impl Runner<'_> {
     /// Executes the next event or timer. Returns false if there is none before `end`.
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
         let next_timer = self.script.next_timer();
-        let limit = end.min(next_timer);
+        let events_until = end.min(next_timer);
         if let Some(pace) = self.pace {
-            self.approach_next_event(limit, pace)?;
+            self.approach_next_event(events_until, pace)?;
         }
 
         // A timer fires only after all events up to its time.
-        let ran_event = self.stage.step(limit).unwrap_or(false);
+        let ran_event = self.stage.step(events_until).unwrap_or(false);
         let is_timer_due = !ran_event && next_timer <= end;
         if is_timer_due {
             self.interpreter().run_due_timers()?;
         }
 
         self.show_world_to_sink();
+        // Any event can produce live logs, redis-cli output or an exit that a timer waits for.
         let needs_polling = !self.can_batch() || !self.terminals.detached.is_empty();
         if needs_polling {
             self.show_fresh_logs()?;

@@ -119,7 +119,7 @@ impl WatchedCondition<'_> {
 
     /// Describes the first false subcondition, or the first few subconditions if they all hold.
     fn describe_parts(&self, view: &dyn ClusterView, condition: &Condition) -> String {
-        if let Some(unmet) = self.unmet(view, condition) {
+        if let Some(unmet) = self.first_false_part(view, condition) {
             return self.describe(view, unmet);
         }
 

@@ -83,14 +83,15 @@ impl dyn Backend<'_> + '_ {
         pods
     }
 
+    /// Returns the readiness of every pod, including the unready pods that match no node.
     fn all_pods(&self, step: &PodStep) -> Vec<PodStatus> {
         let roster = &self.plan().roster;
-        let has_table = roster.members().any(|node| roster.machine(node).is_some());
+        let has_pod_table = roster.members().any(|node| roster.machine(node).is_some());
         let mut pods = Vec::new();
         for node in roster.members() {
             let is_ready = self.is_pod_ready(node, step.options.readiness);
             // A dead node that is not in the pod table is only an entry that was never forgotten.
-            if !is_ready && has_table && roster.pod(node).or(roster.machine(node)).is_none() {
+            if !is_ready && has_pod_table && roster.pod(node).or(roster.machine(node)).is_none() {
                 continue;
             }
             pods.push(PodStatus { name: self.pod_name(node), node: Some(node), is_ready });

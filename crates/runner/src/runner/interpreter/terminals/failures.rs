@@ -31,31 +31,32 @@ impl dyn TerminalHost<'_> + '_ {
         Halt::Failed(Ending::Unexpected, Diagnostic::new(message, terminal.span.clone(), label))
     }
 
-    /// Extends a time limit error with a description of what redis-cli was waiting for. `last` is
-    /// the last line typed into an interactive session.
+    /// Extends a time limit error with a description of what redis-cli was waiting for.
+    /// `last_typed` is the last line typed into an interactive session.
     pub(super) fn explain_time_limit(
         &self,
         halt: Halt,
         terminal: &Terminal,
-        last: Option<&TypedLine>,
+        last_typed: Option<&TypedLine>,
     ) -> Halt {
+        // Reaching an end time that the user requested is not an error.
         if !matches!(halt, Halt::TimeUp) || self.script().stops_on_request() {
             return halt;
         }
 
         let mut diagnostic = self.script().limit_reached(self.plan());
-        let Some(line) = last else {
+        let Some(line) = last_typed else {
             let Observed { found, hint } = self.awaited_by(terminal);
             diagnostic.label = found;
             return Halt::Failed(Ending::Limit, diagnostic.maybe_hint(hint));
         };
 
         // Point at the unanswered line, and mention the step as a second location.
-        let step = std::mem::replace(&mut diagnostic.span, line.span.clone());
+        let step_span = std::mem::replace(&mut diagnostic.span, line.span.clone());
         diagnostic.label = "redis-cli is still waiting for the reply to this line".to_owned();
         let hint = "redis-cli reads the next line only after the reply to this one; \
             `limit` at the top of the file sets how long a run may take";
-        Halt::Failed(Ending::Limit, diagnostic.see(step, "typed into this command").hint(hint))
+        Halt::Failed(Ending::Limit, diagnostic.see(step_span, "typed into this command").hint(hint))
     }
 
     /// Describes what a running redis-cli is waiting for, and why it is stuck.

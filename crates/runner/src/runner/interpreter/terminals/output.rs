@@ -10,6 +10,8 @@ use sim_scenario::shell::FilterOutput;
 
 impl dyn TerminalHost<'_> + '_ {
     /// Runs redis-cli's output through its pipeline and shows the result.
+    ///
+    /// Returns the exit code of the pipeline, or redis-cli's own `code` if there is no pipeline.
     pub(super) fn end_pipe(
         &mut self,
         terminal: &mut Terminal,
@@ -27,18 +29,18 @@ impl dyn TerminalHost<'_> + '_ {
         // The sink may replace the input of the pipeline. That only changes the text that is shown:
         // `expect output` and the exit code are based on the actual output.
         let replacement = self.pipe_input(&output);
-        let ended = run_pipeline(&terminal.filters, FilterOutput { output, code });
-        terminal.output.push_str(&String::from_utf8_lossy(&ended.output));
+        let actual = run_pipeline(&terminal.filters, FilterOutput { output, code });
+        terminal.output.push_str(&String::from_utf8_lossy(&actual.output));
 
         let shown = match replacement {
             Some(output) => run_pipeline(&terminal.filters, FilterOutput { output, code }).output,
-            None => ended.output,
+            None => actual.output,
         };
         if !shown.is_empty() {
             let text = String::from_utf8_lossy(&shown).into_owned();
             self.emit(RecordEvent::Output(terminal.job, Channel::Stdout, text))?;
         }
-        Ok(ended.code)
+        Ok(actual.code)
     }
 
     /// Shows the output that redis-cli has produced since the last call.
