@@ -78,14 +78,15 @@ impl KeyWatch {
         !self.words.is_empty()
     }
 
-    /// Records the values that have changed. A node that is down keeps its last values.
+    /// Records the changed values of the watched words, which are command arguments that may name
+    /// keys. A node that is down keeps its last values. Large clusters are not sampled.
     pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
         if world.node_count() > NODES_MAX {
             self.words.clear();
             return;
         }
-        if self.last_sample.is_some_and(|last| now < last + PERIOD) {
+        if self.last_sample.is_some_and(|sampled_at| now < sampled_at + PERIOD) {
             return;
         }
         self.last_sample = Some(now);
@@ -95,17 +96,17 @@ impl KeyWatch {
             for word in &mut self.words {
                 word.values.resize(world.node_count(), None);
                 let value = server.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
-                let last = &mut word.values[node.index()];
-                if is_same(value, last.as_deref()) {
+                let last_value = &mut word.values[node.index()];
+                if is_same(value, last_value.as_deref()) {
                     continue;
                 }
-                *last = value.map(text);
+                *last_value = value.map(text);
                 word.is_key = true;
                 self.contents.push(KeySample {
                     at: now,
                     node,
                     key: word.text.clone(),
-                    value: last.clone(),
+                    value: last_value.clone(),
                 });
             }
         }

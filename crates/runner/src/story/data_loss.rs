@@ -46,10 +46,10 @@ pub fn summary(story: &Story<'_>, names: &Names) -> Option<String> {
     let mut sentences = problems(&story.data, names);
 
     // A key can survive with an older value, so "no keys were lost" alone would mislead.
-    let writes: usize = story.workloads.iter().map(|workload| workload.losses.len()).sum();
-    if writes > 0 {
-        let subject = verb(writes, "write was", "writes were");
-        sentences.push(format!("{} acknowledged {subject} lost", count(writes)));
+    let lost_writes: usize = story.workloads.iter().map(|workload| workload.losses.len()).sum();
+    if lost_writes > 0 {
+        let subject = verb(lost_writes, "write was", "writes were");
+        sentences.push(format!("{} acknowledged {subject} lost", count(lost_writes)));
     }
     if !sentences.is_empty() {
         return Some(sentences.join(". ") + ".");
@@ -94,6 +94,7 @@ pub(super) fn moments<'a>(data: &'a DataRecord, names: &'a Names) -> impl Iterat
     })
 }
 
+/// Describes a loss of keys, and how the node with the last copy dropped that copy.
 pub(super) fn describe(loss: &KeyLoss, event: LossEvent, names: &Names) -> String {
     let master = event.master.map_or("its master", |master| names.of_node(master));
     let how = match event.cause {

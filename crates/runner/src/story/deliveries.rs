@@ -178,10 +178,10 @@ impl Deliveries {
         event: Option<EventId>,
         kind: MessageType,
     ) -> Option<SentMessage> {
-        let first = event.unwrap_or(EventId(0));
-        let last = event.unwrap_or(EventId(u64::MAX));
+        let min_event = event.unwrap_or(EventId(0));
+        let max_event = event.unwrap_or(EventId(u64::MAX));
 
-        for (&key, messages) in self.in_flight.range_mut((link, first)..=(link, last)) {
+        for (&key, messages) in self.in_flight.range_mut((link, min_event)..=(link, max_event)) {
             if let Some(index) = messages.iter().position(|message| message.kind == kind) {
                 let message = messages.remove(index);
                 if messages.is_empty() {
@@ -256,6 +256,7 @@ impl Observer for Deliveries {
         Wants { packets: true, notices: true, ..Wants::default() }
     }
 
+    /// Matches each delivered or lost bus message with the record of its sending.
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let Record { at, event, .. } = *record;
         match record.what {
@@ -270,6 +271,7 @@ impl Observer for Deliveries {
                 self.sent(link, event, message);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {
+                // The message is stored under the sender's end of the link.
                 let message = self.take(link.other(), Some(record.cause), packet.kind);
                 if let Some(message) = message {
                     self.read(to, at, event, message);

@@ -106,7 +106,7 @@ impl Act {
     }
 
     /// Returns true if a redis-cli command can be the direct cause of the event.
-    pub(super) fn may_be_ordered(&self) -> bool {
+    pub(super) fn may_result_from_command(&self) -> bool {
         matches!(
             self,
             Act::Notice(_, Notice::Ordered(_) | Notice::Asleep(_))

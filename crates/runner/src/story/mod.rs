@@ -180,16 +180,18 @@ impl<'a> Story<'a> {
         Story { deliveries, ..story }
     }
 
+    /// Runs a plan, and returns its story and the final world. With `deliveries`, also records bus
+    /// messages and the values of keys.
     fn record(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
         deliveries: Option<Rc<RefCell<Deliveries>>>,
-        extra: Option<Box<dyn Observer>>,
+        extra_observer: Option<Box<dyn Observer>>,
         sink: &mut dyn Sink,
     ) -> (Story<'a>, World) {
         let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.refusals)));
-        let mut script = ScriptRecorder {
+        let mut script_recorder = ScriptRecorder {
             recorder: Rc::clone(&recorder),
             sink,
             plan,
@@ -204,14 +206,14 @@ impl<'a> Story<'a> {
             Some(deliveries) => Box::new(WithDeliveries(Rc::clone(&recorder), deliveries)),
             None => Box::new(Rc::clone(&recorder)),
         };
-        if let Some(extra) = extra {
-            let pair = [(observer.wants(), observer), (extra.wants(), extra)];
+        if let Some(extra_observer) = extra_observer {
+            let pair = [(observer.wants(), observer), (extra_observer.wants(), extra_observer)];
             observer = Box::new(ObserverPair(pair));
         }
-        let finished = runner::run_watched(plan, options, &mut script, Some(observer));
+        let finished = runner::run_watched(plan, options, &mut script_recorder, Some(observer));
 
-        let changes = script.changes;
-        let contents = script.keys.map_or_else(Vec::new, |keys| keys.contents);
+        let changes = script_recorder.changes;
+        let contents = script_recorder.keys.map_or_else(Vec::new, |keys| keys.contents);
         let report = finished.report.unwrap_or_default();
         let ended = finished.world.now();
         let story = Story {

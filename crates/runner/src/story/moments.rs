@@ -93,7 +93,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
 fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<OpenMoment> {
     let formatter = RowFormatter::new(names, story);
     let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
-    let window = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
+    let merge_window = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
 
     let mut builder = TimelineBuilder::new(story, hindsight, None);
     let mut groups: Vec<OpenMoment> = Vec::new();
@@ -103,11 +103,12 @@ fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<
         let row = &builder.drafts[line];
         let text = formatter.sentence(row);
 
-        if let Some(last) = groups.last_mut()
-            && last.line == line
-            && event.at.since(last.moment.at) <= window
+        // Events of the same row that are close in time form one moment.
+        if let Some(last_group) = groups.last_mut()
+            && last_group.line == line
+            && event.at.since(last_group.moment.at) <= merge_window
         {
-            last.add_event(index, event.at, text);
+            last_group.add_event(index, event.at, text);
             continue;
         }
 
@@ -196,10 +197,10 @@ fn remove_repeated_labels(moments: &mut [Moment]) {
 }
 
 /// Returns a `Moment` for each event that caused acknowledged writes to be lost.
-fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
+fn losses(story: &Story<'_>, names: &Names, timeline_start: Time) -> Vec<Moment> {
     let mut moments = Vec::new();
     for event in story.workloads.iter().flat_map(|summary| &summary.events) {
-        if event.lost == 0 || event.at < zero {
+        if event.lost == 0 || event.at < timeline_start {
             continue;
         }
 

@@ -124,14 +124,16 @@ impl<'s> Playback<'s> {
     /// Updates the playback state that is not part of the `View`.
     fn pass(&mut self, act: &Act, at: Time) {
         match *act {
-            Act::Fault(Fault::PowerOff(node)) => self.ends(node, "without power"),
-            Act::Fault(Fault::Pause(node)) => self.ends(node, "paused"),
-            Act::Fault(Fault::Resume(node)) => drop(self.down.remove(&node)),
+            Act::Fault(Fault::PowerOff(node)) => self.mark_down(node, "without power"),
+            Act::Fault(Fault::Pause(node)) => self.mark_down(node, "paused"),
+            Act::Fault(Fault::Resume(node)) => {
+                self.down.remove(&node);
+            }
             Act::Fault(ref fault) => {
                 self.cuts.apply(fault, self.story.plan.roster.all());
             }
-            Act::Crashed(node) => self.ends(node, "crashed"),
-            Act::Ended(node, exit) => self.ends(node, how_ended(exit)),
+            Act::Crashed(node) => self.mark_down(node, "crashed"),
+            Act::Ended(node, exit) => self.mark_down(node, how_ended(exit)),
             Act::Started(node, _) => {
                 self.down.remove(&node);
                 self.wakes.remove(&node);
@@ -146,7 +148,7 @@ impl<'s> Playback<'s> {
     }
 
     /// Records why a process stopped responding. The first reason is kept, unless it was "paused".
-    fn ends(&mut self, node: NodeNo, how: &'static str) {
+    fn mark_down(&mut self, node: NodeNo, how: &'static str) {
         match self.down.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
             Some(_) => {}
@@ -155,6 +157,7 @@ impl<'s> Playback<'s> {
         self.candidates.remove(&node);
     }
 
+    /// Tracks the progress of a node's election, and the end of its DEBUG SLEEP.
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
         match notice {
             Notice::Candidate { delay: Millis(delay), .. } => {
@@ -171,6 +174,7 @@ impl<'s> Playback<'s> {
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
             }
+            // A candidacy also ends when the node changes its role, or its master recovers.
             Notice::Role { of, .. } if self.story.node(of) == Some(node) => {
                 self.candidates.remove(&node);
             }
@@ -179,7 +183,9 @@ impl<'s> Playback<'s> {
             {
                 self.candidates.remove(&node);
             }
-            Notice::Asleep(span) => drop(self.wakes.insert(node, at + span)),
+            Notice::Asleep(span) => {
+                self.wakes.insert(node, at + span);
+            }
             _ => {}
         }
     }

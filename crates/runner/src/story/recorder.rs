@@ -103,7 +103,7 @@ impl Recorder {
         at: Time,
         event: EventId,
         act: Act,
-        is_found: bool,
+        is_loaded_state: bool,
         ids: &Ids,
     ) {
         if let Act::Notice(node, notice) = act {
@@ -115,9 +115,21 @@ impl Recorder {
 
         // A real server can crash on any command, so show the one that was running.
         let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
-        let typed = if is_crash || act.may_be_ordered() { self.command_behind(&act) } else { None };
+        let command = if is_crash || act.may_result_from_command() {
+            self.command_behind(&act)
+        } else {
+            None
+        };
         let cause = EventId::OUTSIDE;
-        self.keep(StoryEvent { at, event, cause, heard_from: None, is_found, typed, act });
+        self.keep(StoryEvent {
+            at,
+            event,
+            cause,
+            heard_from: None,
+            is_found: is_loaded_state,
+            typed: command,
+            act,
+        });
     }
 
     /// Records the commands and workload results of the script.
@@ -263,7 +275,7 @@ impl Observer for Recorder {
             Some((event, sender)) if event == record.event => Some(sender),
             _ => None,
         };
-        let typed = if act.may_be_ordered() { self.command_behind(&act) } else { None };
+        let typed = if act.may_result_from_command() { self.command_behind(&act) } else { None };
         self.keep(StoryEvent {
             at: record.at,
             event: record.event,
@@ -330,6 +342,8 @@ impl Sink for ScriptRecorder<'_> {
         has_query || has_keys || self.recorder.borrow().watch.is_needed()
     }
 
+    /// Samples keys and stale addresses, and records when the watched condition or query changes
+    /// between true and false.
     fn look(&mut self, world: &World, output: &str) {
         let now = world.now();
         if let Some(keys) = &mut self.keys {
@@ -354,8 +368,8 @@ impl Sink for ScriptRecorder<'_> {
         };
 
         if self.changes.last().is_none_or(|last| last.holds != holds) {
-            let events = self.recorder.borrow().events.len();
-            self.changes.push(Change { at: now, turns: events, holds });
+            let event_count = self.recorder.borrow().events.len();
+            self.changes.push(Change { at: now, turns: event_count, holds });
         }
     }
 }

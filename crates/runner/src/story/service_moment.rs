@@ -118,8 +118,10 @@ impl<'a> ServiceMoment<'a> {
     ) -> BTreeMap<K, ShardState> {
         let mut shards: BTreeMap<K, ShardState> = BTreeMap::new();
         for &OwnedRun { first, last, owner: service } in self.clients.slots().runs() {
+            // A slot that is redirected with ASK still belongs to the source of the migration.
             let Some(owner) = service.asked_by.or(service.node) else { continue };
             let Some(key) = shard_of(owner) else { continue };
+            // Writes are doomed if the owner accepts them, but they never reach its successor.
             let is_doomed = service.is_served()
                 && self
                     .doomed
@@ -170,10 +172,13 @@ impl<'a> ServiceMoment<'a> {
                 Access::Served
                     | Access::Down(Obstacle::Stopped | Obstacle::Frozen | Obstacle::ClusterDown(_))
             );
+            // A ruled-out failover or an ASK redirect is not visible on the nodes.
             if is_evident && service.veto.is_none() && service.asked_by.is_none() {
                 continue;
             }
 
+            // Clear the nodes from the key, so that the same cause on several nodes forms one
+            // group.
             let mut cause = service;
             cause.node = None;
             cause.served_by = None;
@@ -183,6 +188,7 @@ impl<'a> ServiceMoment<'a> {
         }
 
         let mut sentences = Vec::new();
+        // The worst states sort last.
         for (cause, (slots, mut nodes)) in groups.into_iter().rev().take(ITEMS_MAX) {
             nodes.sort_unstable();
             nodes.dedup();
@@ -238,23 +244,24 @@ fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
             Access::WritesRefused(_) => Outage::Refused,
             Access::Down(_) => Outage::Down,
         };
-        let (slots, others) = groups.entry((outage, service.served_by.is_some())).or_default();
+        let is_served_elsewhere = service.served_by.is_some();
+        let (slots, serving_nodes) = groups.entry((outage, is_served_elsewhere)).or_default();
         slots.insert_run(first, last);
-        others.extend(service.served_by);
+        serving_nodes.extend(service.served_by);
     }
 
     let mut clauses = Vec::new();
-    for ((outage, _), (slots, mut others)) in groups {
+    for ((outage, _), (slots, mut serving_nodes)) in groups {
         let mut clause = match outage {
             Outage::Down if slots.len() == SLOTS => "no slots are served".to_owned(),
             Outage::Down => format!("{} not served", slots_are(&slots)),
             Outage::Refused => format!("writes to {} are refused", the_slots(&slots)),
             Outage::Held => format!("writes to {} are held", the_slots(&slots)),
         };
-        if !others.is_empty() {
-            others.sort_unstable();
-            others.dedup();
-            clause += &format!(", except on {}", names.list(&others));
+        if !serving_nodes.is_empty() {
+            serving_nodes.sort_unstable();
+            serving_nodes.dedup();
+            clause += &format!(", except on {}", names.list(&serving_nodes));
         }
         clauses.push(clause);
     }

@@ -19,13 +19,14 @@ const ITEMS_MAX: usize = 4;
 
 /// Returns one sentence on which slots were not served, and for how long.
 #[must_use]
-pub fn summary(clients: &ServiceHistory) -> String {
-    if clients.is_empty() {
+pub fn summary(history: &ServiceHistory) -> String {
+    if history.is_empty() {
         return "No slots were assigned.".to_owned();
     }
-    let downtime = clients.downtime();
+    let downtime = history.downtime();
     let groups = downtime.by_slots();
-    if clients.is_partial()
+    // A partial history only gives a lower bound, which is not worth reporting if it is short.
+    if history.is_partial()
         && !downtime.lasts()
         && groups.iter().all(|group| group.time < LONG_STALL)
     {
@@ -36,7 +37,7 @@ pub fn summary(clients: &ServiceHistory) -> String {
     };
 
     let time = duration(longest.time);
-    if clients.is_partial() {
+    if history.is_partial() {
         return format!("Not served for at least {time}: {}.", the_slots(&longest.slots));
     }
     if is_only_held(&downtime) {
@@ -90,6 +91,7 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
 
     let up_to = if groups.len() > 1 { "up to " } else { "" };
     let mut time = duration(longest);
+    // Simultaneous outages would last about as long in total as the longest one.
     let groups_failed_separately = downtime.total() > longest + longest.half();
     if groups_failed_separately {
         time += " each";
@@ -112,11 +114,12 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
     }
 }
 
-/// Describes the outage for a client that switched masters, if it was clearly below `longest`.
+/// Describes the outage for a client that switched masters, if it was clearly below
+/// `longest_outage`.
 fn effect_of_switching(
     downtime: &Downtime,
-    longest: Span,
-    up_to: &str,
+    longest_outage: Span,
+    time_prefix: &str,
     names: &Names,
 ) -> Option<String> {
     let masters: BTreeSet<NodeNo> =
@@ -125,10 +128,11 @@ fn effect_of_switching(
         return None;
     }
 
+    // Switching does not help while no other master serves the slots. The longest group is first.
     let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
     let effect = match unavoidable.first() {
-        Some(group) if group.time + LONG_STALL > longest => return None,
-        Some(group) => format!("affected for {up_to}{}", duration(group.time)),
+        Some(group) if group.time + LONG_STALL > longest_outage => return None,
+        Some(group) => format!("affected for {time_prefix}{}", duration(group.time)),
         None => "not affected".to_owned(),
     };
     let masters = names.list(&Vec::from_iter(masters));
@@ -215,6 +219,7 @@ fn slot_times(downtime: &Downtime, ongoing: &str) -> String {
     format!("{}{rest}", parts.join(", "))
 }
 
+/// Returns a sentence for each master whose writes never reached its successor, longest first.
 fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
     let mut totals: BTreeMap<(NodeNo, NodeNo), (Span, SlotSet)> = BTreeMap::new();
     for period in &record.doomed {

@@ -58,6 +58,8 @@ impl AddressWatch {
     }
 
     /// Scans the node tables and returns an event for each newly confirmed stale address.
+    ///
+    /// An address is confirmed as stale once a node has kept it for `GRACE_PERIOD`.
     pub(super) fn scan(&mut self, world: &World) -> Vec<Act> {
         let now = world.now();
         if !self.is_needed() || now < self.last_scan + PERIOD {

@@ -19,6 +19,8 @@ impl Tracer<'_> {
     /// Finds out why a node has not heard from a peer since the given time. Prefers the earliest
     /// fault that fully explains the timeout, and falls back to the latest fault that delays
     /// messages.
+    ///
+    /// Returns indices of story events.
     pub(super) fn cause_of_timeout(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
         // Each of these is sufficient by itself. Keep those that began first.
         let mut explanations = vec![
@@ -27,9 +29,9 @@ impl Tracer<'_> {
             self.cuts(peer, node, since),
         ];
         explanations.retain(|events| !events.is_empty());
-        if let Some(first) = explanations.iter().map(|events| events[0]).min() {
-            let earliest = self.story.turns[first].at;
-            explanations.retain(|events| self.story.turns[events[0]].at == earliest);
+        if let Some(first_event) = explanations.iter().map(|events| events[0]).min() {
+            let earliest_time = self.story.turns[first_event].at;
+            explanations.retain(|events| self.story.turns[events[0]].at == earliest_time);
             return explanations.concat();
         }
 
@@ -43,7 +45,7 @@ impl Tracer<'_> {
         let delays = [(node, peer), (peer, node)].into_iter().flat_map(|(from, to)| {
             [
                 Fact::Stalled(from),
-                Fact::Back(from),
+                Fact::StartedOrResumed(from),
                 Fact::Degraded(from),
                 Fact::Sleep(from),
                 Fact::PathImpaired(from, to),
@@ -86,9 +88,10 @@ impl Tracer<'_> {
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let flagged =
             self.facts.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
-        let Some(peer) = self.find(about) else { return flagged };
+        let Some(peer) = self.node_with_id(about) else { return flagged };
 
-        let mut recoveries = self.facts.each_of([Fact::Back(peer), Fact::Back(node)]);
+        let mut recoveries =
+            self.facts.each_of([Fact::StartedOrResumed(peer), Fact::StartedOrResumed(node)]);
         recoveries.extend(self.last_heal(node, peer));
         recoveries.extend(self.last_repair(node, peer));
 
@@ -127,23 +130,28 @@ impl Tracer<'_> {
     /// a new ID, or another node moved to its address.
     pub(super) fn cause_of_lost_address(&self, about: NodeIx, occupant: NodeIx) -> Vec<usize> {
         let facts = &self.facts;
-        let Some(node) = self.find(occupant) else { return Vec::new() };
-        if self.find(about) != Some(node) {
-            return facts.each_of([Fact::Moved(node), Fact::Back(node)]);
+        let Some(node) = self.node_with_id(occupant) else { return Vec::new() };
+        if self.node_with_id(about) != Some(node) {
+            return facts.each_of([Fact::Moved(node), Fact::StartedOrResumed(node)]);
         }
 
-        let was_reset_since_start = facts.last(Fact::Reset(node)) > facts.last(Fact::Back(node));
+        let was_reset_since_start =
+            facts.last(Fact::Reset(node)) > facts.last(Fact::StartedOrResumed(node));
         if was_reset_since_start {
             facts.each_of([Fact::Reset(node)])
         } else {
-            facts.each_of([Fact::Gone(node), Fact::Disk(node), Fact::Back(node)])
+            facts.each_of([Fact::Gone(node), Fact::Disk(node), Fact::StartedOrResumed(node)])
         }
     }
 
     /// Returns the cause of a process stall.
     pub(super) fn cause_of_stall(&self, node: NodeNo) -> Vec<usize> {
-        let facts =
-            [Fact::Sleep(node), Fact::Back(node), Fact::Degraded(node), Fact::AdminCommand(node)];
+        let facts = [
+            Fact::Sleep(node),
+            Fact::StartedOrResumed(node),
+            Fact::Degraded(node),
+            Fact::AdminCommand(node),
+        ];
         self.facts.latest_of(facts)
     }
 }

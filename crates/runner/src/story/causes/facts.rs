@@ -17,7 +17,7 @@ pub(super) enum Fact {
     /// The process exited or was paused.
     Gone(NodeNo),
     /// The process started or was resumed.
-    Back(NodeNo),
+    StartedOrResumed(NodeNo),
     /// The process was killed or signalled to stop.
     Killed(NodeNo),
     /// A crash point was armed.
@@ -66,7 +66,7 @@ pub(super) enum Fact {
     /// This master lost one of its replicas.
     LostReplica(NodeIx),
     /// The node's own role, slots or config epoch changed.
-    Own(NodeNo),
+    OwnConfigChanged(NodeNo),
     /// The owner of some slots changed in the node's view.
     Slots(NodeNo),
     /// An atomic slot migration started between the two nodes.
@@ -124,7 +124,7 @@ fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
     match event.act {
         Act::Typed(_) | Act::Refused(..) | Act::Observed(..) => Vec::new(),
         Act::Fault(ref fault) => of_fault(fault),
-        Act::Started(node, _) => vec![Fact::Back(node)],
+        Act::Started(node, _) => vec![Fact::StartedOrResumed(node)],
         Act::Astray { node, ref about, .. } => {
             about.iter().map(|&about| Fact::StaleAddress(node, about)).collect()
         }
@@ -135,10 +135,11 @@ fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
     }
 }
 
+/// Returns the keys under which a fault is indexed, so that later events can find it as a cause.
 fn of_fault(fault: &Fault) -> Vec<Fact> {
     match *fault {
         Fault::Pause(node) => vec![Fact::Gone(node)],
-        Fault::Resume(node) => vec![Fact::Back(node)],
+        Fault::Resume(node) => vec![Fact::StartedOrResumed(node)],
         Fault::Kill(node) | Fault::Crash(node) | Fault::Terminate(node) | Fault::PowerOff(node) => {
             vec![Fact::Killed(node)]
         }
@@ -175,6 +176,8 @@ pub(super) fn is_repair(fault: &Fault) -> bool {
     }
 }
 
+/// Returns the keys under which a notice from `node` is indexed, so that later events can find it
+/// as a cause. `view` is the state before the notice.
 fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Vec<Fact> {
     let is_self = |name: NodeIx| story.node(name) == Some(node);
     match notice {
@@ -189,15 +192,21 @@ fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Ve
         Notice::Candidate { .. } => vec![Fact::Candidate(node)],
         Notice::Election { .. } => vec![Fact::Election(node)],
         Notice::Vote { to, .. } => vec![Fact::Vote(node, to)],
-        Notice::Promoted { over, .. } => vec![Fact::Replaced(over), Fact::Own(node)],
-        Notice::Migrated { from, .. } => vec![Fact::Own(node), Fact::LostReplica(from)],
+        Notice::Promoted { over: old_master, .. } => {
+            vec![Fact::Replaced(old_master), Fact::OwnConfigChanged(node)]
+        }
+        Notice::Migrated { from, .. } => {
+            vec![Fact::OwnConfigChanged(node), Fact::LostReplica(from)]
+        }
         Notice::Role { of, .. } if is_self(of) => match view.node(node).role() {
-            NodeRole::Replica(Some(master)) => vec![Fact::LostReplica(master), Fact::Own(node)],
-            _ => vec![Fact::Own(node)],
+            NodeRole::Replica(Some(master)) => {
+                vec![Fact::LostReplica(master), Fact::OwnConfigChanged(node)]
+            }
+            _ => vec![Fact::OwnConfigChanged(node)],
         },
-        Notice::ConfigEpoch { of, .. } if is_self(of) => vec![Fact::Own(node)],
+        Notice::ConfigEpoch { of, .. } if is_self(of) => vec![Fact::OwnConfigChanged(node)],
         Notice::Slots { to: Some(to), .. } if is_self(to) => {
-            vec![Fact::Own(node), Fact::Slots(node)]
+            vec![Fact::OwnConfigChanged(node), Fact::Slots(node)]
         }
         Notice::Slots { .. } => vec![Fact::Slots(node)],
         Notice::SlotMigration { from, to, begins: true, .. } => vec![Fact::Migration(from, to)],

@@ -22,9 +22,9 @@ impl Tracer<'_> {
         let facts = &self.facts;
         let own_id = self.view.node(node).name();
         match notice {
-            Notice::Candidate { .. } => self.candidacy(node),
+            Notice::Candidate { .. } => self.cause_of_candidacy(node),
             Notice::DataTooOld { .. } => {
-                let mut causes = self.candidacy(node);
+                let mut causes = self.cause_of_candidacy(node);
                 if let Some(master) = self.master_node(node) {
                     causes.extend(self.cause_of_timeout(node, master, Time::ZERO));
                 }
@@ -43,6 +43,7 @@ impl Tracer<'_> {
             // Elections and their outcomes.
             Notice::Election { .. } => {
                 let mut causes = facts.each_of([Fact::Candidate(node)]);
+                // A manual failover counts only if it triggered this very election.
                 if let Some(manual) = facts.last(Fact::ManualElection(node))
                     && self.story.turns[manual].event == event.event
                 {
@@ -52,26 +53,27 @@ impl Tracer<'_> {
             }
             Notice::ElectionExpired { .. } => facts.each_of([Fact::Election(node)]),
             Notice::VoteRefused { to, why: Denial::MasterUnknown, .. } => {
-                let Some(replica) = self.find(to) else { return Vec::new() };
+                let Some(replica) = self.node_with_id(to) else { return Vec::new() };
                 let forgot = self.master(replica).map(|master| Fact::Forgot(node, master));
                 facts.each_of(forgot.into_iter().chain([Fact::Election(replica)]))
             }
             Notice::Vote { to, .. } | Notice::VoteRefused { to, .. } => {
-                facts.each_of(self.find(to).map(Fact::Election))
+                facts.each_of(self.node_with_id(to).map(Fact::Election))
             }
             Notice::VoteReceived { from, .. } => {
                 let Some(candidate) = own_id else { return Vec::new() };
-                facts.each_of(self.find(from).map(|voter| Fact::Vote(voter, candidate)))
+                facts.each_of(self.node_with_id(from).map(|voter| Fact::Vote(voter, candidate)))
             }
             Notice::Promoted { by: PromotionBasis::Votes { from, .. }, .. } => {
                 let Some(candidate) = own_id else { return Vec::new() };
-                let voters = self.story.named(from).iter().filter_map(|&voter| self.find(voter));
+                let voters =
+                    self.story.named(from).iter().filter_map(|&voter| self.node_with_id(voter));
                 facts.each_of(voters.map(|voter| Fact::Vote(voter, candidate)))
             }
             Notice::Promoted { by: PromotionBasis::Nobody, .. } => {
                 facts.each_of([Fact::AdminCommand(node)])
             }
-            Notice::Yields(to) => facts.each_of(self.find(to).map(Fact::AdminCommand)),
+            Notice::Yields(to) => facts.each_of(self.node_with_id(to).map(Fact::AdminCommand)),
             Notice::Migrated { to, .. } => self.migration(to),
             _ => Vec::new(),
         }
@@ -91,7 +93,7 @@ impl Tracer<'_> {
     }
 
     pub(super) fn master_node(&self, replica: NodeNo) -> Option<NodeNo> {
-        self.find(self.master(replica)?)
+        self.node_with_id(self.master(replica)?)
     }
 
     fn master(&self, node: NodeNo) -> Option<NodeIx> {
@@ -103,7 +105,7 @@ impl Tracer<'_> {
 
     /// Returns the reason why a replica started a failover. Either its master was marked as FAIL,
     /// or the replica received CLUSTER FAILOVER.
-    fn candidacy(&self, node: NodeNo) -> Vec<usize> {
+    fn cause_of_candidacy(&self, node: NodeNo) -> Vec<usize> {
         let node_view = self.view.node(node);
         let failed = self.master(node).filter(|&master| node_view.marks_failed(master));
         if let Some(master) = failed {
@@ -121,7 +123,7 @@ impl Tracer<'_> {
             NodeRole::Replica(Some(master)) if master == orphan => Some(Fact::Gone(other)),
             _ => None,
         });
-        let own = self.find(orphan).map(Fact::Own);
+        let own = self.node_with_id(orphan).map(Fact::OwnConfigChanged);
         self.facts
             .latest_of(lost.chain([Fact::Replaced(orphan), Fact::LostReplica(orphan)]).chain(own))
     }

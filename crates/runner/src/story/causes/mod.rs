@@ -143,27 +143,30 @@ struct Tracer<'s> {
 
 impl Tracer<'_> {
     /// Returns the node that has or had this ID.
-    fn find(&self, name: NodeIx) -> Option<NodeNo> {
+    fn node_with_id(&self, name: NodeIx) -> Option<NodeNo> {
         self.story.node(name)
     }
 
+    /// Returns the indices of the earlier events that directly caused `event`.
     fn causes(&self, event: &StoryEvent) -> Vec<usize> {
         // If a fault hit the node at the same moment, do not attribute the event to the running
         // command.
-        if let Some(typed) = event.typed
+        if let Some(command) = event.typed
             && !self.coincides_with_fault(event)
         {
-            return vec![typed];
+            return vec![command];
         }
         match event.act {
             Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Observed(..) => Vec::new(),
             Act::Refused(node, _, ref error) => match error.split(' ').next() {
-                Some("CLUSTERDOWN") => {
-                    self.facts.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
-                }
-                Some("LOADING" | "READONLY") => {
-                    self.facts.latest_of([Fact::Back(node), Fact::Own(node)])
-                }
+                Some("CLUSTERDOWN") => self.facts.latest_of([
+                    Fact::State(node),
+                    Fact::StartedOrResumed(node),
+                    Fact::OwnConfigChanged(node),
+                ]),
+                Some("LOADING" | "READONLY") => self
+                    .facts
+                    .latest_of([Fact::StartedOrResumed(node), Fact::OwnConfigChanged(node)]),
                 // No decision of the cluster protocol causes the other errors.
                 _ => Vec::new(),
             },
@@ -174,7 +177,9 @@ impl Tracer<'_> {
             Act::Crashed(node) => self.cause_of_exit(node, None),
             Act::Ended(node, exit) => self.cause_of_exit(node, exit),
             // Attribute state that was loaded from disk to the process start.
-            Act::Notice(node, _) if event.is_found => self.facts.each_of([Fact::Back(node)]),
+            Act::Notice(node, _) if event.is_found => {
+                self.facts.each_of([Fact::StartedOrResumed(node)])
+            }
             Act::Notice(node, notice) => self.of_notice(event, node, notice),
         }
     }
@@ -193,7 +198,7 @@ impl Tracer<'_> {
         }
 
         // A signal from before the latest start or resume does not count.
-        let started = self.facts.last(Fact::Back(node));
+        let started = self.facts.last(Fact::StartedOrResumed(node));
         if let Some(killed) = self.facts.last(Fact::Killed(node))
             && started.is_none_or(|started| started < killed)
         {
@@ -204,7 +209,7 @@ impl Tracer<'_> {
             return vec![armed];
         }
         if exit == Some(Exit::Fatal) {
-            return self.facts.latest_of([Fact::Disk(node), Fact::Back(node)]);
+            return self.facts.latest_of([Fact::Disk(node), Fact::StartedOrResumed(node)]);
         }
         Vec::new()
     }
@@ -215,35 +220,40 @@ impl Tracer<'_> {
         if self.view.node(node).is_responsive() { None } else { Some(gone) }
     }
 
+    /// Returns the indices of the events that caused `node` to emit a notice.
     fn of_notice(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
         let facts = &self.facts;
         match notice {
             Notice::Pfail { about, why: Suspicion::Silent { unanswered, .. } } => {
-                let silent = Span::millis(u64::try_from(unanswered.0).unwrap_or(0));
-                let since = Time(event.at.0.saturating_sub(silent.0));
-                self.find(about)
-                    .map_or_else(Vec::new, |about| self.cause_of_timeout(node, about, since))
+                let silence = Span::millis(u64::try_from(unanswered.0).unwrap_or(0));
+                let silent_since = Time(event.at.0.saturating_sub(silence.0));
+                self.node_with_id(about)
+                    .map_or_else(Vec::new, |about| self.cause_of_timeout(node, about, silent_since))
             }
             Notice::Pfail { about, .. } | Notice::Fail { about, by: FailEvidence::Inherited } => {
                 self.cause_of_learned_failure(event, node, about)
             }
             Notice::Reported { about, by } => {
-                self.find(by).map_or_else(Vec::new, |by| self.first_failure_flag(by, about))
+                self.node_with_id(by).map_or_else(Vec::new, |by| self.first_failure_flag(by, about))
             }
             Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
                 // Valkey needs no reports if another ID replies (`other-id-means-fail`).
-                let lost = facts.last(Fact::AddressLost(node, about));
-                if let Some(lost) = lost.filter(|&at| self.story.turns[at].event == event.event) {
-                    return vec![lost];
+                let address_lost = facts.last(Fact::AddressLost(node, about));
+                if let Some(address_lost) =
+                    address_lost.filter(|&index| self.story.turns[index].event == event.event)
+                {
+                    return vec![address_lost];
                 }
                 let reports = self.story.named(reporters).iter();
                 let reports = reports.map(|&by| Fact::Report(node, about, by));
                 facts.each_of(reports.chain([Fact::Suspicion(node, about)]))
             }
-            Notice::Fail { about, by: FailEvidence::Message(from) } => match self.find(from) {
-                Some(from) => facts.each_of([Fact::Failure(from, about)]),
-                None => self.cause_of_learned_failure(event, node, about),
-            },
+            Notice::Fail { about, by: FailEvidence::Message(from) } => {
+                match self.node_with_id(from) {
+                    Some(from) => facts.each_of([Fact::Failure(from, about)]),
+                    None => self.cause_of_learned_failure(event, node, about),
+                }
+            }
             Notice::PfailCleared(about) | Notice::FailCleared(about) => {
                 self.cause_of_clearing(node, about)
             }

@@ -17,31 +17,34 @@ impl Tracer<'_> {
     ) -> Vec<usize> {
         let view = self.view.node(node);
         let facts = &self.facts;
-        let found = match why {
+        let direct_causes = match why {
             Coverage::OwnerFailed(owner) => facts.each_of([Fact::Failure(node, owner)]),
             Coverage::Minority { .. } => {
-                let lost = view.known().filter(|&other| {
-                    view.role_of(other) == NodeRole::Master
-                        && (view.suspects(other) || view.marks_failed(other))
+                let failing_masters = view.known().filter(|&peer| {
+                    view.role_of(peer) == NodeRole::Master
+                        && (view.suspects(peer) || view.marks_failed(peer))
                 });
-                lost.flat_map(|other| {
-                    facts.latest_of([Fact::Suspicion(node, other), Fact::Failure(node, other)])
-                })
-                .collect()
+                failing_masters
+                    .flat_map(|peer| {
+                        facts.latest_of([Fact::Suspicion(node, peer), Fact::Failure(node, peer)])
+                    })
+                    .collect()
             }
             Coverage::Unassigned(_) | Coverage::Served { .. } => facts.each_of([Fact::Slots(node)]),
         };
-        if !found.is_empty() {
-            return found;
+        if !direct_causes.is_empty() {
+            return direct_causes;
         }
 
         // Otherwise the node's view changed for another reason, possibly a message from a peer.
-        let members = event.heard_from.into_iter().chain([node]);
-        facts.latest_of(
-            members.flat_map(|member| {
-                [Fact::AdminCommand(member), Fact::Back(member), Fact::Own(member)]
-            }),
-        )
+        let sender_and_node = event.heard_from.into_iter().chain([node]);
+        facts.latest_of(sender_and_node.flat_map(|member| {
+            [
+                Fact::AdminCommand(member),
+                Fact::StartedOrResumed(member),
+                Fact::OwnConfigChanged(member),
+            ]
+        }))
     }
 
     /// Returns the event that let a node return to `cluster_state:ok`. If there is none, the node
@@ -57,7 +60,11 @@ impl Tracer<'_> {
             Some(Act::Notice(_, Notice::State { why: Coverage::Minority { .. }, .. })) => {
                 facts.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
             }
-            _ => facts.latest_of([Fact::Slots(node), Fact::Back(node), Fact::AdminCommand(node)]),
+            _ => facts.latest_of([
+                Fact::Slots(node),
+                Fact::StartedOrResumed(node),
+                Fact::AdminCommand(node),
+            ]),
         };
 
         match previous_change {

@@ -24,29 +24,30 @@ impl Tracer<'_> {
         let facts = &self.facts;
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) }
-                if self.find(of) == Some(node)
+                if self.node_with_id(of) == Some(node)
                     && facts.last(Fact::Replaced(of)).is_some()
                     && !self.was_reassigned(node) =>
             {
                 // A failed master only learns about the failover after it comes back.
-                facts.each_of([Fact::Replaced(of), Fact::Back(node)])
+                facts.each_of([Fact::Replaced(of), Fact::StartedOrResumed(node)])
             }
             Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
-                self.cause_of_update(event, node, self.find(of))
+                self.cause_of_update(event, node, self.node_with_id(of))
             }
             Notice::Slots { from, to, .. } => self.cause_of_new_owner(event, node, from, to),
             Notice::SlotMigration { from, to, begins: true, .. } => {
-                let ends = [from, to].map(|end| self.find(end));
-                facts.latest_of(ends.into_iter().flatten().map(Fact::AdminCommand))
+                let endpoints = [from, to].map(|endpoint| self.node_with_id(endpoint));
+                facts.latest_of(endpoints.into_iter().flatten().map(Fact::AdminCommand))
             }
             Notice::SlotMigration { from, to, begins: false, .. } => {
                 self.end_of_migration(node, from, to)
             }
             Notice::CurrentEpoch(_) => {
-                let own = [Fact::Election(node), Fact::AdminCommand(node)];
-                let from_sender =
-                    event.heard_from.map(|from| [Fact::Election(from), Fact::Own(from)]);
-                facts.latest_of(from_sender.into_iter().flatten().chain(own))
+                let from_node = [Fact::Election(node), Fact::AdminCommand(node)];
+                let from_sender = event
+                    .heard_from
+                    .map(|from| [Fact::Election(from), Fact::OwnConfigChanged(from)]);
+                facts.latest_of(from_sender.into_iter().flatten().chain(from_node))
             }
             Notice::Known(about) | Notice::Stranger(about) => {
                 self.cause_of_discovery(event, node, about)
@@ -62,16 +63,20 @@ impl Tracer<'_> {
             }
             Notice::Flushed => facts.each_of([Fact::AdminCommand(node)]),
             Notice::MasterSwitched(_) => self.cause_of_update(event, node, Some(node)),
-            Notice::Serving | Notice::Myself(_) => facts.each_of([Fact::Back(node)]),
+            Notice::Serving | Notice::Myself(_) => facts.each_of([Fact::StartedOrResumed(node)]),
             Notice::Loaded | Notice::MasterLink { up: true } => {
-                let master = self.master_node(node).map(Fact::Back);
-                facts.latest_of(master.into_iter().chain([Fact::Own(node), Fact::Back(node)]))
+                let master = self.master_node(node).map(Fact::StartedOrResumed);
+                facts.latest_of(
+                    master
+                        .into_iter()
+                        .chain([Fact::OwnConfigChanged(node), Fact::StartedOrResumed(node)]),
+                )
             }
             Notice::MasterLink { up: false } => match self.view.node(node).role() {
                 NodeRole::Replica(Some(master)) => self
-                    .find(master)
+                    .node_with_id(master)
                     .map_or_else(Vec::new, |master| self.cause_of_timeout(node, master, event.at)),
-                _ => facts.each_of([Fact::Own(node)]),
+                _ => facts.each_of([Fact::OwnConfigChanged(node)]),
             },
             _ => Vec::new(),
         }
@@ -85,7 +90,7 @@ impl Tracer<'_> {
         from: Option<NodeIx>,
         to: Option<NodeIx>,
     ) -> Vec<usize> {
-        let new_owner = to.and_then(|to| self.find(to));
+        let new_owner = to.and_then(|to| self.node_with_id(to));
         if new_owner == Some(node)
             && let (Some(from), Some(to)) = (from, to)
             && let Some(migration) = self.migration_begun(node, from, to)
@@ -101,7 +106,7 @@ impl Tracer<'_> {
             .heard_from
             .into_iter()
             .flat_map(|sender| [Fact::Known(sender, peer), Fact::AdminCommand(sender)]);
-        let commands = [node].into_iter().chain(self.find(peer)).map(Fact::AdminCommand);
+        let commands = [node].into_iter().chain(self.node_with_id(peer)).map(Fact::AdminCommand);
         self.facts.latest_of(gossip.chain(commands))
     }
 
@@ -121,9 +126,11 @@ impl Tracer<'_> {
     /// Finds out why a slot migration failed on `node`. Possible causes are a command that cancels
     /// it, a failover of the source or target, or a lost connection between them.
     fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
-        let Some(begun) = self.facts.last(Fact::Migration(from, to)) else { return Vec::new() };
-        let ends = [from, to].map(|end| self.find(end));
-        let peer = ends.into_iter().flatten().find(|&end| end != node);
+        let Some(start_event) = self.facts.last(Fact::Migration(from, to)) else {
+            return Vec::new();
+        };
+        let endpoints = [from, to].map(|endpoint| self.node_with_id(endpoint));
+        let peer = endpoints.into_iter().flatten().find(|&endpoint| endpoint != node);
         let participants = [node].into_iter().chain(peer);
 
         // A manual failover aborts the migration before the replica is promoted.
@@ -134,19 +141,19 @@ impl Tracer<'_> {
         let commands = participants.clone().chain(replicas).map(Fact::AdminCommand);
         let promotions = [from, to].map(Fact::Replaced);
         let mut causes = self.facts.latest_of(commands.chain(promotions));
-        causes.retain(|&cause| cause > begun);
+        causes.retain(|&cause| cause > start_event);
 
         // Fall back to a lost connection, then to any change of role, slots or epoch.
         if causes.is_empty()
             && let Some(peer) = peer
         {
-            causes = self.cause_of_timeout(node, peer, self.story.turns[begun].at);
+            causes = self.cause_of_timeout(node, peer, self.story.turns[start_event].at);
         }
         if causes.is_empty() {
-            causes = self.facts.latest_of(participants.map(Fact::Own));
+            causes = self.facts.latest_of(participants.map(Fact::OwnConfigChanged));
         }
 
-        causes.push(begun);
+        causes.push(start_event);
         causes.sort_unstable();
         causes.dedup();
         causes
@@ -173,11 +180,12 @@ impl Tracer<'_> {
 
         // A node can also change itself in response to a change that the sender announced.
         let sender = if is_about_itself { event.heard_from } else { None };
-        let announced = self.facts.latest_of(subject.into_iter().chain(sender).map(Fact::Own));
+        let announced =
+            self.facts.latest_of(subject.into_iter().chain(sender).map(Fact::OwnConfigChanged));
         if !announced.is_empty() {
             return announced;
         }
 
-        self.facts.latest_of([Fact::AdminCommand(node), Fact::Back(node)])
+        self.facts.latest_of([Fact::AdminCommand(node), Fact::StartedOrResumed(node)])
     }
 }

@@ -17,7 +17,7 @@ use sim_store::time::{EventId, Time};
 #[derive(Debug, Default)]
 pub(in crate::story) struct Hindsight {
     /// The first fault or state-changing command after the cluster started serving clients.
-    pub(in crate::story) first: usize,
+    pub(in crate::story) first_action: usize,
     /// The failure reports that counted when a master was first marked as FAIL, each mapped to the
     /// required quorum.
     pub(super) counted: BTreeMap<usize, u32>,
@@ -34,6 +34,8 @@ pub(in crate::story) struct Hindsight {
 type Reports = BTreeMap<(NodeNo, NodeIx, NodeIx), usize>;
 
 impl Hindsight {
+    /// Scans the whole story for facts that a row needs in advance: which commands had an effect,
+    /// which events promote a replica, and which failure reports formed a quorum.
     pub(in crate::story) fn of(story: &Story<'_>) -> Hindsight {
         let mut hindsight = Hindsight::default();
         let mut reports = Reports::new();
@@ -57,18 +59,18 @@ impl Hindsight {
                     node,
                     Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } },
                 ) if is_first_fail(&view, node, about) => {
-                    let counted = story
+                    let counted_reports = story
                         .named(reporters)
                         .iter()
                         .filter_map(|&reporter| reports.get(&(node, about, reporter)).copied());
-                    hindsight.record_quorum(story, index, counted, needed);
+                    hindsight.record_quorum(story, index, counted_reports, needed);
                 }
                 _ => {}
             }
             event.act.apply_to(&mut view);
         }
 
-        hindsight.first = hindsight.first_action(story, end_of_startup(story));
+        hindsight.first_action = hindsight.find_first_action(story, end_of_startup(story));
         hindsight
     }
 
@@ -96,7 +98,7 @@ impl Hindsight {
     ///
     /// Commands such as CLIENT PAUSE and DEL leave no notice, so their first harm counts instead.
     pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
-        let action = story.turns.get(self.first).map_or(story.ended, |event| event.at);
+        let action = story.turns.get(self.first_action).map_or(story.ended, |event| event.at);
         let outage = story.service.clients.outages().first().map(|period| period.from);
         let lost_keys = story.data.losses.iter().filter_map(|loss| Some(loss.event?.at));
         let events = story.workloads.iter().flat_map(|summary| &summary.events);
@@ -105,7 +107,7 @@ impl Hindsight {
     }
 
     /// Returns the index of the first action from `start` on, or the number of events if none.
-    fn first_action(&self, story: &Story<'_>, start: usize) -> usize {
+    fn find_first_action(&self, story: &Story<'_>, start: usize) -> usize {
         let events = &story.turns;
         let Some(first) = (start..events.len()).find(|&index| self.is_action(story, index)) else {
             return events.len();

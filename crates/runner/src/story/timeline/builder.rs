@@ -65,7 +65,7 @@ pub(in crate::story) struct TimelineBuilder<'s> {
     cuts: Cuts,
     /// If set, rows are built from exactly these events, including events that would normally be
     /// omitted.
-    pub(super) only: Option<&'s BTreeSet<usize>>,
+    pub(super) selected_events: Option<&'s BTreeSet<usize>>,
     /// Maps each promoted replica to its former master. The slot changes arrive as separate notices
     /// after nodes.conf is saved, and must not get rows of their own.
     promotions: BTreeMap<NodeNo, NodeIx>,
@@ -75,7 +75,7 @@ impl<'s> TimelineBuilder<'s> {
     pub(in crate::story) fn new(
         story: &'s Story<'s>,
         hindsight: &'s Hindsight,
-        only: Option<&'s BTreeSet<usize>>,
+        selected_events: Option<&'s BTreeSet<usize>>,
     ) -> TimelineBuilder<'s> {
         let serving = story.initial_view().nodes().filter(|(_, node_view)| node_view.state_ok());
         TimelineBuilder {
@@ -91,15 +91,16 @@ impl<'s> TimelineBuilder<'s> {
             migrated: None,
             cuts: Cuts::default(),
             promotions: BTreeMap::new(),
-            only,
+            selected_events,
         }
     }
 
     /// Processes the next event.
     pub(in crate::story) fn push(&mut self, index: usize, event: &StoryEvent) {
         let content = self.content_of(index, event);
-        let is_shown =
-            self.only.map_or(index >= self.hindsight.first, |only| only.contains(&index));
+        let is_shown = self
+            .selected_events
+            .map_or(index >= self.hindsight.first_action, |selected| selected.contains(&index));
         match content {
             Some(content) if is_shown => self.add(content, index, event.at),
             _ => {
@@ -113,7 +114,7 @@ impl<'s> TimelineBuilder<'s> {
 
     /// Merges an event into a recent row if possible, and starts a new row otherwise.
     fn add(&mut self, mut content: RowContent, event: usize, at: Time) {
-        let window = match content {
+        let merge_window = match content {
             RowContent::Suspects { .. } | RowContent::Tells { .. } => SUSPICION_WINDOW,
             RowContent::Hears { .. } => MESSAGE_WINDOW,
             RowContent::Disturbed(_) => Span::ZERO,
@@ -124,8 +125,10 @@ impl<'s> TimelineBuilder<'s> {
             _ => None,
         };
 
+        // Search backwards, as far as the time window and the order of rows allow. `join` gives the
+        // content back if it does not fit the row.
         for draft in self.drafts.iter_mut().rev() {
-            if at.since(draft.until) > window {
+            if at.since(draft.until) > merge_window {
                 break;
             }
             content = match draft.content.join(content) {
@@ -157,8 +160,10 @@ impl<'s> TimelineBuilder<'s> {
     fn content_of(&mut self, index: usize, event: &StoryEvent) -> Option<RowContent> {
         match event.act {
             Act::Typed(ref text) => {
-                let matters = self.only.is_some() || self.hindsight.commands.contains(&index);
-                matters.then(|| RowContent::Typed(text.clone()))
+                // The full timeline omits commands that had no effect.
+                let is_shown =
+                    self.selected_events.is_some() || self.hindsight.commands.contains(&index);
+                is_shown.then(|| RowContent::Typed(text.clone()))
             }
             Act::Fault(ref fault) => self.fault(fault),
             Act::Started(_, Mode::Standalone) => None,
@@ -188,11 +193,13 @@ impl<'s> TimelineBuilder<'s> {
             Act::Observed(node, ref observation) => {
                 Some(RowContent::Observed(node, observation.clone()))
             }
+            // State that a starting node loads from disk is not a change.
             Act::Notice(_, _) if event.is_found => None,
             Act::Notice(node, notice) => self.notice(index, event, node, notice),
         }
     }
 
+    /// Updates the set of cut paths, and returns the row for a fault if it gets one.
     fn fault(&mut self, fault: &Fault) -> Option<RowContent> {
         // A `heal` step may also name paths that are not cut.
         let mut restored = Vec::new();
@@ -254,6 +261,8 @@ impl<'s> TimelineBuilder<'s> {
         RowContent::Gone(how, vec![(node, if is_master { slots } else { SlotSet::default() })])
     }
 
+    /// Returns the row for a notice from `node`, if it gets one. Also remembers the votes,
+    /// promotions and migrations that later rows depend on.
     fn notice(
         &mut self,
         index: usize,
@@ -393,8 +402,8 @@ impl<'s> TimelineBuilder<'s> {
         let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
         let stays_master =
             node_view.role() == NodeRole::Master && !self.becomes_replica(index, node);
-        let is_shown =
-            self.only.is_some() || (has_slots && stays_master && !self.is_promotion(event));
+        let is_shown = self.selected_events.is_some()
+            || (has_slots && stays_master && !self.is_promotion(event));
 
         // Even a change that gets no row updates `served` or the preceding FAIL row.
         let content = if is_ok {

@@ -153,41 +153,43 @@ impl NodeSymbol {
 
 /// Returns what each node does in a row.
 pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
-    let all = |nodes: &[NodeNo], word: Activity| nodes.iter().map(|&node| (node, word)).collect();
-    let firsts =
-        |pairs: &[(NodeNo, NodeNo)], word| pairs.iter().map(|pair| (pair.0, word)).collect();
+    let each_node =
+        |nodes: &[NodeNo], activity: Activity| nodes.iter().map(|&node| (node, activity)).collect();
+    let each_observer = |pairs: &[(NodeNo, NodeNo)], activity| {
+        pairs.iter().map(|&(observer, _)| (observer, activity)).collect()
+    };
     match content {
         RowContent::Typed(_)
         | RowContent::Disturbed(_)
         | RowContent::Astray { .. }
         | RowContent::NewId(_) => Vec::new(),
-        RowContent::Told(nodes, _) => all(nodes, Activity::Told),
+        RowContent::Told(nodes, _) => each_node(nodes, Activity::Told),
         RowContent::Gone(how, nodes) => {
-            let word = if *how == StopCause::Paused { Activity::Stop } else { Activity::Dead };
-            nodes.iter().map(|(node, _)| (*node, word)).collect()
+            let activity = if *how == StopCause::Paused { Activity::Stop } else { Activity::Dead };
+            nodes.iter().map(|(node, _)| (*node, activity)).collect()
         }
         RowContent::Back(StartKind::Started | StartKind::Restarted | StartKind::Resumed, nodes) => {
-            all(nodes, Activity::Up)
+            each_node(nodes, Activity::Up)
         }
-        RowContent::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
-        RowContent::Relieved { pairs } => firsts(pairs, Activity::Hears),
+        RowContent::Suspects { pairs, .. } => each_observer(pairs, Activity::Pfail),
+        RowContent::Relieved { pairs } => each_observer(pairs, Activity::Hears),
         RowContent::Tells { to, tally, .. } => {
             vec![(*to, Activity::Reports(tally.count, tally.needed))]
         }
         RowContent::Decides { node, .. } => vec![(*node, Activity::Fail)],
-        RowContent::Hears { nodes, .. } => all(nodes, Activity::Fail),
-        RowContent::Refuses(nodes, _) => all(nodes, Activity::Down),
-        RowContent::Serves(nodes) | RowContent::Begins(nodes) => all(nodes, Activity::Ok),
+        RowContent::Hears { nodes, .. } => each_node(nodes, Activity::Fail),
+        RowContent::Refuses(nodes, _) => each_node(nodes, Activity::Down),
+        RowContent::Serves(nodes) | RowContent::Begins(nodes) => each_node(nodes, Activity::Ok),
         RowContent::Waits { node, .. } => vec![(*node, Activity::Waits)],
         RowContent::TooOld { node, .. } => vec![(*node, Activity::No)],
         RowContent::Asks(node, _) => vec![(*node, Activity::Asks)],
-        RowContent::Votes { from, .. } => all(from, Activity::Votes),
-        RowContent::Denies { from, .. } => all(from, Activity::No),
-        RowContent::GivesUp { nodes, .. } => all(nodes, Activity::Lost),
+        RowContent::Votes { from, .. } => each_node(from, Activity::Votes),
+        RowContent::Denies { from, .. } => each_node(from, Activity::No),
+        RowContent::GivesUp { nodes, .. } => each_node(nodes, Activity::Lost),
         RowContent::Wins { node, .. } => vec![(*node, Activity::Wins)],
-        RowContent::Follows(nodes, _) => all(nodes, Activity::Replica),
+        RowContent::Follows(nodes, _) => each_node(nodes, Activity::Replica),
         RowContent::Migrates { node, .. } => vec![(*node, Activity::Replica)],
-        RowContent::Clears { nodes, .. } => all(nodes, Activity::Clear),
+        RowContent::Clears { nodes, .. } => each_node(nodes, Activity::Clear),
         RowContent::Yields(node, _) => vec![(*node, Activity::Holds)],
         RowContent::Moves { from, to, .. } => {
             let from = from.map(|node| (node, Activity::Gives));
@@ -198,11 +200,11 @@ pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
         }
         RowContent::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
         RowContent::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
-        RowContent::Meets(pairs) => firsts(pairs, Activity::Meets),
-        RowContent::Forgets(pairs) => firsts(pairs, Activity::Forgets),
+        RowContent::Meets(pairs) => each_observer(pairs, Activity::Meets),
+        RowContent::Forgets(pairs) => each_observer(pairs, Activity::Forgets),
         RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
         RowContent::Clients(..) => Vec::new(),
-        RowContent::Flushes(nodes) => all(nodes, Activity::Flush),
+        RowContent::Flushes(nodes) => each_node(nodes, Activity::Flush),
         RowContent::Observed(node, Observation::DataTooOld) => vec![(*node, Activity::No)],
         RowContent::Observed(node, Observation::ElectionExpired) => vec![(*node, Activity::Lost)],
         RowContent::Observed(..) => Vec::new(),

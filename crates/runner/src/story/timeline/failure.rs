@@ -44,20 +44,20 @@ impl TimelineBuilder<'_> {
         about: NodeIx,
         why: Suspicion,
     ) -> Option<RowContent> {
-        let is_full_timeline = self.only.is_none();
+        let is_full_timeline = self.selected_events.is_none();
         if is_full_timeline && self.view.node(node).role_of(about) != NodeRole::Master {
             return None;
         }
         let peer = self.story.node(about)?;
 
         let shows_timeout = !is_full_timeline || self.is_first_detection(peer, about);
-        let allowed = match why {
+        let node_timeout = match why {
             Suspicion::Silent { allowed, .. } if shows_timeout => Some(allowed),
             Suspicion::Silent { .. } | Suspicion::Inherited => None,
         };
 
         self.failures.insert(about);
-        Some(RowContent::Suspects { pairs: vec![(node, peer)], allowed })
+        Some(RowContent::Suspects { pairs: vec![(node, peer)], allowed: node_timeout })
     }
 
     /// Returns true if no node has detected this failure yet. Suspecting a responsive peer counts
@@ -94,7 +94,7 @@ impl TimelineBuilder<'_> {
         let node_view = self.view.node(node);
         let needed = match self.hindsight.counted.get(&index) {
             Some(&quorum) => quorum,
-            None if self.only.is_some() => majority(node_view.voters().len() as u32),
+            None if self.selected_events.is_some() => majority(node_view.voters().len() as u32),
             None => return None,
         };
 
@@ -120,7 +120,7 @@ impl TimelineBuilder<'_> {
         evidence: FailEvidence,
     ) -> Option<RowContent> {
         let node_view = self.view.node(node);
-        let is_full_timeline = self.only.is_none();
+        let is_full_timeline = self.selected_events.is_none();
         let is_relevant =
             node_view.role_of(peer) == NodeRole::Master || self.failures.contains(&peer);
         if is_full_timeline && !is_relevant {
@@ -129,8 +129,9 @@ impl TimelineBuilder<'_> {
         let about = vec![self.story.node(peer)?];
         self.failures.insert(peer);
 
-        // A real server need not log why it set the flag. The first node must not "also" mark it.
+        // A real server may not log its evidence, so the first node to set FAIL counts as deciding.
         if self.story.is_real() && !self.is_marked_failed_anywhere(peer) {
+            // The number of reports is unknown. Without a reporter, the text omits the tally.
             let tally = MasterCount { count: 0, needed: 0, with_itself: false };
             return Some(RowContent::Decides {
                 node,
@@ -155,8 +156,8 @@ impl TimelineBuilder<'_> {
             with_itself: node_view.name().is_some_and(|id| reporters.contains(&id)),
         };
 
-        // Valkey needs no failure reports if a different node answers at the address
-        // (`other-id-means-fail`).
+        // The sender completed the quorum only if there was one. Valkey sets FAIL without it if a
+        // different node answers at the address (`other-id-means-fail`).
         let last_reporter = event.heard_from.filter(|&sender| {
             let has_reported = reporters.iter().any(|&id| self.story.node(id) == Some(sender));
             tally.count >= needed && sender != node && has_reported
@@ -176,7 +177,7 @@ impl TimelineBuilder<'_> {
     /// into the preceding FAIL row.
     pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<RowContent> {
         // An explicitly selected event keeps its own row.
-        if self.only.is_some() {
+        if self.selected_events.is_some() {
             return Some(RowContent::Refuses(vec![node], why));
         }
 

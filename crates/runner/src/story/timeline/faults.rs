@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::story::narration::{duration, slots, verb};
 use crate::story::timeline::partitions::{PathChange, Sides};
 use crate::story::timeline::row::{Occupant, StopCause};
-use crate::story::timeline::sentence::{RowFormatter, ends};
+use crate::story::timeline::sentence::{RowFormatter, unzip_unique};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::Step;
@@ -25,29 +25,30 @@ fn stop_verb(cause: StopCause, nodes: usize) -> &'static str {
 }
 
 impl RowFormatter<'_> {
+    /// Describes nodes that stopped for the same cause, with the slots that they owned.
     pub(super) fn stopped(&self, cause: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
         // List masters first, so that the slot ranges are attributed to the right nodes.
         let (masters, others): (Vec<_>, Vec<_>) =
             stopped.iter().partition(|(_, slots)| !slots.is_empty());
         let nodes: Vec<NodeNo> = masters.iter().chain(&others).map(|(node, _)| *node).collect();
-        let stop = stop_verb(cause, nodes.len());
+        let stop_phrase = stop_verb(cause, nodes.len());
         if masters.is_empty() {
-            return format!("{} {stop}", self.names.list(&nodes));
+            return format!("{} {stop_phrase}", self.names.list(&nodes));
         }
 
-        let mut owned = SlotSet::default();
+        let mut owned_slots = SlotSet::default();
         for (_, slots) in &masters {
-            owned.union_with(slots);
+            owned_slots.union_with(slots);
         }
         let noun = verb(masters.len(), "master", "masters");
-        let ownership = format!("({noun} of {})", slots(&owned));
+        let ownership = format!("({noun} of {})", slots(&owned_slots));
 
         let has_one_master = masters.iter().all(|(node, _)| *node == nodes[0]);
         if has_one_master && nodes.len() > 1 {
             let others = self.names.list(&nodes[1..]);
-            format!("{} {ownership} and {others} {stop}", self.name(nodes[0]))
+            format!("{} {ownership} and {others} {stop_phrase}", self.name(nodes[0]))
         } else {
-            format!("{} {stop} {ownership}", self.names.list(&nodes))
+            format!("{} {stop_phrase} {ownership}", self.names.list(&nodes))
         }
     }
 
@@ -106,7 +107,7 @@ impl RowFormatter<'_> {
 
     /// Describes nodes that try to reach peers at stale addresses.
     pub(super) fn stale_addresses(&self, pairs: &[(NodeNo, NodeNo)], finds: Occupant) -> String {
-        let (nodes, peers) = ends(pairs);
+        let (nodes, peers) = unzip_unique(pairs);
         let is_mutual = nodes.len() > 1 && peers.iter().all(|peer| nodes.contains(peer));
 
         let subject = self.names.list(&nodes);

@@ -7,6 +7,9 @@ use sim_node::effect::notice::Coverage;
 
 impl RowContent {
     /// Merges `new` into this row. If the two cannot be merged, `new` is returned as the error.
+    ///
+    /// Rows merge if they are of the same kind, and agree on the details that their sentence states
+    /// only once.
     pub(super) fn join(&mut self, new: RowContent) -> Result<(), RowContent> {
         match (self, new) {
             (RowContent::Told(nodes, order), RowContent::Told(more, new_order))
@@ -29,7 +32,7 @@ impl RowContent {
                 RowContent::Suspects { pairs, allowed },
                 RowContent::Suspects { pairs: more, allowed: new_allowed },
             ) if *allowed == new_allowed
-                || new_allowed.is_none() && have_same_observer(pairs, &more) =>
+                || (new_allowed.is_none() && have_same_observer(pairs, &more)) =>
             {
                 extend_unique(pairs, more);
             }
@@ -128,6 +131,9 @@ impl RowContent {
 
     /// Returns true if this row can be merged into an earlier row even though the row `between`
     /// separates them.
+    ///
+    /// The events of one protocol phase interleave across nodes, and would otherwise form many
+    /// rows.
     pub(super) fn may_skip(&self, between: &RowContent) -> bool {
         match self {
             RowContent::Suspects { .. } => {

@@ -95,7 +95,7 @@ impl Timeline {
         let mut builder = TimelineBuilder::new(story, &hindsight, None);
         let mut opening_view = None;
         for (index, event) in story.turns.iter().enumerate() {
-            if index == hindsight.first {
+            if index == hindsight.first_action {
                 opening_view = Some(builder.view.clone());
             }
             builder.push(index, event);
@@ -111,7 +111,7 @@ impl Timeline {
 
         // Without a fault, times count from the first row about clients.
         let mut zero = hindsight.zero(story);
-        let has_fault = hindsight.first < story.turns.len();
+        let has_fault = hindsight.first_action < story.turns.len();
         if !has_fault && let Some(row) = client_rows.first() {
             zero = zero.min(row.at);
         }
@@ -175,6 +175,7 @@ fn lines(
             text: formatter.sentence(draft),
             plot: draft.content.clone(),
             cells,
+            // `count_served_slots` fills this in later.
             served: 0,
             told: draft.described.clone(),
             turns: draft.events.clone(),
@@ -225,6 +226,7 @@ fn insert_client_lines(
             plot: RowContent::Clients(row.kind, row.text.clone()),
             text: row.text.clone(),
             cells: status_cells(builder, &view),
+            // `count_served_slots` fills this in later.
             served: 0,
             told: Vec::new(),
             turns: Vec::new(),

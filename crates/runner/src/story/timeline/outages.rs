@@ -10,7 +10,8 @@ use sim_engine::service::{Access, Downtime, Obstacle, OutagePeriod, PauseReason,
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::time::Time;
 
-/// Returns a row for the start of each such outage, and one for its end if service resumes then.
+/// Returns rows for the outages that no fault or protocol event shows: one for the start, and one
+/// for the end if service resumes then. Brief outages are omitted unless they are ongoing.
 pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
     // Group the periods by their cause.
     let mut groups: BTreeMap<SlotService, Vec<OutagePeriod>> = BTreeMap::new();
@@ -23,12 +24,13 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
     }
 
     let mut rows = Vec::new();
-    let mut ends = Vec::new();
+    let mut outage_ends = Vec::new();
     for (service, periods) in groups {
+        // Periods that overlap in time form one outage.
         let mut remaining = periods.as_slice();
         for (from, to) in Downtime::from_iter(periods.iter().copied()).intervals() {
-            let in_interval = remaining.partition_point(|period| period.from <= to);
-            let (current, later) = remaining.split_at(in_interval);
+            let period_count = remaining.partition_point(|period| period.from <= to);
+            let (current, later) = remaining.split_at(period_count);
             remaining = later;
             let outage = Downtime::from_iter(current.iter().copied());
             if to.since(from) < LONG_STALL && !outage.lasts() {
@@ -42,11 +44,11 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
                 let text = format!("{slots} not served: {reason}");
                 rows.push(ClientRow { at: from, until: from, kind: "outage-starts", text });
             }
-            ends.push((to, outage.filter(|period| period.to == to)));
+            outage_ends.push((to, outage.filter(|period| period.to == to)));
         }
     }
 
-    rows.extend(recovery_rows(story, ends));
+    rows.extend(recovery_rows(story, outage_ends));
     rows
 }
 

@@ -121,11 +121,15 @@ impl RowFormatter<'_> {
         names.join(" | ")
     }
 
+    /// Describes the paths that were cut or restored: first those in both directions, then the
+    /// rest.
     fn paths(&self, paths: &PathSet, change: PathChange) -> String {
         let (mut two_way, one_way): (PathSet, PathSet) =
             paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
         let mut clauses = Vec::new();
 
+        // Greedily take the sites with the most peers. Their clause covers both directions, so
+        // remove all their paths before grouping again.
         while let Some(bundle) = bundles(&two_way).into_iter().next() {
             two_way.retain(|(from, to)| !bundle.from.contains(from) && !bundle.from.contains(to));
             clauses.push(self.two_way(&bundle, change));

@@ -138,7 +138,7 @@ impl RowFormatter<'_> {
             }
             RowContent::Meets(pairs) => self.meets(pairs),
             RowContent::Forgets(pairs) => {
-                let (nodes, about) = ends(pairs);
+                let (nodes, about) = unzip_unique(pairs);
                 let forget = verb(nodes.len(), "forgets", "forget");
                 format!("{} {forget} {}", list(&nodes), list(&about))
             }
@@ -158,7 +158,7 @@ impl RowFormatter<'_> {
     }
 
     fn suspects(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
-        let (nodes, about) = ends(pairs);
+        let (nodes, about) = unzip_unique(pairs);
         if pairs.iter().any(|&(one, other)| pairs.contains(&(other, one))) {
             return "each side flags the other as PFAIL".to_owned();
         }
@@ -171,10 +171,11 @@ impl RowFormatter<'_> {
         format!("{} {flag} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
     }
 
+    /// Describes further `nodes` that mark peers as FAIL. Those in `refusing` also stop serving.
     fn also_marked_failed(
         &self,
         nodes: &[NodeNo],
-        about: &[NodeNo],
+        failed_peers: &[NodeNo],
         refusing: &[NodeNo],
     ) -> String {
         let subject = match nodes.len() {
@@ -182,7 +183,7 @@ impl RowFormatter<'_> {
             2 => format!("{} also mark", self.names.list(nodes)),
             count => format!("{count} more nodes mark"),
         };
-        let refuse = match refusing.len() {
+        let refusal_clause = match refusing.len() {
             0 => String::new(),
             1 if nodes.len() == 1 => " and refuses clients".to_owned(),
             count if count >= nodes.len() => " and refuse clients".to_owned(),
@@ -192,7 +193,7 @@ impl RowFormatter<'_> {
                 format!("; {} {refuse} clients", self.names.list(refusing))
             }
         };
-        format!("{subject} {} as FAIL{refuse}", self.names.list(about))
+        format!("{subject} {} as FAIL{refusal_clause}", self.names.list(failed_peers))
     }
 
     /// Explains why nodes are in `cluster_state:fail`.
@@ -212,20 +213,23 @@ impl RowFormatter<'_> {
     }
 
     /// Explains why masters refused to vote.
-    fn denial(&self, why: Denial, rival: Option<NodeNo>, masters: usize) -> String {
-        let have = verb(masters, "it has", "they have");
+    fn denial(&self, why: Denial, rival: Option<NodeNo>, voter_count: usize) -> String {
+        let they_have = verb(voter_count, "it has", "they have");
         match why {
             Denial::OldRequest(epoch) => format!("the request is outdated (epoch {epoch})"),
             Denial::AlreadyVoted => match rival {
-                Some(rival) => format!("{have} already voted for {}", self.name(rival)),
-                None => format!("{have} already voted in this epoch"),
+                Some(rival) => format!("{they_have} already voted for {}", self.name(rival)),
+                None => format!("{they_have} already voted in this epoch"),
             },
             Denial::IsMaster => "it is a master".to_owned(),
             Denial::MasterUnknown => "its master is unknown".to_owned(),
             Denial::MasterUp => "its master is not marked as FAIL".to_owned(),
-            Denial::JustStarted => format!("{have} only just started"),
-            Denial::TooSoon(rest) => {
-                format!("{have} voted for this shard recently and must wait {}", millis(rest))
+            Denial::JustStarted => format!("{they_have} only just started"),
+            Denial::TooSoon(remaining_wait) => {
+                format!(
+                    "{they_have} voted for this shard recently and must wait {}",
+                    millis(remaining_wait)
+                )
             }
             Denial::OldSlot(slot, epoch) => {
                 format!("slot {slot} belongs to a master with a higher config epoch ({epoch})")
@@ -247,8 +251,9 @@ impl RowFormatter<'_> {
         }
     }
 
+    /// Describes handshakes, each given as a node and the peer that it discovered.
     fn meets(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
-        let (nodes, peers) = ends(pairs);
+        let (nodes, peers) = unzip_unique(pairs);
 
         // A node that takes part in every handshake is described as the newcomer.
         let newcomer = peers.iter().copied().find(|&candidate| {
@@ -273,7 +278,7 @@ impl RowFormatter<'_> {
     }
 
     fn new_id(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
-        let (nodes, peers) = ends(pairs);
+        let (nodes, peers) = unzip_unique(pairs);
         let find = verb(nodes.len(), "finds", "find");
         let flag = verb(nodes.len(), "flags", "flag");
         format!(
@@ -293,7 +298,7 @@ impl RowFormatter<'_> {
     }
 
     fn pfail_cleared(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
-        let (nodes, peers) = ends(pairs);
+        let (nodes, peers) = unzip_unique(pairs);
         let subject = self.names.list(&nodes);
         if nodes.len() > 1 && peers.iter().all(|peer| nodes.contains(peer)) {
             return format!("{subject} reach each other again");
@@ -372,7 +377,7 @@ fn shortened(command: &str) -> String {
 }
 
 /// Unzips the pairs into two lists and removes duplicates from each.
-pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
+pub(super) fn unzip_unique(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
     let mut firsts = Vec::new();
     let mut seconds = Vec::new();
     for &(first, second) in pairs {

@@ -18,14 +18,14 @@ pub(super) struct Absence {
     /// The end time, if the period ended.
     pub(super) to: Option<Time>,
     /// The event that ended the period, if any.
-    pub(super) back: Option<usize>,
+    pub(super) end_event: Option<usize>,
     /// True if the process kept running and only the network was cut.
     pub(super) is_cut: bool,
     /// True if the node continued under a new ID, so that the old ID never returned.
     pub(super) has_new_id: bool,
     /// The index of the event that starts the next `Absence`, or the end of the search range if
     /// there is none.
-    pub(super) next: usize,
+    pub(super) next_start_event: usize,
 }
 
 impl Absence {
@@ -40,7 +40,7 @@ impl Absence {
 
     /// Returns the period as ended by `event` at time `at`.
     fn ended_by(self, event: usize, at: Time) -> Absence {
-        Absence { to: Some(at), back: Some(event), ..self }
+        Absence { to: Some(at), end_event: Some(event), ..self }
     }
 
     /// Returns the length of the period, or `None` if it had not ended by `until`.
@@ -65,7 +65,7 @@ impl Absence {
 /// Returns the periods in which a node was unavailable, within a range of events.
 pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
     let mut periods = absences_before(story, node, events.end);
-    periods.retain(|absence| absence.back.is_none_or(|back| back >= events.start));
+    periods.retain(|absence| absence.end_event.is_none_or(|back| back >= events.start));
     periods.sort_by_key(|absence| absence.start_event);
 
     // Link each period to the next one that does not overlap it.
@@ -73,13 +73,14 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) ->
         if let Some(end) = periods[index].to
             && let Some(next) = periods[index + 1..].iter().find(|later| later.from >= end)
         {
-            periods[index].next = next.start_event;
+            periods[index].next_start_event = next.start_event;
         }
     }
     periods
 }
 
-/// Collects a node's absences up to event `end`, unsorted and not yet linked.
+/// Collects the periods before event `end` in which a node was down, asleep or cut off. The caller
+/// sorts them and sets their `next_start_event`.
 fn absences_before(story: &Story<'_>, node: NodeNo, end: usize) -> Vec<Absence> {
     let mut periods = Vec::new();
     let mut cuts = Cuts::default();
@@ -93,10 +94,10 @@ fn absences_before(story: &Story<'_>, node: NodeNo, end: usize) -> Vec<Absence> 
             start_event: index,
             from: event.at,
             to: None,
-            back: None,
+            end_event: None,
             is_cut: false,
             has_new_id: false,
-            next: end,
+            next_start_event: end,
         };
         match event.act {
             Act::Ended(actor, _) | Act::Crashed(actor) | Act::Fault(Fault::Pause(actor))

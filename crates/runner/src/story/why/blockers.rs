@@ -17,7 +17,9 @@ impl Explainer<'_> {
     pub(super) fn blocker(&self, condition: &Condition, end: usize) -> Option<Blocker> {
         match *condition {
             Condition::Sees(observer, node, PeerStatus::Master) => {
-                if observer == node || self.view_before(end).node(node).role() != NodeRole::Master {
+                let is_observer_behind =
+                    observer != node && self.view_before(end).node(node).role() == NodeRole::Master;
+                if !is_observer_behind {
                     return self.no_failover(node, end);
                 }
                 let because =
@@ -29,7 +31,7 @@ impl Explainer<'_> {
                 Some(Blocker::new("a node never flags itself".to_owned(), Vec::new()))
             }
             Condition::Sees(_, node, PeerStatus::Fail) => Some(
-                self.failed_elsewhere(node, self.hindsight.first, end)
+                self.failed_elsewhere(node, self.hindsight.first_action, end)
                     .unwrap_or_else(|| self.no_failure(node, end)),
             ),
             _ => None,
@@ -42,7 +44,8 @@ impl Explainer<'_> {
         subject: &Subject,
         interval: &ConditionInterval,
     ) -> Option<String> {
-        if interval.to.is_some() {
+        let becomes_true_again = interval.to.is_some();
+        if becomes_true_again {
             return None;
         }
 
@@ -65,6 +68,7 @@ impl Explainer<'_> {
         }
     }
 
+    /// Explains why not all nodes see `node` as the owner of `slot` before event `end`.
     fn not_the_owner(&self, node: NodeNo, slot: Slot, end: usize) -> Option<Blocker> {
         let name = self.names.of_node(node);
         let view = self.view_before(end);
@@ -76,13 +80,14 @@ impl Explainer<'_> {
 
         // A failover would only bring the slots of the node's own master.
         let master = self.master_id_of(node, end)?;
-        let first_view = self.view_before(self.hindsight.first.min(end));
-        if [first_view.node(node), own_view]
+        let view_before_faults = self.view_before(self.hindsight.first_action.min(end));
+        let master_had_slot = [view_before_faults.node(node), own_view]
             .iter()
-            .any(|view| slots_of(view, master).contains(slot))
-        {
+            .any(|view| slots_of(view, master).contains(slot));
+        if master_had_slot {
             return self.no_failover(node, end);
         }
+        // No failover could have given the node this slot, so there is no evidence to show.
         Some(Blocker { because: None, events: Vec::new() })
     }
 

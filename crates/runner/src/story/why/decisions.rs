@@ -22,7 +22,7 @@ impl Explainer<'_> {
         node: NodeNo,
         end: usize,
     ) -> impl DoubleEndedIterator<Item = (usize, Notice)> {
-        (self.hindsight.first..end).filter_map(move |index| {
+        (self.hindsight.first_action..end).filter_map(move |index| {
             let event = &self.story.turns[index];
             match event.act {
                 Act::Notice(by, notice) if by == node && !event.is_found => Some((index, notice)),

@@ -56,9 +56,9 @@ impl Explainer<'_> {
         let name = |node| self.names.of_node(node);
 
         Some(match notice {
-            Notice::Promoted { over, .. } => {
-                let over = self.story.node(over).map_or("its master", name);
-                format!("{} takes over from {over}", name(node))
+            Notice::Promoted { over: old_master, .. } => {
+                let old_master = self.story.node(old_master).map_or("its master", name);
+                format!("{} takes over from {old_master}", name(node))
             }
             Notice::Fail { about, .. } => {
                 let about = self.story.node(about).map_or("a node", name);
@@ -71,7 +71,8 @@ impl Explainer<'_> {
                 format!("{to} gets {slots} from {from}")
             }
             Notice::SlotMigration { from, to, slots, .. } => {
-                let [from, to] = [from, to].map(|end| self.story.node(end).map_or("a node", name));
+                let [from, to] =
+                    [from, to].map(|endpoint| self.story.node(endpoint).map_or("a node", name));
                 format!("{to} fails to import {} slots from {from}", narration::count(slots))
             }
             _ => return None,
@@ -82,7 +83,7 @@ impl Explainer<'_> {
     /// match up to that time instead.
     fn find_incident(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
         let events = &self.story.turns;
-        let mut matching = (self.hindsight.first..events.len())
+        let mut matching = (self.hindsight.first_action..events.len())
             .filter(|&index| !events[index].is_found && self.is_incident(&events[index], incident));
         match until {
             Some(until) => matching.take_while(|&index| events[index].at <= until).last(),
@@ -213,7 +214,7 @@ impl Explainer<'_> {
 
     /// Returns the initial slot owner with the longest absence. The lowest node number wins a tie.
     fn longest_absent_master(&self, end: usize) -> Option<NodeNo> {
-        let begin = self.hindsight.first.min(end);
+        let begin = self.hindsight.first_action.min(end);
         let mut downtimes = Vec::new();
         for (node, view) in self.view_before(begin).nodes() {
             if view.name().is_some_and(|id| view.owns_slots(id)) {

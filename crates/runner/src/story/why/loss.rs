@@ -133,18 +133,21 @@ impl Explainer<'_> {
     }
 
     /// Returns the last events before `end` that gave a node its slots and its config epoch.
+    ///
+    /// The result also includes the admin commands that changed them, from the last SETSLOT NODE
+    /// on.
     fn claim_events(&self, node: NodeNo, end: usize) -> Vec<usize> {
-        let mut slots = None;
-        let mut epoch = None;
+        let mut slots_event = None;
+        let mut epoch_event = None;
         let mut commands: Vec<usize> = Vec::new();
         for (index, notice) in self.decisions_of(node, end) {
             match notice {
-                Notice::Promoted { .. } => slots = Some(index),
+                Notice::Promoted { .. } => slots_event = Some(index),
                 Notice::Slots { to: Some(to), .. } if self.story.node(to) == Some(node) => {
-                    slots = Some(index);
+                    slots_event = Some(index);
                 }
                 Notice::ConfigEpoch { of, .. } if self.story.node(of) == Some(node) => {
-                    epoch = Some(index);
+                    epoch_event = Some(index);
                 }
                 // A command takes effect before the view notices, which wait for nodes.conf.
                 Notice::Ordered(AdminCommand::GiveSlot(..)) => commands = vec![index],
@@ -154,7 +157,7 @@ impl Explainer<'_> {
                 _ => {}
             }
         }
-        commands.into_iter().chain(slots).chain(epoch).collect()
+        commands.into_iter().chain(slots_event).chain(epoch_event).collect()
     }
 
     pub(super) fn client_losses(&self) -> &[ClientLoss] {
@@ -170,7 +173,7 @@ impl Explainer<'_> {
             None => !clients.undecided.is_empty(),
         });
 
-        let (message, scope) = match &self.story.clients {
+        let (message, caveat) = match &self.story.clients {
             None => (
                 format!("no workload lost a {write} in this run"),
                 "the writes of other clients were not examined",
@@ -187,22 +190,22 @@ impl Explainer<'_> {
         };
 
         // Suggest the keys that did lose a write.
-        let of_workloads = self.story.workloads.iter().flat_map(|clients| &clients.losses);
-        let keys = of_workloads.map(|loss| &loss.key);
+        let workload_losses = self.story.workloads.iter().flat_map(|workload| &workload.losses);
+        let keys = workload_losses.map(|loss| &loss.key);
         let keys = keys.chain(self.client_losses().iter().map(|loss| &loss.key));
-        let mut others: Vec<String> =
+        let mut suggestions: Vec<String> =
             keys.map(|key| format!("`lost {}`", quote_word(key))).collect();
-        others.dedup();
-        others.truncate(MAX_SUGGESTIONS);
-        NoAnswer { message, hint: suggest(&others, scope) }
+        suggestions.dedup();
+        suggestions.truncate(MAX_SUGGESTIONS);
+        NoAnswer { message, hint: suggest(&suggestions, caveat) }
     }
 }
 
-/// Describes the cause of a loss. `it` is the pronoun for the lost writes.
-pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, it: &str) -> String {
+/// Describes the cause of a loss. `pronoun` is the pronoun for the lost writes.
+pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, pronoun: &str) -> String {
     let name = |node: NodeNo| names.of_node(node);
     match cause {
-        Cause::Failover { heir, .. } => format!("{} was promoted without {it}", name(heir)),
+        Cause::Failover { heir, .. } => format!("{} was promoted without {pronoun}", name(heir)),
         Cause::Merge { master, heir, over: true, .. } => {
             let master = name(master);
             format!(
@@ -216,7 +219,7 @@ pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, it: &str) -> 
         Cause::Restart(node) => format!("{} restarted with older data or none", name(node)),
         Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
         Cause::Unseen(node) => {
-            format!("{} does not have {it}, for an unknown reason", name(node))
+            format!("{} does not have {pronoun}, for an unknown reason", name(node))
         }
     }
 }

@@ -12,87 +12,96 @@ use sim_scenario::step::quote_word;
 use sim_store::time::Time;
 
 impl Explainer<'_> {
-    /// Explains the loss of a key or of a write to it, and locates the key if it is stranded.
+    /// Explains the loss of a key or of a write to it. Also locates the key if it is stranded,
+    /// which means that it survives only on nodes that do not serve it.
     pub(super) fn lost_data(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let loss = self.lost_write_or_key(key);
+        let loss_answer = self.lost_write_or_key(key);
         let is_match = |name: &&KeyName| key.is_none_or(|key| *name.bytes == *key.as_bytes());
-        let Some(name) = self.story.data.stranded.iter().find(is_match) else { return loss };
+        let Some(name) = self.story.data.stranded.iter().find(is_match) else { return loss_answer };
 
         let copies = self.story.data.stranded_on.iter();
         let holders: Vec<NodeNo> =
             copies.filter(|(_, keys)| keys.contains(name)).map(|(&node, _)| node).collect();
         let claim = format!("the key {} ends up stranded", String::from_utf8_lossy(&name.bytes));
-        let place = format!(
+        let location = format!(
             "it exists only on {}, where the cluster does not serve it",
             self.names.list(&holders),
         );
 
-        if let Ok(mut answer) = loss {
-            answer.notes.push(format!("{claim}: {place}"));
+        if let Ok(mut answer) = loss_answer {
+            answer.notes.push(format!("{claim}: {location}"));
             return Ok(answer);
         }
         let mut answer = self.answer(claim, &[]);
-        answer.because = Some(place);
+        answer.because = Some(location);
         Ok(answer)
     }
 
     /// Explains a lost write, and the event that dropped the last copy of its key. Without `key`,
     /// the first loss of each kind is used.
     fn lost_write_or_key(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let lost_write = self.lost(key);
+        let write_answer = self.lost(key);
         let key_loss = self.story.data.losses.iter().find(|loss| {
             key.is_none_or(|key| loss.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
         });
-        let Some(loss) = key_loss else { return lost_write };
-        let Some(event) = loss.event else { return lost_write };
-        let text = data_loss::describe(loss, event, &self.names);
+        let Some(loss) = key_loss else { return write_answer };
+        let Some(event) = loss.event else { return write_answer };
+        let drop_description = data_loss::describe(loss, event, &self.names);
 
-        if let Ok(mut answer) = lost_write {
+        if let Ok(mut answer) = write_answer {
             // The write may have been lost earlier, so this event is not one of its causes.
-            answer.notes.push(text);
+            answer.notes.push(drop_description);
             return Ok(answer);
         }
 
-        // A copy may still be in flight, and the write audit waits for a new master before it decides.
+        // Do not call the key lost while the write audit is undecided: a copy may still be in
+        // flight, and the audit waits for a new master.
         if let Some(key) = key
             && let Some(clients) = &self.story.clients
             && clients.undecided.contains(key)
         {
-            return lost_write;
+            return write_answer;
         }
 
         let claim =
             key.map_or_else(|| "a key is lost".to_owned(), |key| format!("the key {key} is lost"));
         let mut answer = self.answer(claim, &[]);
         answer.because = Some(format!("{} drops its last copy", self.names.of_node(event.node)));
-        answer.reasons.push(Reason { at: event.at, until: event.at, text, after: Vec::new() });
+        answer.reasons.push(Reason {
+            at: event.at,
+            until: event.at,
+            text: drop_description,
+            after: Vec::new(),
+        });
         Ok(answer)
     }
 
     /// Returns notes on what happened to the copies of the writes that were lost in `event`.
     pub(super) fn fate_of_data(&self, event: Event) -> Vec<String> {
-        let mut writes = Vec::new();
+        let mut lost_writes = Vec::new();
         for summary in &self.story.workloads {
             let losses = summary.losses.iter();
-            writes.extend(losses.filter(|loss| summary.events[loss.event].at == event.at));
+            lost_writes.extend(losses.filter(|loss| summary.events[loss.event].at == event.at));
         }
-        let Some((written, writer)) = writes.iter().find_map(|write| write.acknowledged) else {
+        let Some((acknowledged_at, writer)) =
+            lost_writes.iter().find_map(|write| write.acknowledged)
+        else {
             return Vec::new();
         };
         let is_affected =
-            |name: &KeyName| writes.iter().any(|write| *name.bytes == *write.key.as_bytes());
+            |name: &KeyName| lost_writes.iter().any(|write| *name.bytes == *write.key.as_bytes());
 
         // Find the events that dropped the last copy of an affected key after it was written.
         let data = &self.story.data;
         let mut drops = Vec::new();
         for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
-            if let Some(dropped) = loss.event.filter(|dropped| dropped.at >= written) {
+            if let Some(dropped) = loss.event.filter(|dropped| dropped.at >= acknowledged_at) {
                 drops.push((loss, dropped));
             }
         }
 
         let mut notes = Vec::new();
-        for (node, at) in self.resyncs_around(event, writer, written) {
+        for (node, at) in self.resyncs_around(event, writer, acknowledged_at) {
             // A resync that drops a last copy is described below.
             if drops.iter().any(|(_, dropped)| dropped.node == node && dropped.at == at) {
                 continue;

@@ -12,17 +12,18 @@ impl Candidacy<'_, '_> {
     /// Explains that nobody suspects the master because another ID replies at its address.
     pub(super) fn address_lost(&self, absence: &Absence) -> Option<Blocker> {
         let story = self.explainer.story;
-        let lost = self.notices(
-            absence.start_event,
-            |_, notice| matches!(notice, Notice::AddressLost { about, .. } if about == self.name),
-        );
-        let Act::Notice(_, Notice::AddressLost { occupant, .. }) = story.turns[*lost.first()?].act
+        let noaddr_events = self.notices(absence.start_event, |_, notice| match notice {
+            Notice::AddressLost { about, .. } => about == self.master_id,
+            _ => false,
+        });
+        let Act::Notice(_, Notice::AddressLost { occupant, .. }) =
+            story.turns[*noaddr_events.first()?].act
         else {
             return None;
         };
 
-        let master = self.explainer.name_of(self.name);
-        let is_same_node = story.node(occupant) == story.node(self.name);
+        let master = self.explainer.name_of(self.master_id);
+        let is_same_node = story.node(occupant) == story.node(self.master_id);
         let cause = if is_same_node && absence.has_new_id {
             format!("{master} now has a new ID")
         } else if !is_same_node && absence.to.is_none() {
@@ -33,13 +34,16 @@ impl Candidacy<'_, '_> {
         };
 
         let effect = "the other nodes flag the old entry `noaddr` and stop pinging it";
-        Some(Blocker::new(format!("{cause}: {effect}, so it is never marked as FAIL"), lost))
+        Some(Blocker::new(
+            format!("{cause}: {effect}, so it is never marked as FAIL"),
+            noaddr_events,
+        ))
     }
 
     /// Returns a clause that names those `voters` that have forgotten the master, and the events.
     pub(super) fn forgotten_by(&self, voters: &[NodeNo]) -> Option<(String, Vec<usize>)> {
         let events = self.notices(self.begin, |node, notice| {
-            voters.contains(&node) && notice == Notice::Forgotten(self.name)
+            voters.contains(&node) && notice == Notice::Forgotten(self.master_id)
         });
 
         // A voter may have learned of the master again since.
@@ -48,7 +52,7 @@ impl Candidacy<'_, '_> {
         let mut unaware = Vec::new();
         for &voter in voters {
             let forgot = events.iter().any(|&event| story.turns[event].act.node() == Some(voter));
-            if forgot && !view.node(voter).knows(self.name) {
+            if forgot && !view.node(voter).knows(self.master_id) {
                 unaware.push(voter);
             }
         }
@@ -58,18 +62,21 @@ impl Candidacy<'_, '_> {
 
         let list = self.explainer.names.list(&unaware);
         let have = verb(unaware.len(), "has", "have");
-        Some((format!("{list} {have} forgotten {}", self.explainer.name_of(self.name)), events))
+        Some((
+            format!("{list} {have} forgotten {}", self.explainer.name_of(self.master_id)),
+            events,
+        ))
     }
 
     /// Explains that the node had stopped being the master's replica before event `before`.
     pub(super) fn departure(&self, before: usize) -> Option<Blocker> {
         let explainer = self.explainer;
-        let master = explainer.name_of(self.name);
+        let master = explainer.name_of(self.master_id);
         let mut changes = self.notices(self.begin, |node, notice| {
             node == self.replica
                 && match notice {
                     Notice::Role { of, .. } => explainer.story.node(of) == Some(node),
-                    Notice::Forgotten(about) => about == self.name,
+                    Notice::Forgotten(about) => about == self.master_id,
                     _ => false,
                 }
         });
@@ -80,7 +87,7 @@ impl Candidacy<'_, '_> {
 
         let view = explainer.view_before(before);
         let because = match view.node(self.replica).role() {
-            NodeRole::Replica(Some(other)) if other != self.name => {
+            NodeRole::Replica(Some(other)) if other != self.master_id => {
                 format!("it had become a replica of {}", explainer.name_of(other))
             }
             NodeRole::Replica(None) if forgot_master => {
@@ -103,7 +110,7 @@ impl Candidacy<'_, '_> {
         else {
             return None;
         };
-        let master = self.explainer.name_of(self.name);
+        let master = self.explainer.name_of(self.master_id);
         let before = match stage {
             ManualFailoverStage::AwaitingOffset => format!("{master} replied"),
             ManualFailoverStage::CatchingUp => format!("it had caught up with {master}"),

@@ -118,6 +118,8 @@ pub fn answer(
     question: &Question,
     at: Option<Time>,
 ) -> Result<Answer, NoAnswer> {
+    const ANY_COMMAND: &str = "";
+
     let explainer = Explainer::new(story);
     match question {
         Question::Outage(slot @ Some(_)) => explainer.outage(*slot, at),
@@ -125,9 +127,10 @@ pub fn answer(
         Question::Outage(None) => explainer.outage(None, at).or_else(|no_outage| {
             explainer.with_downtime(explainer.why_not(&CLUSTER_OK, at)).or(Err(no_outage))
         }),
+        // Conversely, clients can see an outage while every node reports `ok`.
         Question::WhyNot(subject) if *subject == CLUSTER_OK => {
-            let state = explainer.with_downtime(explainer.why_not(subject, at));
-            state.or_else(|was_ok| {
+            let state_answer = explainer.with_downtime(explainer.why_not(subject, at));
+            state_answer.or_else(|was_ok| {
                 let mut answer = explainer.outage(None, at).or(Err(was_ok.clone()))?;
                 answer.notes.push(was_ok.message);
                 Ok(answer)
@@ -146,11 +149,11 @@ pub fn answer(
         Question::Lost(key) => explainer.lost_data(key.as_deref()),
         Question::Refused(node, command) => explainer
             .refused(Some(*node), command, at)
-            .or_else(|none| explainer.with_downtime(Err(none))),
+            .or_else(|no_refusal| explainer.with_downtime(Err(no_refusal))),
         // Writes can fail without an error, and a scenario need not send any.
-        Question::Refusal => match explainer.refused(None, "", at) {
+        Question::Refusal => match explainer.refused(None, ANY_COMMAND, at) {
             Ok(answer) => explainer.with_downtime(Ok(answer)),
-            Err(none) => explainer.outage(None, at).or(Err(none)),
+            Err(no_refusal) => explainer.outage(None, at).or(Err(no_refusal)),
         },
         Question::Broken(invariant) => {
             match story.breaches.iter().find(|violation| violation.violates(*invariant)) {
@@ -232,26 +235,30 @@ impl<'s> Explainer<'s> {
         let selected = match at {
             Some(at) => matching.clone().find(|interval| interval.lasts_at(at)),
             None => {
-                let begun = matching.clone().find(|interval| self.has_begun(interval));
+                let begun = matching.clone().find(|interval| self.follows_first_action(interval));
                 begun
                     .or_else(|| matching.clone().find(|interval| interval.lasts_at(self.zero)))
                     .or(matching.clone().next_back())
             }
         };
         let Some(interval) = selected else {
-            return Err(self.never(subject, at, matching.clone().next()));
+            return Err(self.never_true_error(subject, at, matching.clone().next()));
         };
         Ok(self.of_interval(subject, interval))
     }
 
+    /// Explains why the subject is false at time `at`. Without a time, uses the first false
+    /// interval that extends past the first fault or command.
     fn why_not(&self, subject: &Subject, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let intervals = intervals(self.story);
-        let matching = intervals.iter().filter(|interval| !interval.holds);
+        let false_intervals = intervals.iter().filter(|interval| !interval.holds);
         let selected = match at {
-            Some(at) => matching.clone().find(|interval| interval.lasts_at(at)),
-            None => matching.clone().find(|interval| interval.to.is_none_or(|to| to > self.zero)),
+            Some(at) => false_intervals.clone().find(|interval| interval.lasts_at(at)),
+            None => {
+                false_intervals.clone().find(|interval| interval.to.is_none_or(|to| to > self.zero))
+            }
         };
-        let Some(interval) = selected else { return Err(self.always(subject, at)) };
+        let Some(interval) = selected else { return Err(self.always_true_error(subject, at)) };
 
         if let Some(Blocker { because, events }) = self.lost_master(subject, interval) {
             let mut answer = self.answer(self.claim(subject, false), &events);
@@ -264,7 +271,7 @@ impl<'s> Explainer<'s> {
         }
 
         // The subject became false after the first fault or command, so explain that change.
-        if self.has_begun(interval) {
+        if self.follows_first_action(interval) {
             let mut answer = self.of_interval(subject, interval);
             answer.notes.extend(self.later_blocker(subject, interval));
             return Ok(answer);
@@ -283,14 +290,15 @@ impl<'s> Explainer<'s> {
     ) -> Answer {
         let claim = self.claim(subject, false);
         let Blocker { because, events } = self.obstacle(subject, interval);
-        let because = because.or_else(|| self.too_few(&events)).or_else(|| self.rival(&events));
-        let change =
+        let because =
+            because.or_else(|| self.missing_pfail_quorum(&events)).or_else(|| self.rival(&events));
+        let later_trigger =
             next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
 
-        let mut answer = match change {
+        let mut answer = match later_trigger {
             // Nothing prevented the change. It simply had not happened yet.
-            Some(change) if because.is_none() && self.are_suspicions(&events) => {
-                Answer { because: None, ..self.answer(claim, &[change]) }
+            Some(later_trigger) if because.is_none() && self.are_suspicions(&events) => {
+                Answer { because: None, ..self.answer(claim, &[later_trigger]) }
             }
             _ => self.blocked(claim, Blocker { because, events }),
         };
@@ -299,9 +307,9 @@ impl<'s> Explainer<'s> {
     }
 
     /// Returns true if the interval started no earlier than the first fault or command.
-    fn has_begun(&self, interval: &ConditionInterval) -> bool {
+    fn follows_first_action(&self, interval: &ConditionInterval) -> bool {
         interval.from >= self.zero
-            && interval.events_before.is_some_and(|events| events > self.hindsight.first)
+            && interval.events_before.is_some_and(|events| events > self.hindsight.first_action)
     }
 
     /// Finds out why the subject stayed false during the interval.
@@ -317,20 +325,21 @@ impl<'s> Explainer<'s> {
 
     /// Explains why the subject became true or false at the start of `interval`.
     fn of_interval(&self, subject: &Subject, interval: &ConditionInterval) -> Answer {
-        let event = interval
+        let trigger = interval
             .events_before
-            .and_then(|event| triggering_event(self, subject, interval, event));
+            .and_then(|events_before| triggering_event(self, subject, interval, events_before));
         let targets = match subject {
-            Subject::Condition(Condition::Cluster(_)) => self.with_other_exits(event),
-            _ => event.into_iter().collect(),
+            Subject::Condition(Condition::Cluster(_)) => self.with_other_exits(trigger),
+            _ => trigger.into_iter().collect(),
         };
         let mut answer = self.answer(self.claim(subject, interval.holds), &targets);
-        if let Some(event) = event
+        if let Some(trigger) = trigger
             && subject.is_cluster_state()
         {
-            let started = self.has_just_started(&answer.claim, event);
-            answer.because = started.or(answer.because);
+            let startup_reason = self.explain_startup_refusal(&answer.claim, trigger);
+            answer.because = startup_reason.or(answer.because);
         }
+        // The first interval of a run does not begin with a change, so it gets no start time.
         answer.from = interval.events_before.map(|_| interval.from);
         answer.to = interval.to;
         answer.notes = self.notes(&targets, interval);
@@ -365,7 +374,7 @@ impl<'s> Explainer<'s> {
 
     /// Builds the error for a "why not" question when the subject was in fact true, either at `at`
     /// or throughout the run.
-    fn always(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
+    fn always_true_error(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
         let when = if at.is_some() { "at that time" } else { "throughout the run" };
         let message = format!("{} {when}", self.claim(subject, true));
 
@@ -383,7 +392,7 @@ impl<'s> Explainer<'s> {
 
     /// Builds the error for a "why" question when the subject was in fact false, either at `at` or
     /// throughout the run.
-    fn never(
+    fn never_true_error(
         &self,
         subject: &Subject,
         at: Option<Time>,
@@ -412,24 +421,24 @@ impl<'s> Explainer<'s> {
         command: &str,
         at: Option<Time>,
     ) -> Result<Answer, NoAnswer> {
-        let from = at.unwrap_or(Time::ZERO);
+        let earliest = at.unwrap_or(Time::ZERO);
         let prefix = command.to_lowercase();
-        let mut others = Vec::new();
+        let mut other_refusals = Vec::new();
         for (index, event) in self.story.turns.iter().enumerate() {
             let Act::Refused(server, text, error) = &event.act else { continue };
-            if event.at < from {
+            if event.at < earliest {
                 continue;
             }
             if node.is_none_or(|node| node == *server) && text.to_lowercase().starts_with(&prefix) {
                 return Ok(self.explain_refusal(index, *server, text, error));
             }
-            others.push(format!("`{} refused {text}`", self.names.of_node(*server)));
+            other_refusals.push(format!("`{} refused {text}`", self.names.of_node(*server)));
         }
 
         // Nothing matched, so suggest the refusals that did occur.
-        others.dedup();
-        others.truncate(MAX_SUGGESTIONS);
-        let hint = suggest(&others, "no command was refused in this run");
+        other_refusals.dedup();
+        other_refusals.truncate(MAX_SUGGESTIONS);
+        let hint = suggest(&other_refusals, "no command was refused in this run");
         let name = node.map_or("a node", |node| self.names.of_node(node));
         let command = if command.is_empty() { "any command" } else { command };
         Err(NoAnswer { message: format!("{name} did not refuse {command}"), hint })

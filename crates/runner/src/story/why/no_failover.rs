@@ -47,7 +47,7 @@ pub(super) struct Candidacy<'i, 's> {
     pub(super) replica: NodeNo,
     master: NodeNo,
     /// The master's interned ID.
-    pub(super) name: NodeIx,
+    pub(super) master_id: NodeIx,
     pub(super) begin: usize,
     pub(super) end: usize,
 }
@@ -62,8 +62,8 @@ impl Explainer<'_> {
             node == replica
                 && matches!(notice, Notice::Role { of, .. } if self.story.node(of) == Some(replica))
         });
-        let has_moved =
-            self.view_before(end).node(replica).role() != NodeRole::Replica(Some(original.name));
+        let has_moved = self.view_before(end).node(replica).role()
+            != NodeRole::Replica(Some(original.master_id));
         if has_moved
             && let Some(&begin) = changed.last()
             && let Some(blocker) = self.no_failover_since(replica, begin, end)
@@ -80,8 +80,9 @@ impl Explainer<'_> {
             return self.candidacy(replica, end)?.departure(end);
         };
         let master = self.story.node(name)?;
-        let begin = self.hindsight.first.min(end);
-        Candidacy { explainer: self, replica, master, name, begin, end }.current_obstacle()
+        let begin = self.hindsight.first_action.min(end);
+        Candidacy { explainer: self, replica, master, master_id: name, begin, end }
+            .current_obstacle()
     }
 
     /// Explains why a replica has not replaced its latest master. Returns `None` unless that master
@@ -96,8 +97,8 @@ impl Explainer<'_> {
             return None;
         };
         let master = self.story.node(name)?;
-        let candidacy = Candidacy { explainer: self, replica, master, name, begin, end };
-        candidacy.furthest().filter(|absence| absence.start_event >= begin)?;
+        let candidacy = Candidacy { explainer: self, replica, master, master_id: name, begin, end };
+        candidacy.absence_closest_to_failover().filter(|absence| absence.start_event >= begin)?;
         Some(candidacy.obstacle())
     }
 
@@ -111,16 +112,24 @@ impl Explainer<'_> {
         end: usize,
     ) -> Option<Blocker> {
         let name = self.view_before(begin).node(node).name()?;
-        let candidacy =
-            Candidacy { explainer: self, replica: observer, master: node, name, begin, end };
-        let absence = candidacy.furthest().filter(|absence| absence.start_event >= begin)?;
+        let candidacy = Candidacy {
+            explainer: self,
+            replica: observer,
+            master: node,
+            master_id: name,
+            begin,
+            end,
+        };
+        let absence = candidacy
+            .absence_closest_to_failover()
+            .filter(|absence| absence.start_event >= begin)?;
         Some(candidacy.not_failed(&absence))
     }
 
     /// Explains what delayed a replica that was eventually promoted, if anything did.
     pub(super) fn earlier_obstacle(&self, successor: NodeNo, promoted: usize) -> Option<Blocker> {
         let candidacy = self.candidacy(successor, promoted)?;
-        let absence = candidacy.furthest()?;
+        let absence = candidacy.absence_closest_to_failover()?;
         let declines = candidacy.view().node(successor).settings().replica_no_failover
             && !candidacy.failures(&absence).is_empty();
         if !declines && candidacy.refusals(absence.start_event).is_empty() {
@@ -132,8 +141,8 @@ impl Explainer<'_> {
     fn candidacy(&self, replica: NodeNo, end: usize) -> Option<Candidacy<'_, '_>> {
         let name = self.master_id_of(replica, end)?;
         let master = self.story.node(name)?;
-        let begin = self.hindsight.first.min(end);
-        Some(Candidacy { explainer: self, replica, master, name, begin, end })
+        let begin = self.hindsight.first_action.min(end);
+        Some(Candidacy { explainer: self, replica, master, master_id: name, begin, end })
     }
 
     /// Explains why `master` had not been replaced by the time of event `end`. Returns the
@@ -165,7 +174,7 @@ impl Explainer<'_> {
 
     /// Explains why a node had not been marked as FAIL by the time of event `end`.
     pub(super) fn no_failure(&self, node: NodeNo, end: usize) -> Blocker {
-        let begin = self.hindsight.first.min(end);
+        let begin = self.hindsight.first_action.min(end);
         let name = [begin, end].into_iter().find_map(|at| self.view_before(at).node(node).name());
         let others = self.story.plan.roster.members();
         let observer = others
@@ -174,8 +183,9 @@ impl Explainer<'_> {
         let (Some(name), Some(replica)) = (name, observer) else {
             return Blocker { because: None, events: Vec::new() };
         };
-        let candidacy = Candidacy { explainer: self, replica, master: node, name, begin, end };
-        match candidacy.furthest() {
+        let candidacy =
+            Candidacy { explainer: self, replica, master: node, master_id: name, begin, end };
+        match candidacy.absence_closest_to_failover() {
             Some(absence) => candidacy.not_failed(&absence),
             None => Blocker::new("it never stopped replying".to_owned(), Vec::new()),
         }
@@ -223,15 +233,15 @@ impl Candidacy<'_, '_> {
 
     /// Finds out why there was no failover. The search stops at the master's next `Absence`.
     fn obstacle(&self) -> Blocker {
-        let absence = self.furthest();
-        let since = absence.map_or(self.begin, |absence| absence.start_event);
-        let end = absence.map_or(self.end, |absence| absence.next);
+        let absence = self.absence_closest_to_failover();
+        let start_event = absence.map_or(self.begin, |absence| absence.start_event);
+        let end = absence.map_or(self.end, |absence| absence.next_start_event);
         let attempt = Candidacy { end, ..*self };
         let replica_downtime = absence.and_then(|absence| attempt.down_with_master(&absence));
 
         // A failover that started and did not succeed is the most direct explanation.
         if replica_downtime.is_none()
-            && let Some(refusal) = attempt.first_refusal(since)
+            && let Some(refusal) = attempt.first_refusal(start_event)
         {
             return refusal;
         }
@@ -257,10 +267,10 @@ impl Candidacy<'_, '_> {
             let events = vec![absence.start_event, downtime.start_event];
             return Blocker::new("it was down too".to_owned(), events);
         }
-        let Some(failed) = marked_failed else {
+        let Some(fail_event) = marked_failed else {
             return attempt.not_failed(&absence);
         };
-        attempt.departure(end).unwrap_or_else(|| attempt.no_vote_request(&absence, failed))
+        attempt.departure(end).unwrap_or_else(|| attempt.no_vote_request(&absence, fail_event))
     }
 
     /// Explains the first time since event `since` that the replica was ineligible or lost an
@@ -283,60 +293,68 @@ impl Candidacy<'_, '_> {
     fn current_obstacle(&self) -> Option<Blocker> {
         let view = self.view();
         let replica_view = view.node(self.replica);
-        let name = self.name_of(self.master);
+        let master_name = self.name_of(self.master);
 
         // The latest event of each kind. In the comparisons below, `None` precedes every event.
         let mut role_change = None;
-        let mut refusal = None;
+        let mut failed_attempt = None;
         let mut fail_cleared = None;
         for (index, notice) in self.explainer.decisions_of(self.replica, self.end) {
             match notice {
                 Notice::Role { of, .. } if replica_view.name() == Some(of) => {
                     role_change = Some(index)
                 }
-                Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => refusal = Some(index),
-                Notice::FailCleared(about) if about == self.name => fail_cleared = Some(index),
+                Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => {
+                    failed_attempt = Some(index)
+                }
+                Notice::FailCleared(about) if about == self.master_id => fail_cleared = Some(index),
                 _ => {}
             }
         }
 
-        if !replica_view.owns_slots(self.name) {
-            let because = format!("it follows {name}, which has no slots in its view");
+        if !replica_view.owns_slots(self.master_id) {
+            let because = format!("it follows {master_name}, which has no slots in its view");
             let mut events = self.rival().map_or_else(Vec::new, |rival| rival.events);
             events.extend(role_change);
             return Some(Blocker::new(because, events));
         }
 
         let absences = absences(self.explainer.story, self.master, self.begin..self.end);
-        let ongoing = absences.iter().rfind(|absence| absence.to.is_none() || absence.has_new_id);
+        // If the master returned with a new ID, its old ID is still absent.
+        let ongoing_absence =
+            absences.iter().rfind(|absence| absence.to.is_none() || absence.has_new_id);
 
         // The replica has detected the failure, so the obstacle is in the election.
-        if replica_view.marks_failed(self.name) {
-            if refusal > role_change {
-                return Some(self.refused(refusal?));
+        if replica_view.marks_failed(self.master_id) {
+            // An attempt from before the last role change no longer applies.
+            if failed_attempt > role_change {
+                return Some(self.refused(failed_attempt?));
             }
-            let absence = ongoing?;
-            let failed = *self.failures(absence).first()?;
-            return Some(self.no_vote_request(absence, failed));
+            let absence = ongoing_absence?;
+            let fail_event = *self.failures(absence).first()?;
+            return Some(self.no_vote_request(absence, fail_event));
         }
 
         // Otherwise, explain why it does not mark its master as FAIL.
-        let Some(absence) = ongoing else { return self.departure(self.end) };
-        let Some(&failed) = self.failures(absence).first() else {
+        let Some(absence) = ongoing_absence else { return self.departure(self.end) };
+        let Some(&fail_event) = self.failures(absence).first() else {
             return Some(self.not_failed(absence));
         };
-        if fail_cleared > Some(failed) {
-            let because = format!("it has cleared FAIL for {name} after a reply");
-            let events =
-                [refusal, fail_cleared].into_iter().flatten().filter(|&event| event > failed);
+        if fail_cleared > Some(fail_event) {
+            let because = format!("it has cleared FAIL for {master_name} after a reply");
+            let events = [failed_attempt, fail_cleared]
+                .into_iter()
+                .flatten()
+                .filter(|&event| event > fail_event);
             return Some(Blocker::new(because, events.collect()));
         }
-        Some(Blocker::new(format!("it has not marked {name} as FAIL"), vec![failed]))
+        Some(Blocker::new(format!("it has not marked {master_name} as FAIL"), vec![fail_event]))
     }
 
     /// Returns true if the replica was running while the master was unavailable.
     fn was_running(&self) -> bool {
-        self.furthest().is_none_or(|absence| self.down_with_master(&absence).is_none())
+        self.absence_closest_to_failover()
+            .is_none_or(|absence| self.down_with_master(&absence).is_none())
     }
 
     /// Returns the events in which the replica was ineligible for failover or lost an election.
@@ -367,7 +385,7 @@ impl Candidacy<'_, '_> {
     }
 
     /// Returns the `Absence` in which the failover got furthest.
-    fn furthest(&self) -> Option<Absence> {
+    fn absence_closest_to_failover(&self) -> Option<Absence> {
         let mut all = absences(self.explainer.story, self.master, self.begin..self.end);
         if all.is_empty() {
             all.extend(self.suspected_absence());
@@ -384,26 +402,30 @@ impl Candidacy<'_, '_> {
         let events = &self.explainer.story.turns;
         let flagged = self.notices(
             self.begin,
-            |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.name),
+            |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.master_id),
         );
-        let first = *flagged.first()?;
-        let start_event = self.explainer.causes.because(first).first().copied().unwrap_or(first);
+        let first_pfail = *flagged.first()?;
+        // The period starts with the cause of the first PFAIL flag, if that is known.
+        let start_event =
+            self.explainer.causes.because(first_pfail).first().copied().unwrap_or(first_pfail);
 
-        let cleared = self.notices(first, |_, notice| {
-            [Notice::PfailCleared(self.name), Notice::FailCleared(self.name)].contains(&notice)
+        let cleared = self.notices(first_pfail, |_, notice| {
+            [Notice::PfailCleared(self.master_id), Notice::FailCleared(self.master_id)]
+                .contains(&notice)
         });
         let is_still_flagged = self.view().nodes().any(|(_, view)| {
-            view.is_responsive() && (view.suspects(self.name) || view.marks_failed(self.name))
+            view.is_responsive()
+                && (view.suspects(self.master_id) || view.marks_failed(self.master_id))
         });
-        let back = if is_still_flagged { None } else { cleared.last().copied() };
+        let end_event = if is_still_flagged { None } else { cleared.last().copied() };
         Some(Absence {
             start_event,
             from: events[start_event].at,
-            to: back.map(|back| events[back].at),
-            back,
+            to: end_event.map(|end_event| events[end_event].at),
+            end_event,
             is_cut: true,
             has_new_id: false,
-            next: self.end,
+            next_start_event: self.end,
         })
     }
 
@@ -415,7 +437,7 @@ impl Candidacy<'_, '_> {
     fn suspicions(&self, absence: &Absence) -> Vec<usize> {
         let mut events = self.notices(
             absence.start_event,
-            |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.name),
+            |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.master_id),
         );
         if let Some(end) = absence.to {
             events.retain(|&event| self.explainer.story.turns[event].at <= end);
@@ -427,16 +449,16 @@ impl Candidacy<'_, '_> {
     fn failures(&self, absence: &Absence) -> Vec<usize> {
         let mut all = self.notices(
             absence.start_event,
-            |_, notice| matches!(notice, Notice::Fail { about, .. } if about == self.name),
+            |_, notice| matches!(notice, Notice::Fail { about, .. } if about == self.master_id),
         );
-        all.retain(|&at| at < absence.next);
+        all.retain(|&at| at < absence.next_start_event);
         all
     }
 
     /// Returns a `Blocker` if another replica was promoted instead.
     fn rival(&self) -> Option<Blocker> {
         let promoted = self.notices(self.begin, |node, notice| match notice {
-            Notice::Promoted { over, .. } => node != self.replica && over == self.name,
+            Notice::Promoted { over, .. } => node != self.replica && over == self.master_id,
             _ => false,
         });
         let last = vec![*promoted.last()?];
@@ -452,8 +474,8 @@ impl Candidacy<'_, '_> {
         let story = self.explainer.story;
         let view = self.explainer.view_before(absence.start_event);
         let voters = view.node(self.replica).voters();
-        let lasted = absence.lasted(story.ended);
-        if lasted.is_none()
+        let returned_after = absence.lasted(story.ended);
+        if returned_after.is_none()
             && let Some(forgotten) = self.unknown_to_quorum(&voters, absence)
         {
             return forgotten;
@@ -474,11 +496,11 @@ impl Candidacy<'_, '_> {
             node_timeout: view.node(self.replica).node_timeout(),
         };
 
-        let because = match lasted {
+        let because = match returned_after {
             None => self.describe_pending_detection(absence, &detection),
-            Some(lasted) => self.describe_early_return(absence, lasted, &detection),
+            Some(returned_after) => self.describe_early_return(absence, returned_after, &detection),
         };
-        let events = [absence.start_event].into_iter().chain(absence.back).chain(suspicions);
+        let events = [absence.start_event].into_iter().chain(absence.end_event).chain(suspicions);
         Blocker::new(because, events.collect())
     }
 
@@ -486,13 +508,13 @@ impl Candidacy<'_, '_> {
     fn unknown_to_quorum(&self, voters: &[NodeIx], absence: &Absence) -> Option<Blocker> {
         let peers: Vec<NodeNo> = voters
             .iter()
-            .filter(|&&id| id != self.name)
+            .filter(|&&id| id != self.master_id)
             .filter_map(|&id| self.explainer.story.node(id))
             .collect();
         let (forgotten, mut events) = self.forgotten_by(&peers)?;
 
         let view = self.view();
-        let aware = peers.iter().filter(|&&peer| view.node(peer).knows(self.name)).count();
+        let aware = peers.iter().filter(|&&peer| view.node(peer).knows(self.master_id)).count();
         if aware >= majority(voters.len()) {
             return None;
         }
@@ -508,7 +530,8 @@ impl Candidacy<'_, '_> {
         let quorum = majority(voters);
         let elapsed = self.explainer.story.ended.since(absence.from);
 
-        if !is_suspected && elapsed <= node_timeout.span().times(2) {
+        let is_too_early = !is_suspected && elapsed <= node_timeout.span().times(2);
+        if is_too_early {
             let away = duration(elapsed);
             let timeout = millis(node_timeout);
             format!(
@@ -549,7 +572,7 @@ impl Candidacy<'_, '_> {
         };
 
         let name = self.name_of(self.master);
-        let returned = match absence.back.map(|event| &self.explainer.story.turns[event].act) {
+        let returned = match absence.end_event.map(|event| &self.explainer.story.turns[event].act) {
             Some(Act::Started(..)) => "was back",
             Some(_) if absence.is_cut => "was reachable again",
             _ => "replied again",
@@ -562,37 +585,40 @@ impl Candidacy<'_, '_> {
     }
 
     /// Explains why the replica did not request votes although the master was marked as FAIL.
-    fn no_vote_request(&self, absence: &Absence, failed: usize) -> Blocker {
-        let name = self.name_of(self.master);
-        let steps = self.failover_steps(failed);
-        let (Some(&first), Some(&last)) = (steps.first(), steps.last()) else {
-            return Blocker::new(format!("it has not marked {name} as FAIL"), vec![failed]);
+    fn no_vote_request(&self, absence: &Absence, fail_event: usize) -> Blocker {
+        let master_name = self.name_of(self.master);
+        let steps = self.failover_steps(fail_event);
+        let (Some(&first_step), Some(&last_step)) = (steps.first(), steps.last()) else {
+            return Blocker::new(
+                format!("it has not marked {master_name} as FAIL"),
+                vec![fail_event],
+            );
         };
 
         if self.view().node(self.replica).settings().replica_no_failover {
             let text = "it is configured not to fail over (cluster-replica-no-failover yes)";
-            return Blocker::new(text.to_owned(), vec![first]);
+            return Blocker::new(text.to_owned(), vec![first_step]);
         }
 
-        let last_step = &self.explainer.story.turns[last].act;
-        if matches!(last_step, Act::Notice(_, Notice::FailCleared(_))) {
-            return self.abandoned_failover(absence, &steps, last);
+        let last_act = &self.explainer.story.turns[last_step].act;
+        if matches!(last_act, Act::Notice(_, Notice::FailCleared(_))) {
+            return self.abandoned_failover(absence, &steps, last_step);
         }
 
         let before_absence = self.explainer.view_before(absence.start_event);
-        if !before_absence.node(self.replica).owns_slots(self.name) {
-            let text = format!("{name} had no slots, so there is nothing to take over");
-            return Blocker::new(text, vec![first]);
+        if !before_absence.node(self.replica).owns_slots(self.master_id) {
+            let text = format!("{master_name} had no slots, so there is nothing to take over");
+            return Blocker::new(text, vec![first_step]);
         }
 
         if let Some((votes, events)) = self.votes_in_last_election(&steps) {
             return Blocker::new(format!("it got {votes}"), events);
         }
-        if matches!(last_step, Act::Notice(_, Notice::Candidate { .. })) {
+        if matches!(last_act, Act::Notice(_, Notice::Candidate { .. })) {
             let text = "its election was scheduled but had not started";
-            return Blocker::new(text.to_owned(), vec![last]);
+            return Blocker::new(text.to_owned(), vec![last_step]);
         }
-        Blocker { because: None, events: vec![last] }
+        Blocker { because: None, events: vec![last_step] }
     }
 
     /// Returns the events in which the replica set or cleared its master's FAIL flag, or scheduled
@@ -600,7 +626,7 @@ impl Candidacy<'_, '_> {
     fn failover_steps(&self, since: usize) -> Vec<usize> {
         self.notices(since, |node, notice| match notice {
             _ if node != self.replica => false,
-            Notice::Fail { about, .. } | Notice::FailCleared(about) => about == self.name,
+            Notice::Fail { about, .. } | Notice::FailCleared(about) => about == self.master_id,
             Notice::Candidate { .. } | Notice::Election { .. } => true,
             _ => false,
         })

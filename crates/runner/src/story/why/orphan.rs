@@ -50,22 +50,23 @@ impl Explainer<'_> {
     /// Returns the replica that should migrate, in the view of the orphaned master.
     fn migration_candidate(&self, view: &View, orphan: NodeNo) -> Option<NodeNo> {
         let orphan_view = view.node(orphan);
+        // With this rule, the next replica steps in, so there is no single candidate.
         if orphan_view.settings().version.has(Rule::DeadReplicasDoNotMigrate) {
             return None;
         }
 
         // The spares are all replicas of the masters that have the most working replicas.
-        let mut most = 0;
+        let mut most_working = 0;
         let mut spares = Vec::new();
         for master in orphan_view.known() {
             let replicas = listed_replicas(orphan_view, master);
             let working =
                 replicas.iter().filter(|&&replica| !orphan_view.marks_failed(replica)).count();
-            if working > most {
-                most = working;
+            if working > most_working {
+                most_working = working;
                 spares.clear();
             }
-            if working == most {
+            if working == most_working {
                 spares.extend(replicas);
             }
         }
@@ -84,26 +85,28 @@ impl Explainer<'_> {
         end: usize,
     ) -> Option<&'static str> {
         let mut view = self.story.initial_view().clone();
-        let mut cleared = None;
+        let mut cleared_by = None;
         for event in &self.story.turns[..end] {
             match event.act {
-                Act::Started(node, _) if node == candidate => cleared = Some("its own start"),
+                Act::Started(node, _) if node == candidate => cleared_by = Some("its own start"),
                 Act::Notice(node, Notice::Role { of, .. } | Notice::Forgotten(of))
                     if node == candidate && !event.is_found =>
                 {
-                    let before = view.node(node).role_of(of);
-                    let orphan_was_replica = of == orphan && matches!(before, NodeRole::Replica(_));
+                    let old_role = view.node(node).role_of(of);
+                    let orphan_was_replica =
+                        of == orphan && matches!(old_role, NodeRole::Replica(_));
                     if orphan_was_replica {
-                        cleared = None;
-                    } else if before == NodeRole::Replica(Some(orphan)) {
-                        cleared = Some("that master's last replica left");
+                        // Its promotion sets the flag again.
+                        cleared_by = None;
+                    } else if old_role == NodeRole::Replica(Some(orphan)) {
+                        cleared_by = Some("that master's last replica left");
                     }
                 }
                 _ => {}
             }
             event.act.apply_to(&mut view);
         }
-        cleared
+        cleared_by
     }
 }
 

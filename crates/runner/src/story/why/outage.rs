@@ -30,12 +30,12 @@ impl Explainer<'_> {
         }
 
         // The first node to refuse clients may have recovered while others have not.
-        let Act::Notice(first, _) = *act else { return Vec::new() };
+        let Act::Notice(first_to_refuse, _) = *act else { return Vec::new() };
         let view = self.view_before(self.story.turns.len());
-        let mut candidates = [first].into_iter().chain(self.story.plan.roster.members());
+        let mut candidates = [first_to_refuse].into_iter().chain(self.story.plan.roster.members());
         let observer = candidates
             .find(|&node| view.node(node).is_responsive() && !view.node(node).state_ok())
-            .unwrap_or(first);
+            .unwrap_or(first_to_refuse);
 
         let observer_view = view.node(observer);
         let failed_masters = observer_view
@@ -96,11 +96,13 @@ impl Explainer<'_> {
         // A higher config epoch normally wins, but not for slots that this node is importing
         // (§5.8.3).
         let slots = slots_of(node_view, master_id);
-        let first = slots.runs().next().map_or_else(String::new, |(first, _)| first.to_string());
-        let each = if slots.len() > 1 { " (and likewise for each slot)" } else { "" };
+        let first_slot =
+            slots.runs().next().map_or_else(String::new, |(first_slot, _)| first_slot.to_string());
+        let other_slots_note = if slots.len() > 1 { " (and likewise for each slot)" } else { "" };
         Some(format!(
             "{took_over}, but {observer} is importing {} and therefore still sees {master} \
-             as the owner; to fix this, run `CLUSTER SETSLOT {first} STABLE` on {observer}{each}",
+             as the owner; to fix this, run `CLUSTER SETSLOT {first_slot} STABLE` \
+             on {observer}{other_slots_note}",
             the_slots(&slots)
         ))
     }

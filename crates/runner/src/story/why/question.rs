@@ -87,8 +87,8 @@ impl Question {
     /// Returns a diagnostic with a hint if the question is not recognised.
     pub fn parse(text: &str, plan: &Plan) -> Result<Question, Box<Rejected>> {
         // Quote the text as in a scenario file, so that diagnostic spans line up.
-        let is_plain = !text.contains(['"', '\\', '\n']);
-        let shown = if is_plain { format!("\"{text}\"") } else { text.to_owned() };
+        let needs_no_escapes = !text.contains(['"', '\\', '\n']);
+        let shown = if needs_no_escapes { format!("\"{text}\"") } else { text.to_owned() };
         let source = Source::new("the question", shown);
         if let Ok(question) = read(text, &source, plan, condition) {
             return Ok(question);
@@ -96,20 +96,20 @@ impl Question {
 
         // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
         // question about an incident and not about a flag.
-        let unknown = match natural_language::read(text, &plan.roster) {
+        let unknown_word = match natural_language::read(text, &plan.roster) {
             Ok(question) => return Ok(question),
-            Err(unknown) => unknown,
+            Err(unknown_word) => unknown_word,
         };
-        let reworded =
+        let with_synonyms =
             read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
-        let mut diagnostic = match reworded {
+        let mut diagnostic = match with_synonyms {
             Ok(question) => return Ok(question),
             Err(diagnostic) => diagnostic,
         };
 
         // An error about the syntax of conditions would not help with a plain-English question.
         if text.trim_start().to_lowercase().starts_with("why") {
-            diagnostic = unknown
+            diagnostic = unknown_word
                 .and_then(|word| not_understood(text, &word, &source, plan))
                 .unwrap_or_else(|| unrecognised(&source));
         }
@@ -140,12 +140,12 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
 }
 
 /// Parses `lost KEY`, `broken INVARIANT` or `NODE refused COMMAND`. Any other text is passed to the
-/// parser `condition`.
+/// parser `parse_condition`.
 fn read(
     text: &str,
     source: &Source,
     plan: &Plan,
-    condition: fn(&mut Cursor<'_>) -> Result<Question, Diagnostic>,
+    parse_condition: fn(&mut Cursor<'_>) -> Result<Question, Diagnostic>,
 ) -> Result<Question, Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words()?;
@@ -162,9 +162,10 @@ fn read(
         cursor.keyword("refused")?;
         return Ok(Question::Refused(node, cursor.rest().trim().to_owned()));
     }
-    condition(&mut cursor)
+    parse_condition(&mut cursor)
 }
 
+/// Parses a query or a condition as a "why" question, or as "why not" if it is negated.
 fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     if inquiry::begins(cursor) {
         let query = inquiry::parse(cursor)?;

@@ -33,7 +33,7 @@ impl Explainer<'_> {
 
     /// Like [`Self::master_of`], but returns the ID, which the master may have lost since.
     pub(super) fn master_id_of(&self, node: NodeNo, before: usize) -> Option<NodeIx> {
-        [self.hindsight.first.min(before), before].into_iter().find_map(|event| {
+        [self.hindsight.first_action.min(before), before].into_iter().find_map(|event| {
             match self.view_before(event).node(node).role() {
                 NodeRole::Replica(master) => master,
                 _ => None,
@@ -47,7 +47,7 @@ impl Explainer<'_> {
 
     /// Explains that too few masters flagged a peer as PFAIL to reach the quorum. Returns `None`
     /// unless all `targets` are PFAIL events.
-    pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
+    pub(super) fn missing_pfail_quorum(&self, targets: &[usize]) -> Option<String> {
         let mut peer = None;
         let mut masters: Vec<NodeNo> = Vec::new();
         let view = self.view_before(*targets.last()?);
@@ -108,15 +108,15 @@ impl Explainer<'_> {
         targets: &[usize],
         chain: &Chain<'_, '_>,
     ) -> Option<String> {
-        let first = *targets.first()?;
-        let last = *targets.last()?;
+        let first_target = *targets.first()?;
+        let last_target = *targets.last()?;
 
         // A refused command carries no evidence itself, so try its causes first, newest first.
-        let refusal_causes = match self.story.turns[last].act {
-            Act::Refused(..) => self.causes.because(last),
+        let refusal_causes = match self.story.turns[last_target].act {
+            Act::Refused(..) => self.causes.because(last_target),
             _ => &[],
         };
-        for &event in refusal_causes.iter().rev().chain([&first]) {
+        for &event in refusal_causes.iter().rev().chain([&first_target]) {
             let Act::Notice(node, notice) = self.story.turns[event].act else { continue };
             let subject = self.name_or_pronoun(claim, node);
             if let Some(reason) = self.evidence(event, node, notice, chain, subject) {
@@ -161,7 +161,7 @@ impl Explainer<'_> {
     }
 
     /// Returns an explanation if the node refuses clients because it has just started.
-    pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
+    pub(super) fn explain_startup_refusal(&self, claim: &str, event: usize) -> Option<String> {
         let events = &self.story.turns;
         let node = events[event].act.node()?;
 
@@ -247,6 +247,7 @@ impl Explainer<'_> {
                 format!("{subject} had not synced since it started or got this master")
             }
             Notice::DataTooOld { age, allowed } => {
+                // Redis subtracts one node timeout from the age, so add it back to both values.
                 let node_timeout = self.view_before(event).node(node).node_timeout();
                 let age = millis(age + node_timeout);
                 let allowed = millis(allowed + node_timeout);

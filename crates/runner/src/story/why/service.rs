@@ -33,10 +33,11 @@ impl Explainer<'_> {
             let sentences = service_text::causes(&downtime, &self.names);
             answer.notes.extend(sentences.iter().map(|sentence| as_note(sentence)));
         }
+        // The final cluster state may explain why the outage never ends.
         if selected.lasts()
-            && let Ok(state) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
+            && let Ok(state_answer) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
         {
-            answer.notes.extend(state.notes);
+            answer.notes.extend(state_answer.notes);
         }
         Ok(answer)
     }
@@ -156,14 +157,18 @@ impl Explainer<'_> {
         if obstacle == Obstacle::NoReplicas {
             return self.missing_replicas(node, earlier.len());
         }
-        Vec::from_iter(earlier.iter().rposition(|event| raises(event, obstacle, node, period)))
+        Vec::from_iter(
+            earlier.iter().rposition(|event| causes_obstacle(event, obstacle, node, period)),
+        )
     }
 
-    /// Returns the exits of a master's replicas, or its promotion if it has had no replica since.
+    /// Returns the events that left a master without replicas before event `end`: their exits, or
+    /// its own promotion if no node replicates it.
     fn missing_replicas(&self, master: NodeNo, end: usize) -> Vec<usize> {
         let view = self.view_before(end);
-        let role = NodeRole::Replica(view.node(master).name());
-        let mut replicas = view.nodes().filter(|(_, node)| node.role() == role).peekable();
+        let replica_of_master = NodeRole::Replica(view.node(master).name());
+        let mut replicas =
+            view.nodes().filter(|(_, node)| node.role() == replica_of_master).peekable();
         if replicas.peek().is_none() {
             let mut decisions = self.decisions_of(master, end);
             let promotion =
@@ -183,7 +188,12 @@ impl Explainer<'_> {
 }
 
 /// Returns true if an event puts `obstacle` in the way of the clients of `node`.
-fn raises(event: &StoryEvent, obstacle: Obstacle, node: NodeNo, period: &OutagePeriod) -> bool {
+fn causes_obstacle(
+    event: &StoryEvent,
+    obstacle: Obstacle,
+    node: NodeNo,
+    period: &OutagePeriod,
+) -> bool {
     let client_paths = [(Site::Clients, Site::Node(node)), (Site::Node(node), Site::Clients)];
     match (obstacle, &event.act) {
         (Obstacle::StaleAddress, Act::Fault(Fault::Move(moved, _))) => *moved == node,

@@ -22,7 +22,7 @@ impl Explainer<'_> {
         observers: &[NodeNo],
         end: usize,
     ) -> ViewEvidence {
-        let begin = self.hindsight.first.min(end);
+        let begin = self.hindsight.first_action.min(end);
         let mut view = self.view_before(begin);
         let mut evidence = ViewEvidence::default();
 
@@ -39,7 +39,8 @@ impl Explainer<'_> {
                 }
             }
         }
-        evidence.rows.drain(..evidence.rows.len().saturating_sub(ROWS_MAX));
+        let excess_rows = evidence.rows.len().saturating_sub(ROWS_MAX);
+        evidence.rows.drain(..excess_rows);
 
         for &observer in observers {
             if !claims(view.node(observer), slot) {
@@ -91,6 +92,7 @@ impl Explainer<'_> {
         Some(text)
     }
 
+    /// Describes the owner of `slot` in the view of `observer`, and whether that owner disagrees.
     fn listed_owner(&self, view: &View, observer: NodeNo, slot: Slot) -> String {
         let name = self.names.of_node(observer);
         let node_view = view.node(observer);
@@ -136,7 +138,8 @@ impl Explainer<'_> {
 
             let mut note = format!("{name} claims slot {slot} with config epoch {epoch}");
             for &observer in observers.iter().filter(|&&observer| observer != claimant) {
-                if let Some(doubt) = node_view.name().and_then(|id| doubt(view.node(observer), id))
+                if let Some(doubt) =
+                    node_view.name().and_then(|id| describe_doubt(view.node(observer), id))
                 {
                     note += &format!("; {} {doubt}", self.names.of_node(observer));
                 }
@@ -156,7 +159,7 @@ fn claims(view: &NodeView, slot: Slot) -> bool {
 }
 
 /// Describes how `observer` sees a claimant, unless it sees a healthy peer.
-fn doubt(observer: &NodeView, claimant: NodeIx) -> Option<&'static str> {
+fn describe_doubt(observer: &NodeView, claimant: NodeIx) -> Option<&'static str> {
     if !observer.knows(claimant) {
         Some("does not know that node")
     } else if observer.marks_failed(claimant) {

@@ -66,7 +66,7 @@ impl Explainer<'_> {
         ask: impl Fn(usize, &Act) -> Option<(String, String)>,
     ) -> Vec<Prompt> {
         let mut found: Vec<Prompt> = Vec::new();
-        for at in self.hindsight.first..self.story.turns.len() {
+        for at in self.hindsight.first_action..self.story.turns.len() {
             let event = &self.story.turns[at];
             if let Some((what, question)) = ask(at, &event.act)
                 && !event.is_found
@@ -135,7 +135,7 @@ impl Explainer<'_> {
             Act::Notice(node, Notice::Role { of, role: NodeRole::Replica(_) })
                 if self.story.node(*of) == Some(*node) =>
             {
-                let view = self.view_before(self.hindsight.first.min(at));
+                let view = self.view_before(self.hindsight.first_action.min(at));
                 let was_master = view.node(*node).role() == NodeRole::Master;
                 let name = self.names.of_node(*node);
                 let suggestion =
@@ -175,7 +175,7 @@ impl Explainer<'_> {
     /// Suggests questions about masters that were unavailable but were not replaced.
     fn not_replaced(&self) -> Vec<Prompt> {
         let mut prompts = Vec::new();
-        for (node, view) in self.view_before(self.hindsight.first).nodes() {
+        for (node, view) in self.view_before(self.hindsight.first_action).nodes() {
             if let Some(id) = view.name()
                 && view.owns_slots(id)
             {
@@ -188,16 +188,17 @@ impl Explainer<'_> {
     /// Suggests a question if `master` was unavailable and no replica ever took over.
     fn prompt_if_not_replaced(&self, master: NodeNo, id: NodeIx) -> Option<Prompt> {
         let events = &self.story.turns;
-        let first = self.hindsight.first;
+        let first_action = self.hindsight.first_action;
 
         // Partitions and quick restarts only matter if the master was marked as FAIL.
-        let has_failed = events[first..].iter().any(|event| match event.act {
+        let was_marked_failed = events[first_action..].iter().any(|event| match event.act {
             Act::Notice(_, Notice::Fail { about, .. }) => about == id,
             _ => false,
         });
-        let absences = absences(self.story, master, first..events.len());
+        let absences = absences(self.story, master, first_action..events.len());
         let absence = absences.iter().find(|absence| {
-            has_failed || (!absence.is_cut && absence.length(self.story.ended) >= Span::secs(1))
+            was_marked_failed
+                || (!absence.is_cut && absence.length(self.story.ended) >= Span::secs(1))
         })?;
 
         let is_replaced = events.iter().any(|event| match event.act {

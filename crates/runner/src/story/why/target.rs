@@ -61,6 +61,7 @@ pub(super) fn triggering_event(
         Subject::Reply(inquiry) => explainer.may_change(inquiry, &events[index]),
     };
 
+    // Prefer the latest relevant event at the very moment of the change.
     let mut simultaneous =
         (0..events_before).rev().take_while(|&index| events[index].at == interval.from);
     if let Some(trigger) = simultaneous.clone().find(is_relevant) {
@@ -81,7 +82,7 @@ pub(super) fn triggering_event(
         }
     }
 
-    // An older event did not change the subject when it happened, so to name it would be a guess.
+    // Finally, look back briefly. Naming any older event would be a guess.
     let mut recent = (0..events_before)
         .rev()
         .take_while(|&index| events[index].at + MAX_SAVE_DELAY >= interval.from);
@@ -93,26 +94,26 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
     match (condition, &event.act) {
         // Compound conditions.
         (Condition::Not(inner), _) => could_cause(story, inner, !holds, event),
-        (Condition::Every(each) | Condition::Each(each), _) => {
-            each.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
+        (Condition::Every(per_node) | Condition::Each(per_node), _) => {
+            per_node.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
         }
         (Condition::All(parts), _) => {
             parts.iter().any(|part| could_cause(story, part, holds, event))
         }
 
         // The state of a process or of the cluster.
-        (Condition::Running(node, runs), act) => match act {
+        (Condition::Running(node, expects_running), act) => match act {
             Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => {
-                actor == node && *runs == holds
+                actor == node && *expects_running == holds
             }
-            Act::Notice(actor, Notice::Serving) => actor == node && *runs == holds,
-            Act::Crashed(who) | Act::Ended(who, _) | Act::Fault(Fault::Pause(who)) => {
-                who == node && *runs != holds
+            Act::Notice(actor, Notice::Serving) => actor == node && *expects_running == holds,
+            Act::Crashed(stopped) | Act::Ended(stopped, _) | Act::Fault(Fault::Pause(stopped)) => {
+                stopped == node && *expects_running != holds
             }
             _ => false,
         },
-        (Condition::State(node, _), Act::Ended(who, _) | Act::Crashed(who)) => {
-            !holds && who == node
+        (Condition::State(node, _), Act::Ended(stopped, _) | Act::Crashed(stopped)) => {
+            !holds && stopped == node
         }
         (Condition::State(node, state), Act::Notice(actor, Notice::State { ok, .. })) => {
             let is_in_state = *ok == (*state == State::Ok);
@@ -253,7 +254,7 @@ fn obstacles_to_promotion(explainer: &Explainer<'_>, replica: NodeNo, end: usize
             && matches!(notice, Notice::DataTooOld { .. } | Notice::ElectionExpired { .. })
     });
     if let Some(attempt) = failed_attempt
-        && attempt >= explainer.hindsight.first
+        && attempt >= explainer.hindsight.first_action
     {
         return vec![attempt];
     }
@@ -293,7 +294,7 @@ fn final_exit(events: &[StoryEvent], node: NodeNo) -> Option<usize> {
 /// Returns the PFAIL events about `peer` between the first fault or command and event `end`.
 fn suspicions(explainer: &Explainer<'_>, peer: NodeNo, end: usize) -> Vec<usize> {
     let story = explainer.story;
-    (explainer.hindsight.first..end)
+    (explainer.hindsight.first_action..end)
         .filter(|&index| match story.turns[index].act {
             Act::Notice(_, Notice::Pfail { about, .. }) => story.node(about) == Some(peer),
             _ => false,
@@ -308,7 +309,7 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
     let name = |node| explainer.names.of_node(node);
 
     // Each notice of the kind that the question is about yields a suggestion.
-    let mut found: Vec<String> = Vec::new();
+    let mut suggestions: Vec<String> = Vec::new();
     for event in story.turns.iter().filter(|event| !event.is_found) {
         let Act::Notice(node, notice) = event.act else { continue };
         let text = match (condition, notice) {
@@ -327,9 +328,9 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
             _ => None,
         };
         if let Some(text) = text
-            && !found.contains(&text)
+            && !suggestions.contains(&text)
         {
-            found.push(text);
+            suggestions.push(text);
         }
     }
 
@@ -338,7 +339,7 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
         Condition::Sees(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
         _ => String::new(),
     };
-    found.sort_by_key(|text| !text.starts_with(&prefix));
-    found.truncate(MAX_SUGGESTIONS);
-    found
+    suggestions.sort_by_key(|text| !text.starts_with(&prefix));
+    suggestions.truncate(MAX_SUGGESTIONS);
+    suggestions
 }

@@ -92,20 +92,24 @@ impl Explainer<'_> {
         violation: &Violation,
         node: NodeNo,
     ) -> Option<ViewEvidence> {
-        let first = self.story.turns.iter().position(|event| event.event == violation.event)?;
-        let before = self.view_before(first);
-        let batch =
-            self.story.turns[first..].iter().take_while(|event| event.event == violation.event);
+        let batch_start =
+            self.story.turns.iter().position(|event| event.event == violation.event)?;
+        let old_view = self.view_before(batch_start);
+        let batch = self.story.turns[batch_start..]
+            .iter()
+            .take_while(|event| event.event == violation.event);
 
         for event in batch {
-            let Act::Notice(by, Notice::Slots { first: slot, from: Some(from), to: Some(to), .. }) =
-                event.act
+            let Act::Notice(
+                actor,
+                Notice::Slots { first: slot, from: Some(from), to: Some(to), .. },
+            ) = event.act
             else {
                 continue;
             };
-            let old_epoch = before.node(node).config_epoch_of(from);
+            let old_epoch = old_view.node(node).config_epoch_of(from);
             let new_epoch = view.node(node).config_epoch_of(to);
-            if by == node && new_epoch <= old_epoch {
+            if actor == node && new_epoch <= old_epoch {
                 return Some(ViewEvidence::from_note(format!(
                     "{} reassigns slot {slot} from {} (config epoch {old_epoch}) to {} (config \
                      epoch {new_epoch})",
@@ -155,16 +159,18 @@ impl Explainer<'_> {
             return Some(ViewEvidence::from_note(note.to_owned()));
         }
 
-        let is_start = violation.kind() == Some(ViolationKind::ServedEarlyAfterStart);
-        let since = self.story.turns[..end].iter().rfind(|event| match event.act {
-            Act::Started(started, _) => is_start && started == node,
-            Act::Notice(by, Notice::State { ok: false, .. }) => !is_start && by == node,
+        let is_startup_delay = violation.kind() == Some(ViolationKind::ServedEarlyAfterStart);
+        let delay_start = self.story.turns[..end].iter().rfind(|event| match event.act {
+            Act::Started(started, _) => is_startup_delay && started == node,
+            Act::Notice(actor, Notice::State { ok: false, .. }) => {
+                !is_startup_delay && actor == node
+            }
             _ => false,
         })?;
 
         let name = self.names.of_node(node);
-        let waited = duration(violation.at.since(since.at));
-        let note = if is_start {
+        let waited = duration(violation.at.since(delay_start.at));
+        let note = if is_startup_delay {
             format!("{name} serves clients {waited} after it started, without the startup delay")
         } else {
             format!(
@@ -219,6 +225,7 @@ impl Explainer<'_> {
         other: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
+        // `stranger` knows `unaware`, but is missing from its node table.
         let (stranger, unaware) = if view.node(one).knows(view.node(other).name()?) {
             (one, other)
         } else {
@@ -231,7 +238,10 @@ impl Explainer<'_> {
 
         let added = self.last_notice(unaware, end, |notice| notice == Notice::Known(stranger_id));
         let was_known = added.is_some()
-            || self.view_before(self.hindsight.first.min(end)).node(unaware).knows(stranger_id);
+            || self
+                .view_before(self.hindsight.first_action.min(end))
+                .node(unaware)
+                .knows(stranger_id);
         let state = if was_known { "no longer lists" } else { "has never added" };
         let mut evidence = ViewEvidence::from_note(format!(
             "{stranger_name} knows {unaware_name}, but {unaware_name} {state} the current ID of {stranger_name}"
@@ -255,6 +265,7 @@ impl Explainer<'_> {
         Some(evidence)
     }
 
+    /// Describes the last time before event `end` that `replica` flagged its master `noaddr`.
     fn lost_address(
         &self,
         view: &View,

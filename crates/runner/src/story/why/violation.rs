@@ -14,6 +14,8 @@ use sim_scenario::durations::offset;
 use sim_store::time::EventId;
 
 impl Explainer<'_> {
+    /// Explains a violation by the writes that were lost, by the decisions that caused it, or else
+    /// as a state that lasted too long.
     pub(super) fn violated(&self, violation: &Violation) -> Answer {
         let mut claim = violation.way.to_owned();
         if !violation.nodes.is_empty() {
@@ -42,10 +44,11 @@ impl Explainer<'_> {
             answer.notes.push(UNKNOWN_CAUSE.to_owned());
         }
 
-        // Many decisions have no row, and nothing happens at a deadline.
+        // End the chain at the time of the violation, which may have no row: many decisions are not
+        // shown, and a missed deadline is not an event.
         if answer.reasons.last().is_none_or(|last| last.until < violation.at) {
             let text = format!("the check fails: {}", violation.way);
-            // Only the chain of a decision is known to lead here.
+            // Link this step to the previous one only if a decision is known to have caused it.
             let mut after = Vec::new();
             if !decisions.is_empty() {
                 after.extend(answer.reasons.len().checked_sub(1));
@@ -109,11 +112,13 @@ impl Explainer<'_> {
             return Answer { claim, ..answer };
         }
 
+        // No obstacle is known, so show each node's last change to the state.
         let mut decisions = Vec::new();
         for &node in &violation.nodes {
             let mut earlier = self.decisions_of(node, end);
-            let last = earlier.rfind(|&(_, notice)| self.sets_state(violation, node, notice));
-            decisions.extend(last.map(|(index, _)| index));
+            let last_change =
+                earlier.rfind(|&(_, notice)| self.sets_state(violation, node, notice));
+            decisions.extend(last_change.map(|(index, _)| index));
         }
         let mut answer = self.answer(claim, &decisions);
         let note = if answer.reasons.is_empty() {

@@ -16,6 +16,7 @@ impl Candidacy<'_, '_> {
         let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) =
             story.turns[event].act
         else {
+            // The notice of an ineligible replica already contains the reason.
             return Blocker { because: None, events: vec![event] };
         };
 
@@ -71,37 +72,41 @@ impl Candidacy<'_, '_> {
     }
 
     /// Describes the votes that the replica counted in the last election among `events`, and
-    /// returns the request and the replies. Returns `None` if there was none, or if it had a quorum.
+    /// returns the request and the replies. Returns `None` if there was none, or if it had a
+    /// quorum.
     pub(super) fn votes_in_last_election(&self, events: &[usize]) -> Option<(String, Vec<usize>)> {
         let story = self.explainer.story;
-        let (request, epoch) = events.iter().rev().find_map(|&at| match story.turns[at].act {
-            Act::Notice(_, Notice::Election { epoch, .. }) => Some((at, epoch)),
-            _ => None,
-        })?;
+        let (request, epoch) =
+            events.iter().rev().find_map(|&index| match story.turns[index].act {
+                Act::Notice(_, Notice::Election { epoch, .. }) => Some((index, epoch)),
+                _ => None,
+            })?;
         let view = self.explainer.view_before(request);
-        let own_view = view.node(self.replica);
+        let replica_view = view.node(self.replica);
 
         let mut evidence = vec![request];
         let mut received = 0;
-        for at in request..self.end {
-            let Act::Notice(node, notice) = story.turns[at].act else { continue };
+        for index in request..self.end {
+            let Act::Notice(node, notice) = story.turns[index].act else { continue };
             match notice {
                 Notice::VoteReceived { votes, .. } if node == self.replica => {
                     received = votes as usize;
-                    evidence.push(at);
+                    evidence.push(index);
                 }
-                Notice::VoteRefused { to, epoch: refused, .. }
-                    if Some(to) == own_view.name() && refused == epoch =>
+                Notice::VoteRefused { to, epoch: refused_epoch, .. }
+                    if Some(to) == replica_view.name() && refused_epoch == epoch =>
                 {
-                    evidence.push(at)
+                    evidence.push(index)
                 }
                 // A vote that arrives after this cannot promote the replica.
-                Notice::FailCleared(about) if node == self.replica && about == self.name => break,
+                Notice::FailCleared(about) if node == self.replica && about == self.master_id => {
+                    break;
+                }
                 _ => {}
             }
         }
 
-        let needed = majority(own_view.voters().len());
+        let needed = majority(replica_view.voters().len());
         if received >= needed {
             return None;
         }
@@ -117,20 +122,21 @@ impl Candidacy<'_, '_> {
 
     /// Explains that too few voting masters are running. Also lists any masters that are up but
     /// have no slots, since they cannot vote.
-    fn too_few_voters(&self, view: &View, left: usize, needed: u32) -> String {
-        let me = view.node(self.replica);
-        let idle = view.nodes().filter(|(_, node_view)| {
-            let has_slots = node_view.name().is_none_or(|name| me.owns_slots(name));
+    fn too_few_voters(&self, view: &View, voters_left: usize, needed: u32) -> String {
+        let replica_view = view.node(self.replica);
+        let slotless_masters = view.nodes().filter(|(_, node_view)| {
+            let has_slots = node_view.name().is_none_or(|name| replica_view.owns_slots(name));
             node_view.is_responsive() && node_view.role() == NodeRole::Master && !has_slots
         });
-        let idle: Vec<NodeNo> = idle.map(|(node, _)| node).collect();
-        let list = self.explainer.names.list(&idle);
-        match idle.len() {
+        let slotless_masters: Vec<NodeNo> = slotless_masters.map(|(node, _)| node).collect();
+        let list = self.explainer.names.list(&slotless_masters);
+        match slotless_masters.len() {
             0 => {
-                let are = verb(left, "is", "are");
-                let all = me.voters().len();
+                let are = verb(voters_left, "is", "are");
+                let voter_count = replica_view.voters().len();
                 format!(
-                    "only {left} of {all} masters {are} left to vote, and the quorum is {needed}"
+                    "only {voters_left} of {voter_count} masters {are} left to vote, \
+                     and the quorum is {needed}"
                 )
             }
             1 => format!("{list} has no slots, and only masters with slots vote"),
