@@ -40,6 +40,7 @@ pub fn judge_with(
         return Ok(GoalResult::NotThisWay(step));
     }
 
+    // The goal is reached if its own steps pass when they run after the learner's script.
     file.script.value.steps.extend(goal.steps.iter().map(|step| line(step)));
     let plan = load(to_toml(&file)?.as_bytes())?;
     let options = Options { without_logs: true, ..Options::default() };

@@ -73,6 +73,7 @@ pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
     }
 }
 
+/// Returns the measurable actions that a fault counts as. A kill also counts as a crash.
 fn of_fault(fault: &Fault) -> Changes {
     let action = |action, node| Measurable::Action(action, Some(node));
     match *fault {
@@ -111,6 +112,7 @@ fn of_fault(fault: &Fault) -> Changes {
     }
 }
 
+/// Returns the measurable changes in a notice from `node`. `before` is the view that precedes it.
 fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     let change = |change, about| Measurable::NodeChange(change, node, about);
     match notice {

@@ -209,7 +209,9 @@ impl EventWatch {
                     Who::Last => {
                         // Once one node has changed, any change can complete the event, such as
                         // the exit of the last node that lags behind.
-                        self.has_started |= changed.is_some();
+                        if changed.is_some() {
+                            self.has_started = true;
+                        }
                         if !self.has_started {
                             return false;
                         }

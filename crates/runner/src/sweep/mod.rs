@@ -119,6 +119,7 @@ impl Sweep<'_> {
         if run.ending == Ending::CANCELLED { None } else { Some(run) }
     }
 
+    /// Runs the plan with one seed, and returns the value of each measure.
     fn run_paced(&self, seed: Seed, may_end_early: bool, pacer: Option<Pacer<'_>>) -> Run {
         // Counts cover the whole run, so they rule out an early end.
         let has_counts = self.measures.iter().any(|measure| measure.unit() != Unit::Time);
