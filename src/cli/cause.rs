@@ -32,7 +32,8 @@ pub(super) fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic) -> String 
     describe_run(plan, seed)
 }
 
-/// Like [`describe`], but always replays the run to find its error.
+/// Replays a failed run, and returns the `cause:` and `note:` lines that explain its failed
+/// assertion. The text is empty if there is nothing to explain.
 pub(super) fn describe_run(plan: &Plan, seed: Seed) -> String {
     let Some(assertion) = FailedAssertion::find(plan, seed) else { return String::new() };
 
@@ -111,13 +112,15 @@ fn explain_obstacle(
     };
     let recording = question.recording_options();
     let story = Story::with_options(plan, options, &recording, &mut Silence);
-    if !changed_just_before_end(&story) || !is_passive(&assertion.step.step) {
+    let should_extend_run = changed_just_before_end(&story) && is_passive(&assertion.step.step);
+    if !should_extend_run {
         return answer(&story, &question, Some(story.ended)).ok();
     }
 
-    // The run may have ended before the node reported the change.
-    let longer = waiting_instead(plan, assertion, assertion.failed + NOTICE_DELAY);
-    let story = Story::with_options(&longer, options, &recording, &mut Silence);
+    // The run may have ended before the node reported the change, so replay it with a wait in
+    // place of the assertion.
+    let extended_plan = waiting_instead(plan, assertion, assertion.failed + NOTICE_DELAY);
+    let story = Story::with_options(&extended_plan, options, &recording, &mut Silence);
     let answer = answer(&story, &question, Some(assertion.failed)).ok()?;
     // Notes describe the end of the run, which is now later than the failure.
     Some(Answer { notes: Vec::new(), ..answer })
@@ -179,6 +182,7 @@ fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> 
         _ => return None,
     }
 
+    // A single key may have been written by the script instead of a workload.
     let audits_script = key.is_some();
     let question = Question::Lost(key);
     let recording = question.recording_options();

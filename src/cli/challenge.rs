@@ -28,6 +28,7 @@ impl From<ChallengeError> for CliError {
     }
 }
 
+/// Runs `sim challenge`, which lists, exports, plays or reviews depending on its arguments.
 pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = LessonWriter { out, width: width() };
     let Some(requested) = &args.challenge else { return list(&mut sheet) };
@@ -42,7 +43,8 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     }
 
     let is_interactive = io::stdin().is_terminal() && io::stdout().is_terminal();
-    if args.steps == ["-"] || (args.steps.is_empty() && is_interactive) {
+    let reads_stdin = args.steps == ["-"];
+    if reads_stdin || (args.steps.is_empty() && is_interactive) {
         return play(&challenge, &mut sheet);
     }
     if args.steps.is_empty() {
@@ -125,6 +127,7 @@ fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
+/// Prints the task and its rules, and returns the starting state that was simulated for them.
 fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult<ChallengeStart> {
     sheet.heading(&challenge.title)?;
     sheet.paragraph(&challenge.task)?;

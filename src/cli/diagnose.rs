@@ -37,7 +37,8 @@ pub(super) fn can_report(texts: &[(usize, &str)]) -> bool {
     read(texts).is_ok()
 }
 
-/// Passes on any warnings, and the state of the replicas in the last incident of each node.
+/// Adds evidence from the logs to `diagnosis`: whether they contain warnings, and whether the last
+/// failure of each node left its replicas wiped or too stale to be elected.
 fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
     if !logs.is_otherwise_clear() {
         diagnosis.add_log_warnings();

@@ -57,7 +57,8 @@ fn diagnose_logs(
     let (cluster, views) = survey(listing_files).unzip();
     let views = views.unwrap_or_default();
     if cluster.is_none() && !listing_files.is_empty() {
-        // Report the mistakes in the listing before any other output.
+        // The listings could not be read. Diagnose them with the output discarded, so that their
+        // error is returned before anything is printed.
         listings(listing_files, None, args, &mut io::sink())?;
     }
 
@@ -75,6 +76,7 @@ fn diagnose_logs(
         DiagnoseFormat::Text => write_text(&analysis, listing_files, args, out)?,
         DiagnoseFormat::Json => write_json(&analysis, listing_files, args, out)?,
     };
+    // The worse status wins.
     Ok(log_status.max(listing_status))
 }
 
@@ -173,8 +175,9 @@ fn discard_empty(files: &mut Vec<NamedText>) {
     }
 }
 
-/// Adds the other text of each log file to `files` if the listing reader accepts it. If not, the
-/// log report lists its lines.
+/// Adds the text that remains of each log file, without its log lines, to `files` if it is usable
+/// as a node listing. Such text is handed over, so that `reader` does not report it as unknown
+/// lines.
 fn add_remainders(
     reader: &mut LogReader,
     remainders: Vec<(usize, NamedText)>,
@@ -183,24 +186,26 @@ fn add_remainders(
     // INFO and pod tables are only accepted beside a listing, so the listings go first.
     let (listings, others): (Vec<_>, Vec<_>) =
         remainders.into_iter().partition(|(_, text)| listing_error([text]).is_none());
-    for (file, text) in listings {
-        reader.hand_over(file);
+    for (file_index, text) in listings {
+        reader.hand_over(file_index);
         files.push(text);
     }
 
-    for (file, text) in others {
+    for (file_index, text) in others {
         let Some(error) = listing_error(files.iter().chain([&text])) else {
-            reader.hand_over(file);
+            reader.hand_over(file_index);
             files.push(text);
             continue;
         };
+        // Without any complete listing, an excerpt is still worth a report.
         if files.is_empty() && has_symptoms(&text) {
-            reader.hand_over(file);
+            reader.hand_over(file_index);
             files.push(text);
             continue;
         }
 
         let (name, bytes) = &text;
+        // A node ID suggests that the text was meant as a listing.
         if has_node_id(bytes) {
             reader.note(&format!(
                 "The other text in {name} could not be read as a listing: {error}."

@@ -69,6 +69,7 @@ impl ConfigFile {
             CliError::usage(format!("{path}: {error}"), hint)
         })?;
         let Some(converted) = converted else {
+            // The text is already a redis.conf.
             self.origin = Origin::of_conf(text).map(|origin| (path, origin));
             return Ok(());
         };

@@ -151,6 +151,7 @@ impl ScenarioFiles {
 }
 
 impl FileSource for ScenarioFiles {
+    /// Reads a file that the scenario refers to, or lists a directory if `name` ends with a slash.
     fn read(&self, name: &str) -> Result<Vec<u8>, String> {
         let path = self.locate(name);
         if self.is_denied(&path) {

@@ -129,14 +129,15 @@ fn loader(path: &Path) -> impl Fn(&[u8]) -> Result<Plan, Box<Rejected>> {
     move |text| load_from(&name(path), text, &[], &ScenarioFiles::of(path))
 }
 
+/// Presents a lesson from the prediction to the exercises. The status is that of its demonstration.
 fn teach(
-    found: &OpenLesson,
+    open_lesson: &OpenLesson,
     runs: Option<u32>,
     color: Color,
     pager: &mut LessonPager<'_>,
 ) -> CliResult {
     let sheet = &mut LessonWriter { out: pager, width: width() };
-    let OpenLesson { lesson, plan, .. } = found;
+    let OpenLesson { lesson, plan, .. } = open_lesson;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
 
@@ -147,7 +148,7 @@ fn teach(
     sheet.heading("The answer")?;
     reveal(&lesson.predict, &prediction, sheet)?;
     sheet.paragraph(&lesson.answer)?;
-    print_statistics(found, runs, sheet)?;
+    print_statistics(open_lesson, runs, sheet)?;
 
     match &lesson.check {
         Some(Check::Question(question)) => {
@@ -156,12 +157,12 @@ fn teach(
             reveal(question, &answer, sheet)?;
         }
         Some(Check::Goal(goal)) => {
-            practise("Your turn", &LessonExercise::goal(found, goal), pager)?
+            practise("Your turn", &LessonExercise::goal(open_lesson, goal), pager)?
         }
         None => {}
     }
     if !lesson.more.is_empty() {
-        practise("Try it", &LessonExercise::try_it(found), pager)?;
+        practise("Try it", &LessonExercise::try_it(open_lesson), pager)?;
     }
     Ok(summary.ending.into())
 }
@@ -239,7 +240,7 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
 }
 
 /// Formats the lesson's task as a header comment for the exported scenario.
-fn task(found: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
+fn task(open_lesson: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
     let path = file.display().to_string();
     let file = shell::quote(if path == "-" { "FILE" } else { &path });
 
@@ -248,7 +249,7 @@ fn task(found: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> Strin
     paragraphs.push(instructions.to_owned());
     paragraphs.push(format!("  sim run {}", Visible(&file)));
     if exercise.goal.is_some() {
-        let lesson = Visible(&found.argument);
+        let lesson = Visible(&open_lesson.argument);
         paragraphs.push(format!("  sim lesson {lesson} --solution {}", Visible(&file)));
     }
 

@@ -169,11 +169,11 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
 
     let names: Vec<String> =
         args.page.iter().map(|name| name.to_string_lossy().into_owned()).collect();
-    let mut command = command().disable_help_subcommand(true).term_width(width().columns());
-    command.build();
-    let command =
-        names.iter().try_fold(&mut command, |command, name| command.find_subcommand_mut(name));
+    let mut root = command().disable_help_subcommand(true).term_width(width().columns());
+    root.build();
+    let command = names.iter().try_fold(&mut root, |parent, name| parent.find_subcommand_mut(name));
 
+    // The arguments name a subcommand, a topic or an output directory, in that order of precedence.
     let name = names.first().map_or("", String::as_str);
     match (command, args.page.as_slice()) {
         (_, []) if io::stdout().is_terminal() => print(&front_page(), out)?,
@@ -331,6 +331,8 @@ fn filter_tables(
     blocks: Vec<PageBlock>,
     keep: impl Fn(&str, &str, &str) -> bool,
 ) -> Vec<PageBlock> {
+    const HEADING_LEVEL: usize = 3;
+
     let mut title = String::new();
     let mut kept = Vec::new();
     for block in blocks {
@@ -342,7 +344,7 @@ fn filter_tables(
                     continue;
                 }
 
-                let heading = PageBlock::Heading(3, title.clone());
+                let heading = PageBlock::Heading(HEADING_LEVEL, title.clone());
                 if !kept.contains(&heading) {
                     kept.push(heading);
                 }

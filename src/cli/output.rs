@@ -37,7 +37,8 @@ pub(super) struct OutputFile {
 }
 
 impl OutputFile {
-    /// Checks that a result can be written to `path`. Call it after the inputs are read and before the work starts.
+    /// Checks that a result can be written to `path`. Call it after the inputs are read and before
+    /// the work starts.
     pub(super) fn at(path: &Path, kind: OutputKind) -> CliResult<OutputFile> {
         let name = path.display().to_string();
         let mut output =
@@ -53,7 +54,9 @@ impl OutputFile {
                 output.path = fs::canonicalize(path).map_err(|error| output.error(error))?;
                 output.has_previous = output.check_replaceable(kind, existing.len())?;
             }
+            // A device or a pipe is written to directly.
             Ok(_) => return Ok(OutputFile { is_stream: true, ..output }),
+            // The file will be created.
             Err(error) if error.kind() == io::ErrorKind::NotFound && has_file_name => {}
             Err(error) => return Err(output.error(error)),
         }

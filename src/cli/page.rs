@@ -28,6 +28,7 @@ struct LoadedRun {
     only: Vec<NodeNo>,
 }
 
+/// Runs `sim page`. The page is written even if a run fails, and the worst status is returned.
 pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let real = args.servers.probe()?;
     let runs = load_runs(args, real.as_ref())?;

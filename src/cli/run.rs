@@ -41,7 +41,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
         print_failure(err, &plan, failure);
         let _ = write!(err, "{}", cause::describe(&plan, plan.header.seed, failure));
     }
-    let status = check(args, &plan, summary.ending, report, err);
+    let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
     }
@@ -49,7 +49,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 }
 
 /// Prints the report of `--check`, if there is one, and returns the exit status of the run.
-fn check(
+fn report_violations(
     args: &RunArgs,
     plan: &Plan,
     ending: Ending,
@@ -79,11 +79,11 @@ fn run_real(
 ) -> CliResult {
     let plan = real.load(&args.scenario)?;
     let options = options(args, &plan)?;
-    let stop = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
+    let breakpoint = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
 
     let stopwatch = Stopwatch::start();
     let result = execute(args, &plan, &options, out, |sink| {
-        run_with_stop(&plan, real.servers(), &options, stop, sink)
+        run_with_stop(&plan, real.servers(), &options, breakpoint, sink)
     })?;
     let RealFinished { summary, crashed, recording, report, .. } =
         result.map_err(|error| run_error(&plan, error))?;
@@ -98,7 +98,7 @@ fn run_real(
         let command = real.replay(&args.scenario, plan.header.seed);
         let _ = writeln!(err, "To replay the crash: {command}");
     }
-    let status = check(args, &plan, summary.ending, report, err);
+    let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {
         let _ = write!(err, "{}", RealStatsTable(StatsTable { summary: &summary, wall_time }));
     }
@@ -106,6 +106,7 @@ fn run_real(
         note("`--gdb` had no effect, because the node did not run at or after that time");
     }
 
+    // Repeat the run to check that the server is deterministic.
     if needs_second_run(args, summary.ending) {
         let repetition = recording
             .repeat(&plan, real.servers(), &options)
@@ -188,17 +189,18 @@ fn execute<T>(
 
     match args.format {
         RunFormat::Text => {
-            let mut watched = ProgressSink { sink: Transcript::new(out).within(width()), progress };
-            let finished = run(&mut watched);
-            watched.sink.finish()?;
+            let mut progress_sink =
+                ProgressSink { sink: Transcript::new(out).within(width()), progress };
+            let finished = run(&mut progress_sink);
+            progress_sink.sink.finish()?;
             Ok(finished)
         }
         RunFormat::Json => {
             let sink = JsonLines::new(out, plan);
             let sink = if args.servers.is_given() { sink.without_bus_counters() } else { sink };
-            let mut watched = ProgressSink { sink, progress };
-            let finished = run(&mut watched);
-            watched.sink.finish()?;
+            let mut progress_sink = ProgressSink { sink, progress };
+            let finished = run(&mut progress_sink);
+            progress_sink.sink.finish()?;
             Ok(finished)
         }
     }

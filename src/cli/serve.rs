@@ -114,7 +114,7 @@ fn serve_clients(
     let supervisor = Supervisor::start(command, || endpoints.announce(authority.as_ref(), err))
         .map_err(cannot_start)?;
 
-    let served = server.serve_driven(
+    let serve_result = server.serve_driven(
         || supervisor.control(),
         |session| match &mut fault {
             Some(fault) => fault.drive(session),
@@ -125,14 +125,15 @@ fn serve_clients(
 
     // The server is dropped after the recording is saved. This closes the ports even if the command
     // is still running.
-    let (saved, exit_code) = supervisor.finish(move || match (fault, recording) {
+    let (save_result, exit_code) = supervisor.finish(move || match (fault, recording) {
         (Some(fault), _) => fault.finish(&mut server),
         (None, Some(file)) => save(&file, server.session()),
         (None, None) => Ok(()),
     });
 
-    served.map_err(server_error)?;
-    saved?;
+    // Errors are only returned now, so that the results are saved even if serving has failed.
+    serve_result.map_err(server_error)?;
+    save_result?;
     match exit_code {
         Some(0) | None => Ok(ExitStatus::Success),
         Some(code) => Err(CliError::ChildExited(code)),
@@ -226,6 +227,7 @@ fn scenario(
 ) -> CliResult<ScenarioFile> {
     let file = match args.port {
         None => origin.file.clone(),
+        // Port 0 selects any free range of ports.
         Some(0) => {
             let plan = LiveSession::check(&origin.file, load_plan)
                 .map_err(|rejected| origin.error(&rejected))?;
@@ -245,6 +247,7 @@ fn scenario(
         }
     })?;
 
+    // A real server must not learn of addresses outside the cluster through gossip.
     if plan.nodes.iter().any(|node| node.real) {
         let diagnostics = foreign_addresses(&plan);
         if !diagnostics.is_empty() {
@@ -257,7 +260,7 @@ fn scenario(
 /// Checks the scenario, and returns true if its cluster cannot be moved to free ports.
 fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool> {
     /// A first port that a scenario is unlikely to name.
-    const ELSEWHERE: u16 = 21_357;
+    const PROBE_PORT: u16 = 21_357;
 
     let path = scenario_path(args);
     let name = load::name(path);
@@ -274,8 +277,8 @@ fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool>
         return Ok(true);
     }
 
-    // So may the steps, in which case the scenario is invalid at any other port.
-    let Ok(moved) = origin.at_port(ELSEWHERE) else { return Ok(true) };
+    // Steps may also name ports. Detect that by moving the cluster, which makes them invalid.
+    let Ok(moved) = origin.at_port(PROBE_PORT) else { return Ok(true) };
     Ok(LiveSession::check(&moved, &load_plan).is_err())
 }
 

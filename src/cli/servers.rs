@@ -132,7 +132,8 @@ impl RealServers {
         let file = sim_scenario::parse(&name(path), text, overrides).unwrap_or_default();
         let cluster = file.cluster.map(|cluster| cluster.value).unwrap_or_default();
 
-        // Rules may be invalid for another version, which would hide that they are unsupported.
+        // Keep the version of a scenario that overrides rules. They might be invalid for another
+        // version, and that error would hide the real one: real servers do not support overrides.
         let sets_rules =
             cluster.rules.is_some() || file.node.iter().any(|node| node.value.rules.is_some());
         let mut overrides = overrides.to_vec();

@@ -27,6 +27,7 @@ use sim_store::rules::Rule;
 /// `--output` may overwrite the result of an earlier sweep, in any format.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
+/// Runs `sim sweep`. After a signal, it still reports the runs that have finished.
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     // Check all inputs and the output file before the first run.
     reject_ignored_overrides(args)?;
@@ -47,9 +48,9 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         let sweep = Sweep { plan, measures, seeds: args.seeds };
         results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay)?);
     }
-    let done: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
-    let total = args.seeds.count() * sweeps.len();
-    let is_partial = done < total;
+    let finished_runs: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
+    let total_runs = args.seeds.count() * sweeps.len();
+    let is_partial = finished_runs < total_runs;
     let reported_seeds = keep_complete(&mut results, args.seeds);
 
     // Never overwrite an earlier result with a partial one.
@@ -68,17 +69,19 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
 
     // With `--without-each`, most cases fail in the same way, so only print the first failure. The
     // table already shows the failure counts.
-    let shown = if args.without_each { 1 } else { sweeps.len() };
-    for (sweep, results) in sweeps.iter().zip(&results).take(shown) {
+    let sweeps_shown = if args.without_each { 1 } else { sweeps.len() };
+    for (sweep, results) in sweeps.iter().zip(&results).take(sweeps_shown) {
         print_failures(&sweep.replay, &sweep.plan, results, err);
     }
 
     if is_partial && let Some(signal) = signals.caught() {
         let unit = if sweeps.len() > 1 { "runs" } else { "seeds" };
-        let message = format!("interrupted after {} of {} {unit}", count(done), count(total));
+        let message =
+            format!("interrupted after {} of {} {unit}", count(finished_runs), count(total_runs));
         let hint = if keeps_old_file { "the output file was left unchanged" } else { "" };
         return Err(CliError::Partial(message, hint.to_owned(), signal.exit_code()));
     }
+    // Among failures, the lowest exit code is the most severe.
     let failures = results.iter().map(outcome).filter(|status| *status != ExitStatus::Success);
     Ok(failures.min().unwrap_or(ExitStatus::Success))
 }
@@ -298,7 +301,8 @@ fn print(
     out: &mut dyn io::Write,
 ) -> io::Result<()> {
     let Comparison { key, cases } = comparison;
-    if !key.is_empty() {
+    let is_varied = !key.is_empty();
+    if is_varied {
         let values = cases.iter().map(|(value, _)| value.clone());
         let cases: Vec<VariedCase> = values.zip(results.iter().cloned()).collect();
         let report = VariedReport { title, seeds, key, cases: &cases };

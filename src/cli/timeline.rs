@@ -45,7 +45,8 @@ pub(super) fn run(
     } else if args.format == TimelineFormat::Svg {
         with_deliveries(&plan)
     } else {
-        record(&plan, &options, &RecordingOptions::default(), false)
+        let needs_losses = false;
+        record(&plan, &options, &RecordingOptions::default(), needs_losses)
     };
 
     print_timeline(args, &story, out)?;

@@ -39,6 +39,7 @@ impl From<RealError> for CliError {
     }
 }
 
+/// Runs `sim verify`, which compares runs on real servers with a reference sample.
 pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(count) = args.random.count {
         return super::verify_random::run(args, count, out);
@@ -46,6 +47,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
 
     let requested = requested_backend(args)?;
     let mut plan = load_to_run(&args.scenario)?;
+    // Remember the original steps, in order to list those that are not checked.
     let all_steps = plan.steps.clone();
     skip_model_only_parts(&mut plan);
     let errors = forbidden(&plan);
@@ -82,19 +84,21 @@ fn compare(
     let plan = experiment.plan;
     let samples = [experiment.real, experiment.reference];
     let on_servers = samples.iter().filter(|sample| sample.backend.kind() != BackendKind::Model);
-    let total: usize = on_servers.map(|sample| sample.runs).sum();
+    let runs_on_servers: usize = on_servers.map(|sample| sample.runs).sum();
     note_slow_build_for(samples.iter().map(|sample| sample.runs).sum());
 
-    let progress = Progress::start(move |done| format!("{done} of {total} runs on real servers"));
+    let progress =
+        Progress::start(move |done| format!("{done} of {runs_on_servers} runs on real servers"));
     let comparison = experiment.compare(&|| progress.increment());
     drop(progress);
     let comparison = comparison.map_err(|error| failure(plan, error))?;
 
     let title = plan.header.title.as_str();
     let server = server.program.to_string();
-    let rules =
+    let reference_name =
         if args.against == VerifyReference::Model { plan.servers() } else { server.clone() };
-    let report = VerifyReport { title, server: &server, rules: &rules, comparison: &comparison };
+    let report =
+        VerifyReport { title, server: &server, rules: &reference_name, comparison: &comparison };
     match args.format {
         VerifyFormat::Text => write!(out, "{report}")?,
         VerifyFormat::Json => report.json(out)?,

@@ -22,10 +22,11 @@ impl From<CampaignError> for CliError {
     }
 }
 
+/// Runs `count` random scenarios on both the model and a real server, and reports the differences.
 pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> CliResult {
-    let first = args.scenario.seed.unwrap_or(1);
-    let Some(end) = first.checked_add(count.into()) else {
-        let message = format!("`--seed {first}` is too large");
+    let first_seed = args.scenario.seed.unwrap_or(1);
+    let Some(end_seed) = first_seed.checked_add(count.into()) else {
+        let message = format!("`--seed {first_seed}` is too large");
         return Err(CliError::usage(message, "choose a smaller seed"));
     };
     let directory = args.random.out.as_deref();
@@ -35,7 +36,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
 
     // Here `--seed` selects the first scenario, so it must not override the seed of each.
     let mut overrides = args.scenario.overrides();
-    overrides.retain(|setting| *setting != format!("seed={first}"));
+    overrides.retain(|setting| *setting != format!("seed={first_seed}"));
 
     let servers = Servers::single(&args.server).map_err(program_error)?;
     let reference = Reference::Binary(&servers);
@@ -56,7 +57,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
         }
     };
     let pool = jobs::pool(&JobsArgs { jobs: args.jobs })?;
-    let results = pool.install(|| campaign.run(first..end, &on_result))?;
+    let results = pool.install(|| campaign.run(first_seed..end_seed, &on_result))?;
     drop(progress);
 
     let report =

@@ -35,6 +35,7 @@ struct Target {
     servers: Option<Servers>,
 }
 
+/// Measures how often each selected finding reproduces, on the given servers or on the models.
 pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
     let findings = selected(&args.finding)?;
     let real: Vec<Target> =
@@ -46,6 +47,7 @@ pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
     }
 
     let targets = if real.is_empty() { Target::models() } else { real };
+    // Saved measurements are identified by the server's title, so equal titles would collide.
     let distinct_titles: BTreeSet<&String> = targets.iter().map(|target| &target.title).collect();
     if args.save.is_some() && distinct_titles.len() < targets.len() {
         let hint = "save each build to its own file";

@@ -41,6 +41,7 @@ pub(super) fn run(
     reject_seed_override(args)?;
     let files = existing::read_files(&args.nodes, &args.with)?;
     let config = ConfigFile::read(args.config.as_deref(), &args.nodes)?;
+    // Detect the version from the inputs only if no option selects it.
     let version = if has_version_option(args) {
         args.version.as_deref()
     } else {
@@ -220,7 +221,8 @@ impl WhatifRun<'_> {
             return Ok(status);
         }
 
-        self.with_progress(None, |runner| self.question.advise(runner, &mut answer));
+        let unknown_total = None;
+        self.with_progress(unknown_total, |runner| self.question.advise(runner, &mut answer));
         for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
             note(&format!("a mitigation was not tested: {}: {}", error.message, error.label));
         }
@@ -293,19 +295,20 @@ impl WhatifRun<'_> {
     /// Simulates the fault on each host, zone or master, and prints a comparison.
     fn compare_targets(
         &self,
-        each: Each,
+        target_kind: Each,
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
-        let cases = self.question.cases(each);
+        let cases = self.question.cases(target_kind);
         if cases.is_empty() {
-            let message = format!("the cluster has no {} to test", each.word());
+            let message = format!("the cluster has no {} to test", target_kind.word());
             let hint = "define a zone with `--zone a=10.0.0.1,10.0.1.*`";
             return Err(CliError::usage(message, hint));
         }
 
+        let unknown_total = None;
         let answers = self
-            .with_progress(None, |runner| self.question.answer_cases(&cases, runner))
+            .with_progress(unknown_total, |runner| self.question.answer_cases(&cases, runner))
             .map_err(CliError::Rejected)?;
         let mut results = Vec::new();
         for (case, answer) in cases.iter().zip(answers) {
@@ -316,12 +319,13 @@ impl WhatifRun<'_> {
             // The table suggests a command to run next.
             let inputs = self.quoted_inputs();
             let example = if is_down_already(results) {
+                // `sim diagnose` takes all files as positional arguments.
                 format!("sim diagnose {}", inputs.replace(" --with ", " "))
             } else {
                 let worst = &cases[worst_case(results)];
                 format!("sim whatif {inputs} {}", shell::join(&worst.faults))
             };
-            Cases { kind: each.word(), tried: results, example }.table_within(width(), out)
+            Cases { kind: target_kind.word(), tried: results, example }.table_within(width(), out)
         })
     }
 

@@ -20,6 +20,8 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
 
+    // `find` only fails on invalid input. Its inner error means that the run has no answer, in
+    // which case another reading of the question may have one.
     let mut answer = find(args, &plan, &question)?;
     if answer.is_err()
         && let Some(fallback) = question.fallback()
@@ -59,7 +61,8 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
 
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = record(plan, &options, &recording, false);
+    let needs_losses = false;
+    let story = record(plan, &options, &recording, needs_losses);
 
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);

@@ -11,8 +11,8 @@ use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 
-/// Loads the scenario at `path`, checks that its promises hold without faults, and prints how its
-/// steps are used.
+/// Loads the scenario at `path`, checks that its `expect` steps hold without faults, and prints how
+/// its steps are used. `set` contains the values of `--set`.
 pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<BaseScenario> {
     let name = load::name(path);
     let text = load::text(path)?;
@@ -27,6 +27,7 @@ pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<
     let base = match to_base(file, &files, profile) {
         Ok(base) => base,
         Err(error) => {
+            // Prefer the loader's error, which points at the cause.
             if matches!(error, InvalidBaseScenario::Invalid)
                 && let Err(rejected) = loaded
             {
@@ -56,8 +57,8 @@ fn to_base(
     files: &ScenarioFiles,
     profile: &Profile,
 ) -> Result<BaseScenario, InvalidBaseScenario> {
-    // The version determines which directives of a redis.conf apply. A stored campaign of the first
-    // generator has the scenario as it was written.
+    // The version determines which directives of a redis.conf apply. Campaigns started with the
+    // first test case generator stored the scenario unchanged, and must still match on resuming.
     if let Some(version) = profile.version
         && !profile.is_first_generator()
         && let Some(cluster) = &mut file.cluster

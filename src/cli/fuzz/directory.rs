@@ -157,24 +157,24 @@ pub(super) struct CampaignDir(PathBuf);
 
 impl CampaignDir {
     /// Opens the campaign in `path` and returns its saved state. If none exists, creates one with
-    /// the state `new`.
+    /// the state `initial`.
     pub(super) fn open(
         path: &Path,
         campaign: &Campaign,
-        new: CampaignState,
+        initial: CampaignState,
         err: &mut dyn io::Write,
-    ) -> CliResult<(Option<CampaignDir>, CampaignState)> {
+    ) -> CliResult<(CampaignDir, CampaignState)> {
         if !path.join(STATE).exists() {
             let dir = CampaignDir::create(path, campaign)?;
-            dir.save(&new)?;
-            return Ok((Some(dir), new));
+            dir.save(&initial)?;
+            return Ok((dir, initial));
         }
 
         let dir = CampaignDir(path.to_owned());
-        let mut state = read_matching(path, campaign, &new)?;
+        let mut state = read_matching(path, campaign, &initial)?;
         if state.is_of_earlier_checker() {
             let archive = set_aside(path, state.version)?;
-            dir.save(&new)?;
+            dir.save(&initial)?;
             // The message is only informational, so ignore write errors.
             let _ = writeln!(
                 err,
@@ -182,15 +182,15 @@ impl CampaignDir {
                  results are now in {}",
                 archive.display()
             );
-            return Ok((Some(dir), new));
+            return Ok((dir, initial));
         }
 
         // A resumed campaign may have a different path to the server, and a different last seed.
-        state.server = new.server;
-        for (tried, requested) in state.tried.iter_mut().zip(&new.tried) {
-            tried.last = requested.last;
+        state.server = initial.server;
+        for (saved_seeds, requested_seeds) in state.tried.iter_mut().zip(&initial.tried) {
+            saved_seeds.last = requested_seeds.last;
         }
-        Ok((Some(dir), state))
+        Ok((dir, state))
     }
 
     /// Creates a campaign directory. Fails if `path` exists and is not empty.
@@ -252,24 +252,24 @@ impl CampaignDir {
         self.write(STATE, &text)
     }
 
-    /// Writes a subdirectory for each new finding. If `is_end` is true, also rewrites the existing
-    /// subdirectories and removes stale ones.
+    /// Writes a subdirectory for each new finding. If `is_final` is true, also rewrites the
+    /// existing subdirectories and removes stale ones.
     pub(super) fn write_findings(
         &self,
         campaign: &Campaign,
         state: &CampaignState,
         findings: &[Finding],
         replays: &ReplayCache,
-        is_end: bool,
+        is_final: bool,
     ) -> CliResult<()> {
         let names: Vec<String> =
             findings.iter().map(|finding| self.finding_name(finding, findings)).collect();
-        if is_end {
+        if is_final {
             self.remove_findings_except(&names);
         }
 
         for (finding, name) in findings.iter().zip(&names) {
-            if !is_end && self.findings().join(name).exists() {
+            if !is_final && self.findings().join(name).exists() {
                 continue;
             }
 
@@ -303,7 +303,7 @@ impl CampaignDir {
 /// is simply repeated.
 fn set_aside(dir: &Path, version: u32) -> CliResult<PathBuf> {
     let mut archive = dir.join(EARLIER);
-    // A campaign can outlive several releases.
+    // The default archive may already hold the results of yet another version.
     if read(&archive).is_ok_and(|(_, state)| state.version != version) {
         archive = dir.join(format!("{EARLIER}-{version}"));
     }
@@ -371,24 +371,26 @@ fn not_resumable(path: &Path, reason: impl ToString) -> CliError {
     CliError::Campaign(path.display().to_string(), reason.to_string())
 }
 
-/// Loads the saved state in `path`. Fails unless its settings equal those of `campaign` and `new`.
+/// Loads the saved state in `path`. Fails unless its settings equal those of `campaign` and
+/// `requested`.
 fn read_matching(
     path: &Path,
     campaign: &Campaign,
-    new: &CampaignState,
+    requested: &CampaignState,
 ) -> CliResult<CampaignState> {
-    let (mut stored, state) = read(path)?;
-    on_server::check_same(path, state.server.as_ref(), new.server.as_ref())?;
-    if state.exhaustive != new.exhaustive {
+    let (mut stored_campaign, stored_state) = read(path)?;
+    on_server::check_same(path, stored_state.server.as_ref(), requested.server.as_ref())?;
+    if stored_state.exhaustive != requested.exhaustive {
         return Err(mismatch(path, "`--exhaustive` setting or different bounds"));
     }
-    if stored.ground != campaign.ground {
+    if stored_campaign.ground != campaign.ground {
         return Err(mismatch(path, "scenario"));
     }
 
-    // The bounds are equal, but an earlier release numbered the schedules differently.
-    stored.profile.exhaustive.clone_from(&campaign.profile.exhaustive);
-    if stored.profile != campaign.profile {
+    // Exclude the search space from the comparison of the profiles. Its bounds were compared above,
+    // and an earlier release numbered its schedules differently.
+    stored_campaign.profile.exhaustive.clone_from(&campaign.profile.exhaustive);
+    if stored_campaign.profile != campaign.profile {
         let message = format!("{} contains a campaign with a different profile", path.display());
         let hint = format!(
             "resume it with `--profile {}`, or use a new `--out` directory",
@@ -397,10 +399,10 @@ fn read_matching(
         return Err(CliError::Usage(message, hint));
     }
 
-    if !state.shards().eq(new.shards()) {
+    if !stored_state.shards().eq(requested.shards()) {
         return Err(mismatch(path, "first seed or shard"));
     }
-    Ok(state)
+    Ok(stored_state)
 }
 
 fn mismatch(path: &Path, setting: &str) -> CliError {
@@ -419,7 +421,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
     let (campaign, mut merged) = read(first_path)?;
 
     for path in other_paths {
-        let (settings, shard) = read(path)?;
+        let (shard_campaign, shard) = read(path)?;
 
         on_server::check_same(path, shard.server.as_ref(), merged.server.as_ref())?;
         if shard.generation() != merged.generation() {
@@ -433,7 +435,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
             let problem = "has a different `--exhaustive` setting or different bounds";
             return Err(cannot_merge(path, problem, SAME_CAMPAIGN));
         }
-        if settings.profile != campaign.profile || settings.ground != campaign.ground {
+        if shard_campaign.profile != campaign.profile || shard_campaign.ground != campaign.ground {
             return Err(cannot_merge(path, "has a different profile or scenario", SAME_CAMPAIGN));
         }
         if shard.overlaps(&merged) {

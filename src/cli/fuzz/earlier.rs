@@ -14,7 +14,8 @@ pub(super) const NOTE: [&str; 2] = [
     "To check the test cases again, rerun the campaign's command.",
 ];
 
-/// Returns the stored findings of an earlier checker, or `None` if the results are current.
+/// Rebuilds the findings from the cache if an earlier version of the invariant checker produced
+/// them. Returns `None` if the results are current.
 pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
     if !state.is_of_earlier_checker() {
         return None;
@@ -24,13 +25,14 @@ pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
     let mut stored = cache.found.clone();
     if stored.is_empty() {
         // The first release stored only the shrunk test cases.
-        stored.extend(cache.shrunk.keys().map(|hit| (hit.clone(), Vec::new())));
+        stored.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
     }
 
     let mut findings: Vec<Finding> = Vec::new();
-    for (hit, also) in stored {
-        let Some(Some(shrunk)) = cache.shrunk.get(&hit).cloned() else { continue };
-        let (signature, seed) = hit;
+    for (key, also) in stored {
+        // Skip test cases for which shrinking was not attempted or has failed.
+        let Some(shrunk) = cache.shrunk.get(&key).cloned().flatten() else { continue };
+        let (signature, seed) = key;
         let cause = shrunk.cause.clone();
 
         // Merged shards can list a finding several times.

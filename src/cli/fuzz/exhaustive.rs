@@ -79,7 +79,8 @@ fn search_error(error: InvalidSearch) -> CliError {
 pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<()> {
     let Some(space) = &run.campaign.profile.exhaustive else { return Ok(()) };
     let cases = space.cases();
-    let remaining = run.state.remaining(cases - 1);
+    let last_seed = cases - 1;
+    let remaining = run.state.remaining(last_seed);
 
     let schedules = plural(space.schedules() as usize, "schedule");
     let mut size = format!("{schedules} in {}", plural(cases as usize, "test case"));

@@ -114,6 +114,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let (findings, interruption) = run.search(&limits, &mut printer, err)?;
     let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
 
+    // Replay the findings on real servers, unless a signal has arrived.
     #[cfg(unix)]
     if let Some(dir) = &run.dir
         && !replay_servers.is_empty()
@@ -122,10 +123,12 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         // Everything is saved, so a signal may now end the process at once.
         let earlier_signal = run.signals.release();
         if let Some(signal) = earlier_signal {
+            // A signal that interrupted the search is reported below instead.
             if interruption.is_none() {
                 return Err(CliError::ChildExited(signal.exit_code()));
             }
         } else if args.format == FuzzFormat::Json {
+            // Keep the text out of the JSON on standard output.
             real::try_all(&replay_servers, &findings, dir, err)?;
         } else {
             real::try_all(&replay_servers, &findings, dir, out)?;
@@ -133,7 +136,8 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     }
 
     if let Some(interruption) = interruption {
-        return Err(interruption.error(run.dir.is_some()));
+        let is_resumable = run.dir.is_some();
+        return Err(interruption.error(is_resumable));
     }
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
@@ -182,7 +186,10 @@ fn open_campaign(
     new_state.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
 
     let (dir, state) = match &args.out {
-        Some(path) => CampaignDir::open(path, &campaign, new_state, err)?,
+        Some(path) => {
+            let (dir, state) = CampaignDir::open(path, &campaign, new_state, err)?;
+            (Some(dir), state)
+        }
         None => (None, new_state),
     };
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
@@ -253,6 +260,7 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     if let Some(server) = server {
         on_server::check(server, &campaign)?;
     }
+    // `--without` excludes the known weaknesses from the search.
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
     }
@@ -371,6 +379,7 @@ fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a C
 /// Returns the context that all forms of the report share.
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let base = campaign.ground.as_ref();
+    // A promise is an `expect` step of the base scenario. A crash always counts as failing one.
     let mut failed_promises: Vec<Signature> = Vec::new();
     for violation in state.tally.broken.keys() {
         if violation.is_crash() || base.is_some_and(|base| base.promises(violation)) {
@@ -405,12 +414,14 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 
     let gaps = run.state.gaps();
     let lacks_shards = !gaps.is_empty();
-    run.show_counterexample(None, &mut printer)?;
-    let (findings, interruption) = run.analyse(lacks_shards, None, &mut printer)?;
+    let time_limit = None;
+    run.show_counterexample(time_limit, &mut printer)?;
+    let (findings, interruption) = run.analyse(lacks_shards, time_limit, &mut printer)?;
     let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
 
     if let Some(interruption) = interruption {
-        return Err(interruption.error(false));
+        let is_resumable = false;
+        return Err(interruption.error(is_resumable));
     }
     if lacks_shards {
         return Err(incomplete(&gaps));
@@ -459,7 +470,8 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
         campaign: replayable(&campaign, &state),
         counterexample: None,
     };
-    let html = page::render(&report, "");
+    let opening = "";
+    let html = page::render(&report, opening);
     output.write(|file| file.write_all(html.as_bytes()))?;
 
     writeln!(out, "{}", path.display())?;

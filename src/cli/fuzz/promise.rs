@@ -41,7 +41,8 @@ impl CampaignRun {
             .min_by_key(|&(_, seed)| seed)
     }
 
-    /// Shrinks and prints the first counterexample, unless there is none or that has been done.
+    /// Shrinks and prints the first test case that fails an `expect` step of the base scenario.
+    /// Does nothing if there is none, or if it has already been examined.
     pub(super) fn show_counterexample(
         &mut self,
         limit: Option<Duration>,
@@ -51,6 +52,7 @@ impl CampaignRun {
             return Ok(());
         }
         let Some((signature, seed)) = self.first_broken_promise() else { return Ok(()) };
+        // Set this first, so that a failed attempt to shrink is not repeated.
         self.answer.is_examined = true;
         let Some(shrunk) = self.shrink_one(&signature, Seed(seed), limit) else { return Ok(()) };
 
@@ -58,8 +60,9 @@ impl CampaignRun {
         printer.counterexample(&finding, &self.replays)?;
         self.answer.counterexample = Some(finding);
 
-        // On the model, the result lacks the analysis that a detailed report needs.
-        if self.server.is_some() || !self.is_detailed {
+        // Shrinking on the model has skipped the analysis that a detailed report needs.
+        let is_reusable = self.server.is_some() || !self.is_detailed;
+        if is_reusable {
             self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
         }
         Ok(())
@@ -90,10 +93,11 @@ impl CampaignRun {
         // On the model, shrinking cannot be cancelled, so it works on copies and may be abandoned.
         let campaign = self.campaign.clone();
         let target = target.clone();
-        self.abandon_after(limit, move || campaign.shrink_and_name(seed, &target))?
+        self.abandon_after(limit, move || campaign.shrink_and_name(seed, &target)).flatten()
     }
 
-    /// If a promise is broken, looks for a remedy and prints the result.
+    /// If an `expect` step of the base scenario has failed, looks for a change that makes it hold
+    /// and prints the result. Returns an interruption only if a signal cut the search short.
     pub(super) fn show_remedy(
         &mut self,
         lacks_shards: bool,
@@ -115,6 +119,7 @@ impl CampaignRun {
         Ok(None)
     }
 
+    /// Searches for a change that prevents the counterexample, or reports why none was tried.
     fn find_remedy(&self, lacks_shards: bool, limit: Option<Duration>) -> RemedyReport {
         if self.state.is_of_earlier_checker() {
             return RemedyVerdict::NotTried(RemedyObstacle::EarlierResults).into();
@@ -130,14 +135,20 @@ impl CampaignRun {
         if is_cancelled() {
             return RemedyVerdict::CutShort(None).into();
         }
-        let Some(first) = &self.answer.counterexample else {
+        let Some(counterexample) = &self.answer.counterexample else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
         };
 
         let _progress = Progress::start_logged(|_| "testing remedies".to_owned());
-        let unused = self.state.first_unused_seed();
-        self.jobs
-            .install(|| self.campaign.find_remedy(&self.state.tally, first, unused, &is_cancelled))
+        let first_unused_seed = self.state.first_unused_seed();
+        self.jobs.install(|| {
+            self.campaign.find_remedy(
+                &self.state.tally,
+                counterexample,
+                first_unused_seed,
+                &is_cancelled,
+            )
+        })
     }
 
     /// Returns a function that is true after a signal, or once `limit` has passed.

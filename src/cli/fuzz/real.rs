@@ -106,14 +106,15 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     };
 
     let violation = &finding.signature;
+    // A violation that is visible from outside the nodes can be checked directly.
     let is_observable = violation.invariant.property().is_some() || violation.promise().is_some();
     if is_observable && let RunBackend::VirtualTime(servers) = backend {
-        return Ok(
-            match FuzzedServer::new(servers.clone()).reproductions(&plan, violation, runs) {
-                Ok(seen) => describe_count(seen, runs, &label),
-                Err(error) => format!("skipped on {label}: {error}"),
-            },
-        );
+        let reproductions =
+            FuzzedServer::new(servers.clone()).reproductions(&plan, violation, runs);
+        return Ok(match reproductions {
+            Ok(seen) => describe_count(seen, runs, &label),
+            Err(error) => format!("skipped on {label}: {error}"),
+        });
     }
 
     // The exact safety checks need the internal state of the nodes, so compare their symptoms.

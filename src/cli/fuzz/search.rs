@@ -80,7 +80,7 @@ impl CampaignRun {
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
         let cases_before = self.state.tally.plans;
-        let (searched, signal) = self.run_rounds(limits, watch, printer)?;
+        let (search_time, signal) = self.run_rounds(limits, watch, printer)?;
 
         let analysis_limit = time_left(limits.time, watch);
         let (findings, mut interruption) =
@@ -97,7 +97,7 @@ impl CampaignRun {
 
         let cases = self.state.tally.plans - cases_before;
         // The message is only informational, so ignore write errors.
-        let _ = writeln!(err, "{}", self.describe_throughput(cases, searched, watch.elapsed()));
+        let _ = writeln!(err, "{}", self.describe_throughput(cases, search_time, watch.elapsed()));
         Ok((findings, interruption))
     }
 
@@ -110,28 +110,31 @@ impl CampaignRun {
         printer: &mut ResultPrinter<'_>,
     ) -> CliResult<(Duration, Option<Signal>)> {
         let cases_before = self.state.tally.plans;
-        let mut searched = Duration::ZERO;
+        let mut search_time = Duration::ZERO;
         loop {
-            let round_length = limits.budget(watch, searched).map(TimeBudget::round);
+            let round_length = limits.budget(watch, search_time).map(TimeBudget::round);
             let round_watch = Stopwatch::start();
             let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
             let signal = self.run_round(&remaining, round_length)?;
-            searched += round_watch.elapsed();
+            search_time += round_watch.elapsed();
 
-            // Extending a campaign must give the same findings as running the full range at once.
+            // Extending a campaign must give the same findings as running the full range at once,
+            // so new test cases invalidate the findings so far.
             if self.state.is_bounded() && self.state.tally.plans > cases_before {
                 self.state.shrink_cache.reset_findings();
             }
 
+            // A round ends early at the first counterexample. Check for it before it is shown.
             let stopped_for_counterexample = self.has_unshown_counterexample();
             self.show_counterexample(time_left(limits.time, watch), printer)?;
 
-            let budget = limits.budget(watch, searched);
+            let budget = limits.budget(watch, search_time);
             if signal.is_some() || self.is_search_over(limits.last, budget) {
-                return Ok((searched, signal));
+                return Ok((search_time, signal));
             }
             if !stopped_for_counterexample {
-                self.shrink_within(budget.map(TimeBudget::pause), time_left(limits.time, watch))?;
+                let shrink_time = budget.map(TimeBudget::pause);
+                self.shrink_within(shrink_time, time_left(limits.time, watch))?;
             }
         }
     }
@@ -163,18 +166,23 @@ impl CampaignRun {
         if self.server.is_some() { 1 } else { 0 }
     }
 
-    /// Runs test cases until the last seed, the end of the `round` or the first broken promise.
-    /// Returns the signal that interrupted it, if any.
-    fn run_round(&mut self, limits: &Limits, round: Option<Duration>) -> CliResult<Option<Signal>> {
+    /// Runs test cases until the last seed, the end of `round_length`, or the first failure of an
+    /// `expect` step. Returns the signal that interrupted it, if any.
+    fn run_round(
+        &mut self,
+        limits: &Limits,
+        round_length: Option<Duration>,
+    ) -> CliResult<Option<Signal>> {
         let watch = Stopwatch::start();
         let cases_before = self.state.tally.plans;
         let (progress, violation_count) = self.start_progress(limits, watch);
         let mut since_save = Stopwatch::start();
-        let mut wanted_size = 2 * self.jobs.current_num_threads();
+        // Start small. Later batches are sized by the measured throughput.
+        let mut next_batch_size = 2 * self.jobs.current_num_threads();
 
         let signal = loop {
-            let batch = self.state.next_seeds(wanted_size.min(BATCH_MAX), limits.last);
-            let round_left = time_left(round, watch).unwrap_or(Duration::MAX);
+            let batch = self.state.next_seeds(next_batch_size.min(BATCH_MAX), limits.last);
+            let round_left = time_left(round_length, watch).unwrap_or(Duration::MAX);
             if batch.is_empty() {
                 break None;
             }
@@ -198,7 +206,7 @@ impl CampaignRun {
 
             let took = batch_watch.elapsed();
             let cases_per_second = size as f64 / took.as_secs_f64();
-            wanted_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
+            next_batch_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
 
             progress.set(self.state.tally.plans - cases_before);
             violation_count.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
@@ -286,42 +294,47 @@ impl CampaignRun {
         // Leave at least a quarter of the time for shrinking.
         let remedy_limit = limit.map(|limit| limit / 4 * 3);
         let remedy_interruption = self.show_remedy(lacks_shards, remedy_limit, printer)?;
+        let soft_limit = None;
         let (mut findings, shrink_interruption) =
-            self.shrink_within(None, time_left(limit, watch))?;
+            self.shrink_within(soft_limit, time_left(limit, watch))?;
         let interruption = remedy_interruption.or(shrink_interruption);
 
-        // The time may have run out before the pass reached this promise.
-        if let Some(first) = &self.answer.counterexample
-            && !findings.iter().any(|finding| finding.covers(&first.signature))
+        // The time may have run out before shrinking reached the counterexample already shown.
+        if let Some(counterexample) = &self.answer.counterexample
+            && !findings.iter().any(|finding| finding.covers(&counterexample.signature))
         {
-            findings.push(first.clone());
+            findings.push(counterexample.clone());
         }
-        self.write_findings(&findings, true)?;
+        let is_final = true;
+        self.write_findings(&findings, is_final)?;
         Ok((findings, interruption))
     }
 
-    /// Shrinks failing test cases. No new one is started after `share`, and the current one is
-    /// abandoned after `limit`.
+    /// Shrinks failing test cases. No new one is started after `soft_limit`, and the current one is
+    /// abandoned after `hard_limit`.
     fn shrink_within(
         &mut self,
-        share: Option<Duration>,
-        limit: Option<Duration>,
+        soft_limit: Option<Duration>,
+        hard_limit: Option<Duration>,
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
-        let phase = Arc::new(ShrinkPhase::new(self.signals.clone(), watch, share.or(limit)));
+        let phase =
+            Arc::new(ShrinkPhase::new(self.signals.clone(), watch, soft_limit.or(hard_limit)));
         let shown_phase = Arc::clone(&phase);
         let progress = Progress::start_logged(move |_| shown_phase.describe());
 
-        // Work in passes, so that the results can be saved in between.
+        // Work in passes, so that the results can be saved in between. The gate ends a pass by
+        // refusing the next test case.
         let (findings, is_complete) = loop {
-            let left = time_left(limit, watch);
+            let left = time_left(hard_limit, watch);
             let gate = Arc::new(PassGate::new(Arc::clone(&phase), self.pass_length(left)));
             let worker_gate = Arc::clone(&gate);
             let findings = self.shrink_pass(left, move |next| worker_gate.admit(next));
 
             self.save()?;
             // Write new findings immediately. They are rewritten at the end with the final counts.
-            self.write_findings(&findings, false)?;
+            let is_final = false;
+            self.write_findings(&findings, is_final)?;
 
             let is_complete = gate.has_admitted_all();
             if is_complete || phase.must_stop() {
@@ -367,6 +380,7 @@ impl CampaignRun {
         limit: Option<Duration>,
         should_continue: impl Fn(ShrinkProgress) -> bool + Send + Sync + 'static,
     ) -> Vec<Finding> {
+        // Results of an earlier version of the checker are reported as they were stored.
         if let Some(stored) = earlier::findings(&self.state) {
             return stored;
         }

@@ -98,14 +98,17 @@ pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
 }
 
 /// Adds a gap for each unfinished shard of the campaign with this `first` seed and `shard_count`.
+///
+/// Shard `n` is responsible for every `shard_count`th seed from `first + n` on. A gap describes
+/// those of its seeds that no entry of `tried` covers.
 fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &mut Vec<Gap>) {
-    let (members, outsiders): (Vec<TriedSeeds>, Vec<TriedSeeds>) =
+    let (campaign_shards, other_shards): (Vec<TriedSeeds>, Vec<TriedSeeds>) =
         tried.iter().partition(|shard| shard.first == first && shard.part.of == shard_count);
-    let last = members.iter().filter_map(|shard| shard.last).max();
+    let last = campaign_shards.iter().filter_map(|shard| shard.last).max();
 
     // For each shard, count the seeds that other campaigns have tried in its place.
     let mut tried_elsewhere: BTreeMap<u64, u64> = BTreeMap::new();
-    for seed in outsiders.into_iter().flat_map(TriedSeeds::seeds) {
+    for seed in other_shards.into_iter().flat_map(TriedSeeds::seeds) {
         if seed >= first && last.is_some_and(|last| seed <= last) {
             *tried_elsewhere.entry((seed - first) % shard_count).or_default() += 1;
         }
@@ -116,12 +119,14 @@ fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &
             return;
         }
         let part = SeedShard { number, of: shard_count };
-        let stored = members.iter().find(|shard| shard.part == part);
+        let stored = campaign_shards.iter().find(|shard| shard.part == part);
         let shard = stored.copied().unwrap_or(TriedSeeds { first, part, count: 0, last });
 
         let elsewhere = tried_elsewhere.get(&number).copied().unwrap_or(0);
-        let missing =
-            last.map(|last| shard.all(last).saturating_sub(shard.count).saturating_sub(elsewhere));
+        let missing = last.map(|last| {
+            let assigned = shard.all(last);
+            assigned.saturating_sub(shard.count).saturating_sub(elsewhere)
+        });
         let has_gap = match missing {
             Some(count) => count > 0,
             // Without a last seed, any shard that has run at all is complete.

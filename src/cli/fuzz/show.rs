@@ -103,15 +103,17 @@ fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
     Some(replay::diagnosed(shrunk.as_ref()?, signature))
 }
 
-/// Rebuilds a finding that was not saved from its seed. Shrinking is deterministic.
+/// Recreates the scenario of an unsaved finding by running and shrinking `seed` again, which is
+/// deterministic. Returns `None` if that does not yield the finding `id`.
 fn rebuilt(
     campaign: &Campaign,
     server: Option<&FuzzedServer>,
     seed: Seed,
     id: &str,
 ) -> CliResult<Option<String>> {
+    let is_cancelled = || false;
     let tally = match server {
-        Some(server) => server.run(campaign, vec![seed], &|| false),
+        Some(server) => server.run(campaign, vec![seed], &is_cancelled),
         None => campaign.run_one(seed),
     };
     let tally = tally.map_err(CliError::Rejected)?;
@@ -119,7 +121,7 @@ fn rebuilt(
     let Some(signature) = signature else { return Ok(None) };
 
     let shrunk = match server {
-        Some(server) => server.shrink(&campaign.plan(seed), signature, &|| false),
+        Some(server) => server.shrink(&campaign.plan(seed), signature, &is_cancelled),
         None => campaign.shrink(seed, signature),
     };
     Ok(shrunk.map(|shrunk| replay::diagnosed(&shrunk, signature)))

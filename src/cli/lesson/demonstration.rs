@@ -16,7 +16,7 @@ use sim_scenario::plan::Plan;
 /// The exit code of a process that is ended by Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
-/// Runs the lesson's scenario and shows it.
+/// Runs the lesson's scenario, and shows it as an animation on a terminal or else as still frames.
 pub(super) fn demonstrate(
     plan: &Plan,
     color: Color,

@@ -80,6 +80,7 @@ impl<'l> LessonExercise<'l> {
         last_step: &str,
     ) -> Result<String, Box<Rejected>> {
         let name = name(&self.open.path);
+        // Starting over discards the earlier lines and returns to the lesson's starting scenario.
         let attempt = current_attempt(lines);
         let has_started_over = attempt.len() < lines.len();
         let start = if has_started_over { &ExerciseStart::Question } else { &self.start };

@@ -31,21 +31,24 @@ pub(super) fn for_terminal(text: &str) -> String {
     (translated + remaining).replace(START_OVER_WORDS, &format!("Type `{START_OVER}`"))
 }
 
-/// Returns the line for a code span, and the text that follows the span and its target.
-fn action<'t>(code: &str, after: &'t str) -> (String, &'t str) {
+/// Translates a code span in a lesson's text into the line to type at the prompt.
+///
+/// `following` is the text after the span, and may begin with a target such as " at 7000". Returns
+/// the line, and `following` without that target.
+fn action<'t>(code: &str, following: &'t str) -> (String, &'t str) {
     if let Some(seconds) = code.strip_prefix('+').and_then(|wait| wait.strip_suffix(" s")) {
-        return (format!("wait {seconds}s"), after);
+        return (format!("wait {seconds}s"), following);
     }
-    if let Some(after) = after.strip_prefix(" at each node") {
-        return (format!("send on all {code}"), after);
+    if let Some(following) = following.strip_prefix(" at each node") {
+        return (format!("send on all {code}"), following);
     }
 
     // In "`CODE` at 7000.", the port is the target and the full stop belongs to the text.
-    let target = after.strip_prefix(" at ").unwrap_or_default();
+    let target = following.strip_prefix(" at ").unwrap_or_default();
     let word = target.split(' ').next().unwrap_or_default();
     let port = word.trim_end_matches(|letter: char| letter.is_ascii_punctuation());
     if port.parse::<u16>().is_err() {
-        return (code.to_owned(), after);
+        return (code.to_owned(), following);
     }
     let line = match code.strip_prefix("redis-cli ") {
         Some(arguments) => format!("redis-cli -p {port} {arguments}"),

@@ -15,6 +15,7 @@ use sim_store::rng::Seed;
 
 const DEFAULT_RUNS: u32 = 1_000;
 
+/// Prints the lesson's statistics. Stored results are used if they cover the same number of runs.
 pub(super) fn print_statistics(
     open: &OpenLesson,
     runs: Option<u32>,

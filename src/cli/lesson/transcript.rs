@@ -80,6 +80,8 @@ impl<'p> LessonLog<'p> {
         let record = &records[index];
         let RecordEvent::Output(job, _, output) = &record.what else { return None };
 
+        // Find the command that was answered. A delayed command runs beside the script and is known
+        // by its number, whereas a foreground command directly precedes its output.
         let previous = &records[index - 1].what;
         let command = match (job, previous) {
             (Job::Beside(number), _) => self.timed_command(*number)?.to_owned(),
@@ -149,6 +151,7 @@ impl<'p> LessonLog<'p> {
                 vec![RecordEvent::Command(format!("{text}  # {}", run.clock(record.at)))]
             }
             RecordEvent::Output(Job::Beside(number), channel, text) => {
+                // A delayed command replies out of sequence, so name it before showing its output.
                 let command = self.timed_command(*number).unwrap_or("redis-cli");
                 let heading = timed_note(run, record.at, &format!("the reply to `{command}`"));
                 vec![heading, RecordEvent::Output(Job::Foreground, *channel, text.clone())]

@@ -25,7 +25,8 @@ const BODY_MAX: usize = 4 << 20;
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// Starts the server. `scenario` is the text of the scenario on the command line.
+/// Starts the server on `port`, or on the first free default port. `scenario` is the text of the
+/// scenario on the command line.
 pub(super) fn listen(
     port: Option<u16>,
     scenario: Option<&str>,
@@ -69,16 +70,16 @@ impl PlaygroundSite {
             return response(StatusCode::UNSUPPORTED_MEDIA_TYPE, TEXT, "expected application/json");
         }
 
-        let client = request.uri().query().unwrap_or_default().to_owned();
+        let client_id = request.uri().query().unwrap_or_default().to_owned();
         match (request.method().as_str(), request.uri().path()) {
             ("GET", "/") => {
                 let page = PAGE.replacen("<html ", "<html data-engine=\"server\" ", 1);
                 response(StatusCode::OK, "text/html; charset=utf-8", page)
             }
             ("GET", "/scenario") => response(StatusCode::OK, JSON, self.scenario.to_string()),
-            ("POST", "/engine") => self.simulate(client, request.body_mut()),
+            ("POST", "/engine") => self.simulate(client_id, request.body_mut()),
             ("POST", "/cancel") => {
-                self.workers.cancel(&client);
+                self.workers.cancel(&client_id);
                 response(StatusCode::OK, JSON, "null")
             }
             _ => response(StatusCode::NOT_FOUND, TEXT, "not found"),

@@ -46,6 +46,7 @@ impl RequestWorkers {
         self.answer_within(TIME_LIMIT, client, request)
     }
 
+    /// Answers `request` on a worker thread, and cancels the work if it takes longer than `limit`.
     fn answer_within(
         &self,
         limit: Duration,

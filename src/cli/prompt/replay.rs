@@ -87,6 +87,7 @@ struct StepOutput {
 }
 
 impl Sink for StepOutput {
+    /// Collects the steps and their output, and stops the run at the note that marks the present.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if self.marker_at.is_some() {
             return ControlFlow::Break(());
@@ -135,6 +136,7 @@ impl Replay {
         };
 
         let mut moments = visible_moments(&story);
+        // Omit the events that only repeat the text of a step.
         moments.retain(|moment| !output.steps.contains(&moment.text));
         moments.sort_by_key(|moment| moment.at);
 
@@ -181,6 +183,7 @@ impl Replay {
             writeln!(sheet.out, "{}", abridge(line))?;
         }
         self.print_new_events(previous, sheet)?;
+        // Print the cluster's status if it has changed, or in place of a reply.
         if output.is_empty() || self.headline != previous.headline {
             sheet.paragraph(&self.headline)?;
         }

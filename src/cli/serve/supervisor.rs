@@ -71,9 +71,10 @@ impl Supervisor {
         announce: impl FnOnce(),
     ) -> Result<Supervisor, RealError> {
         let pending = PendingSignal::register();
-        let suspends = Arc::new(AtomicBool::new(false));
+        let suspend_requested = Arc::new(AtomicBool::new(false));
+        // Catch Ctrl-Z in order to suspend the command too, unless that signal is being ignored.
         if command.is_some() && is_ignored(RawSignal::TSTP) != Some(true) {
-            let _ = flag::register(RawSignal::TSTP.as_raw(), suspends.clone());
+            let _ = flag::register(RawSignal::TSTP.as_raw(), suspend_requested.clone());
         }
 
         announce();
@@ -86,7 +87,7 @@ impl Supervisor {
         let supervision = Supervision {
             flags: flags.clone(),
             pending,
-            suspends,
+            suspend_requested,
             command,
             first_signal: None,
             exit_code: None,
@@ -123,7 +124,7 @@ struct Supervision {
     /// The first termination signal, and the time since it arrived.
     first_signal: Option<(Signal, Stopwatch)>,
     exit_code: Option<u8>,
-    suspends: Arc<AtomicBool>,
+    suspend_requested: Arc<AtomicBool>,
     command: Option<SupervisedCommand>,
 }
 
@@ -181,7 +182,7 @@ impl Supervision {
     /// Suspends or terminates the command if that is due, and stops the server once it has exited.
     fn poll_command(&mut self, server_has_stopped: bool) {
         let Some(command) = &mut self.command else { return };
-        let must_suspend = self.suspends.swap(false, Ordering::Relaxed);
+        let must_suspend = self.suspend_requested.swap(false, Ordering::Relaxed);
         if must_suspend {
             command.suspend();
         }

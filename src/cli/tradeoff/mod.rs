@@ -20,9 +20,10 @@ use sim_store::time::Span;
 
 const TIMEOUTS_MAX: usize = 30;
 
+/// Runs `sim tradeoff`, which measures detection time and false failovers for each node timeout.
 pub(super) fn run(args: &TradeoffArgs, out: &mut dyn io::Write) -> CliResult {
-    let requested = args.version.as_deref().map(versions::named).transpose()?;
-    let version = requested.map(|(name, _)| name);
+    let requested_version = args.version.as_deref().map(versions::named).transpose()?;
+    let version = requested_version.map(|(name, _)| name);
     let mut cases = Vec::new();
     for timeout in timeouts(args)? {
         cases.push(TradeoffCase::new(timeout, args.jitter, args.pause, version)?);
@@ -38,10 +39,11 @@ pub(super) fn run(args: &TradeoffArgs, out: &mut dyn io::Write) -> CliResult {
     }
 
     let samples = measure(args, &cases)?;
-    let groups = cases.iter().zip(samples.chunks(args.runs as usize));
-    let points: Vec<_> = groups.map(|(case, samples)| TradeoffPoint::of(case, samples)).collect();
+    let samples_by_case = cases.iter().zip(samples.chunks(args.runs as usize));
+    let points: Vec<_> =
+        samples_by_case.map(|(case, samples)| TradeoffPoint::of(case, samples)).collect();
 
-    let server = requested.map_or_else(Version::default, |(_, version)| version).title();
+    let server = requested_version.map_or_else(Version::default, |(_, version)| version).title();
     let report = TradeoffReport { args, version, server, points: &points, samples: &samples };
     match args.format {
         TradeoffFormat::Text => report.text(out)?,

@@ -38,6 +38,7 @@ impl Caption {
         Caption { age, text }
     }
 
+    /// Renders the caption's age in the left margin, with its wrapped text beside it.
     fn render(&self, size: FrameSize) -> Vec<StyledLine> {
         let indent = AGE_COLUMNS.max(self.age.len() + 1);
         let width = Width::of_terminal(size.columns).minus(indent);

@@ -21,7 +21,7 @@ use sim_store::time::Time;
 pub(super) const COLUMNS_MIN: usize = 60;
 pub(super) const LINES_MIN: usize = 16;
 /// With `--at`, idle shards are summarised if the node list would be longer than this.
-const LINES_ALL: usize = 40;
+const PRINTED_ROWS_MAX: usize = 40;
 /// The height of the legend, including the blank line above it.
 const LEGEND_LINES: usize = 3;
 const LEGEND: &str = "· no answer   ? PFAIL (1/2: one failure report, and the quorum is two)";
@@ -75,6 +75,7 @@ impl<'s> WatchedRun<'s> {
         moments.sort_by_key(|moment| moment.at);
         let pace = PlaybackPace::of(&moments, timeline.zero, story.ended);
 
+        // Shards that appear in the timeline are listed first.
         let mut busy_shards = Vec::new();
         let mut idle_shards = Vec::new();
         for (index, shard) in timeline.shards.iter().enumerate() {
@@ -127,11 +128,13 @@ impl<'s> WatchedRun<'s> {
             self.service_notes(playback, size.columns)
         };
 
-        // Drop the legend if that makes room for every node, or for the notes.
+        // Drop the legend if that makes room for every node, or for the notes. If the nodes do not
+        // fit even without it, the legend stays.
         let row_count = self.timeline.shards.len() + self.members();
-        let needed = header.len() + row_count + footer.len();
-        let spare = size.lines.and_then(|height| height.checked_sub(needed));
-        let is_legend_in_the_way = spare.is_some_and(|spare| spare < LEGEND_LINES + notes.len());
+        let needed_lines = header.len() + row_count + footer.len();
+        let spare_lines = size.lines.and_then(|height| height.checked_sub(needed_lines));
+        let is_legend_in_the_way =
+            spare_lines.is_some_and(|spare_lines| spare_lines < LEGEND_LINES + notes.len());
         if !size.is_excerpt && !is_legend_in_the_way {
             footer.push(StyledLine::default());
             footer.extend(legend(size.columns));
@@ -139,8 +142,8 @@ impl<'s> WatchedRun<'s> {
 
         let body_height =
             size.lines.map(|height| height.saturating_sub(header.len() + footer.len()));
-        let is_short = row_count > body_height.unwrap_or(LINES_ALL);
-        let mut body = self.nodes(viewport, playback, lanes, size.columns, is_short);
+        let summarise_idle = row_count > body_height.unwrap_or(PRINTED_ROWS_MAX);
+        let mut body = self.nodes(viewport, playback, lanes, size.columns, summarise_idle);
         if let Some(height) = body_height {
             // The nodes come first. The notes and then the history get the lines that are left.
             body = scrolled(body, height, viewport.scroll);
@@ -176,16 +179,17 @@ impl<'s> WatchedRun<'s> {
 
     /// Renders the speed of the clock, and the labels of the milestones above the lanes. If labels
     /// overlap, the most recent one wins.
-    fn milestone_labels(&self, shown: Viewport, axis: LaneAxis, columns: usize) -> StyledLine {
-        let motion = shown.speed.and_then(|speed| self.pace.motion(shown.position, speed));
-        let mut line = StyledLine::of(&motion.unwrap_or_default(), STRONG);
+    fn milestone_labels(&self, viewport: Viewport, axis: LaneAxis, columns: usize) -> StyledLine {
+        let speed_label =
+            viewport.speed.and_then(|speed| self.pace.motion(viewport.position, speed));
+        let mut line = StyledLine::of(&speed_label.unwrap_or_default(), STRONG);
 
         // Place each milestone that has been reached, without crossing the right edge.
         let lane_start = self.lane_column(columns);
         let mut labels = Vec::new();
         for (index, moment) in self.moments.iter().enumerate() {
             if let Some(name) = moment.name
-                && self.pace.position_of(index) <= shown.position
+                && self.pace.position_of(index) <= viewport.position
             {
                 let column = lane_start + axis.column(moment.at);
                 labels.push((column.min(columns.saturating_sub(name.len())), name));

@@ -177,7 +177,7 @@ fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<Pla
                 _ => None,
             };
             if let Some(exit) = exit {
-                // A lesson continues, and Ctrl-C must end it at once.
+                // A lesson goes on after the player, so let Ctrl-C end the process at once again.
                 signals.release();
                 return Ok(exit);
             }

@@ -104,23 +104,23 @@ impl WatchedRun<'_> {
         self.view_column() + (rest * 2 / 5).clamp(18, 40) + 1
     }
 
-    /// Renders a row for each shard and each of its nodes. If `is_short` is set, shards without
-    /// events and their nodes are summarised in two rows.
+    /// Renders a row for each shard and each of its nodes. If `summarise_idle` is set, shards
+    /// without events and their nodes are summarised in two rows.
     pub(super) fn nodes(
         &self,
-        shown: Viewport,
+        viewport: Viewport,
         playback: &Playback<'_>,
         lanes: &Lanes,
         columns: usize,
-        is_short: bool,
+        summarise_idle: bool,
     ) -> Vec<StyledLine> {
         let lane_start = self.lane_column(columns);
         let label_width = lane_start - 1;
-        let now_column = self.axis(shown, columns).column(self.time(shown));
+        let now_column = self.axis(viewport, columns).column(self.time(viewport));
 
         // The shards with events come first.
         let shards: Vec<&Shard> = self.shards().collect();
-        let detailed_count = if is_short { self.busy } else { shards.len() };
+        let detailed_count = if summarise_idle { self.busy } else { shards.len() };
         let (detailed, summarised) = shards.split_at(detailed_count);
 
         let mut rows = Vec::new();
@@ -144,7 +144,7 @@ impl WatchedRun<'_> {
     }
 
     /// Renders a shard's slots and their availability to clients.
-    fn shard(&self, playback: &Playback<'_>, shard: &Shard, room: usize) -> StyledLine {
+    fn shard(&self, playback: &Playback<'_>, shard: &Shard, width: usize) -> StyledLine {
         let Some(state) = playback.shard_state(shard) else {
             // A running master can claim slots for which clients use another shard.
             let holder = playback.holder(shard).filter(|&node| playback.is_responsive(node));
@@ -153,15 +153,16 @@ impl WatchedRun<'_> {
         };
 
         let label = Visible(&state.label(&self.timeline.names)).to_string();
-        let twice = playback.served_twice(&state.slots);
+        let served_twice = playback.served_twice(&state.slots);
+        // Show the worst condition: an outage, or else the slots that two masters serve.
         let (slots, label, style) = if !state.service.is_served() {
             (&state.slots, label.as_str(), OUTAGE)
-        } else if !twice.is_empty() {
-            (&twice, "served twice", FAILURE)
+        } else if !served_twice.is_empty() {
+            (&served_twice, "served twice", FAILURE)
         } else {
             (&state.slots, label.as_str(), if state.is_doomed { FAILURE } else { PLAIN })
         };
-        let slots = truncate(&the_slots(slots), room.saturating_sub(label.len() + 1));
+        let slots = truncate(&the_slots(slots), width.saturating_sub(label.len() + 1));
         StyledLine::of(&format!("{slots} "), PLAIN).with(label, style)
     }
 
@@ -220,6 +221,7 @@ impl WatchedRun<'_> {
             }
 
             let mut text = format!("{sign} {}", self.names_or_count(&peers));
+            // For a single suspect, show the progress towards the FAIL quorum.
             if health == PeerHealth::Suspected
                 && let [peer] = peers[..]
             {
@@ -245,6 +247,7 @@ impl WatchedRun<'_> {
         self.story.workloads.iter().map(|workload| self.workload_row(workload, now)).collect()
     }
 
+    /// Renders whether a workload can write at `now`, and how many writes it has lost so far.
     fn workload_row(&self, workload: &Summary, now: Time) -> StyledLine {
         let mut line = StyledLine::of(&format!("clients {}: ", Visible(&workload.name)), PLAIN);
 

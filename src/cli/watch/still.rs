@@ -74,7 +74,8 @@ impl WatchedRun<'_> {
         let actions = self.action_times(from);
         for (&previous, &next) in actions.iter().zip(actions.iter().skip(1)) {
             if next >= previous + PHASE_MIN {
-                times.push(Time(next.0 - 1));
+                let just_before_next = Time(next.0 - 1);
+                times.push(just_before_next);
             }
         }
 

@@ -11,8 +11,11 @@ use sim_store::time::Time;
 pub(super) const NEW_MASTER: &str = "new master";
 const WRITES_LOST: &str = "writes lost";
 
-/// Returns the moments of a run, each at the time from which it is true of the picture. The result
-/// is not sorted.
+/// Returns the captioned events of a run, each moved to the time at which its effect appears on
+/// screen. The result is not sorted.
+///
+/// A promotion appears once the winner reports its new role, and a loss once the last of its writes
+/// has been acknowledged.
 pub(in crate::cli) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
     let mut moments = moments(story);
     let promotions: Vec<(Time, String)> = moments

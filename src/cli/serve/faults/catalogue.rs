@@ -16,7 +16,7 @@ use sim_store::time::Span;
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
 const REPLACED_FOR: Span = Span::millis(1_500);
 /// The pause after each stage of a reshard or a rolling restart.
-const STAGE: Span = Span::millis(500);
+const STAGE_PAUSE: Span = Span::millis(500);
 /// The delay of slow replies. It exceeds the usual client timeout of 5 s.
 const REPLY_DELAY: Span = Span::secs(6);
 /// The period whose replies are delayed.
@@ -95,7 +95,8 @@ impl FaultGoal {
     }
 }
 
-/// Returns the actions of a fault, or the reason why it does not apply to this cluster.
+/// Returns the actions that inject a fault and wait for the recovery, or the reason why the fault
+/// does not apply to this cluster.
 pub(super) fn actions(
     fault: FaultName,
     target: &FaultTarget,
@@ -177,15 +178,15 @@ fn reshard(target: &FaultTarget, world: &World) -> Result<Vec<FaultAction>, &'st
 
     Ok(vec![
         Send(destination, setslot_commands(world, &slots, "IMPORTING", source)),
-        Sleep(STAGE),
+        Sleep(STAGE_PAUSE),
         Send(source, setslot_commands(world, &slots, "MIGRATING", destination)),
-        Sleep(STAGE),
+        Sleep(STAGE_PAUSE),
         Migrate { source, destination, slots: slots.clone() },
-        Sleep(STAGE + STAGE),
+        Sleep(STAGE_PAUSE + STAGE_PAUSE),
         Send(destination, setslot_commands(world, &slots, "NODE", destination)),
         Await(FaultGoal::Replaced(source, target.slot)),
         Send(source, setslot_commands(world, &slots, "NODE", destination)),
-        Sleep(STAGE),
+        Sleep(STAGE_PAUSE),
     ])
 }
 
@@ -219,8 +220,12 @@ fn rolling_restart(first: NodeNo, session: &LiveSession<'_>) -> Vec<FaultAction>
         }
 
         // A replica that has just started needs a moment to connect to the voters.
-        actions.extend([Sleep(STAGE + STAGE), Promote(successor)]);
-        actions.extend([Await(FaultGoal::Synced(master)), Await(FaultGoal::Healthy), Sleep(STAGE)]);
+        actions.extend([Sleep(STAGE_PAUSE + STAGE_PAUSE), Promote(successor)]);
+        actions.extend([
+            Await(FaultGoal::Synced(master)),
+            Await(FaultGoal::Healthy),
+            Sleep(STAGE_PAUSE),
+        ]);
         actions.extend(restart(session, master, FaultGoal::Synced(master)));
     }
     actions
@@ -233,7 +238,7 @@ fn restart(session: &LiveSession<'_>, node: NodeNo, ready: FaultGoal) -> [FaultA
     [
         Step(format!("after 1ms stop {name}")),
         Await(FaultGoal::Stopped(node)),
-        Sleep(STAGE),
+        Sleep(STAGE_PAUSE),
         Step(format!("after 1ms start {name}")),
         Await(FaultGoal::RunningAt(node, session.world().address(node))),
         Await(ready),

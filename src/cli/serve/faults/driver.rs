@@ -59,14 +59,15 @@ impl InjectedFault {
         measurement.idle_us = ended.since(last_activity).as_micros();
     }
 
-    /// Adds the work that the command did between the fault, the recovery and its own end.
+    /// Records how long the cluster took to recover from the fault, and the work that the client
+    /// program did until it ended.
     fn add_recovery_to(
         &self,
         measurement: &mut FaultMeasurement,
         audit: &TrafficAudit,
         session: &LiveSession<'_>,
-        recovered: Time,
-        ended: Time,
+        recovered_at: Time,
+        ended_at: Time,
     ) {
         let status = session.world().status(self.victim);
         let window = WorkWindow {
@@ -74,12 +75,12 @@ impl InjectedFault {
             victim: self.victim,
             is_victim_gone: !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked),
             began: self.began,
-            recovered,
-            ended,
+            recovered: recovered_at,
+            ended: ended_at,
         };
 
-        measurement.fault_us = Some(recovered.since(self.began).as_micros());
-        measurement.watched_us = ended.since(recovered).as_micros();
+        measurement.fault_us = Some(recovered_at.since(self.began).as_micros());
+        measurement.watched_us = ended_at.since(recovered_at).as_micros();
         measurement.work = Some(audit.work(&window));
     }
 }
@@ -110,11 +111,13 @@ impl FaultDriver {
         }
     }
 
-    /// Does whatever is due. Returns `Break` if the command must be stopped.
+    /// Advances the fault injection if a check is due. Returns `Break` if the client program must
+    /// be stopped, because the fault cannot proceed or the run has timed out.
     pub(super) fn drive(&mut self, session: &mut LiveSession<'_>) -> ControlFlow<()> {
         let now = session.now();
 
-        // The session holds the other reference, unless it is new or `SIM reset` has replaced it.
+        // An audited session holds a second reference to the audit. If there is none, this is the
+        // first call or `SIM reset` has replaced the session, so a new audit must be attached.
         let is_new_session = Rc::strong_count(&self.audit) == 1;
         if is_new_session {
             let discarded_fault = self.injected.take();
@@ -180,7 +183,8 @@ impl FaultDriver {
         Ok(())
     }
 
-    /// Executes actions until one has to wait.
+    /// Executes the fault's actions until one has to wait. Once none is left, the cluster counts as
+    /// recovered.
     fn act(&mut self, session: &mut LiveSession<'_>) -> Result<(), String> {
         let Some(fault) = &mut self.injected else { return Ok(()) };
 
@@ -293,7 +297,8 @@ fn choose_target(
     audit: &TrafficAudit,
 ) -> Option<FaultTarget> {
     // The first commands are often a setup, whose shards may never be used again.
-    let setup_end = audit.first_served()? + Span(WARM_UP.0 / 3);
+    let setup_time = Span(WARM_UP.0 / 3);
+    let setup_end = audit.first_served()? + setup_time;
     let usage = audit.slot_usage(shards, setup_end);
     let mut loads: BTreeMap<NodeNo, u64> = BTreeMap::new();
     for (&slot, count) in &usage {
@@ -318,6 +323,7 @@ fn choose_target(
     let highest = loads.values().copied().max()?;
     let (&master, _) = loads.iter().rfind(|&(_, &load)| load * 2 >= highest)?;
 
+    // Order the master's slots by use. If none was used, fall back to any slot that it owns.
     let mut slots: Vec<Slot> =
         usage.keys().copied().filter(|&slot| shards.owner(slot) == Some(master)).collect();
     slots.sort_by_key(|slot| Reverse(usage.get(slot)));
@@ -372,6 +378,8 @@ fn send(session: &mut LiveSession<'_>, node: NodeNo, commands: Vec<Args>) {
 
 /// Sends MIGRATE for a batch of keys of each slot. Returns false if no keys are left.
 fn migrate(session: &mut LiveSession<'_>, from: NodeNo, to: NodeNo, slots: &[Slot]) -> bool {
+    const TIMEOUT_MS: &str = "5000";
+
     // A source that is down may still have keys.
     let Some(source) = session.world().node(from) else { return true };
     let address = session.world().address(to);
@@ -383,7 +391,8 @@ fn migrate(session: &mut LiveSession<'_>, from: NodeNo, to: NodeNo, slots: &[Slo
     for (number, keys) in source.keys.databases() {
         let database = number.to_string();
         for &slot in slots.iter().filter(|&&slot| keys.count_in_slot(slot) > 0) {
-            let head = args(["MIGRATE", &ip, &port, "", &database, "5000"]);
+            // The single key argument must be empty if KEYS follows.
+            let head = args(["MIGRATE", &ip, &port, "", &database, TIMEOUT_MS]);
             let batch = args(keys.keys_in_slot(slot).take(MIGRATE_BATCH));
             commands.push(args(["SELECT", &database]));
             commands.push([head, login.clone(), args(["KEYS"]), batch].concat());

@@ -43,6 +43,7 @@ impl FaultName {
     }
 }
 
+/// Runs the client program once per fault of `--faults`, and reports how it coped with each.
 pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) -> CliResult {
     let options = &args.verdict;
     if args.file.as_deref().is_some_and(is_stream) {
@@ -70,16 +71,17 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) ->
     let worst = verdicts.iter().map(FaultVerdict::grade).max().unwrap_or(FaultGrade::Unknown);
 
     // A temporary directory is only removed if all runs have passed.
-    let mut kept = Some(directory.as_path());
+    let mut kept_directory = Some(directory.as_path());
     if let Some(temporary) = temporary {
         if worst == FaultGrade::Pass {
-            kept = None;
+            kept_directory = None;
         } else {
             let _ = temporary.keep();
         }
     }
 
-    let report = FaultReport { verdicts: &verdicts, kept, elapsed: started.elapsed() };
+    let report =
+        FaultReport { verdicts: &verdicts, kept: kept_directory, elapsed: started.elapsed() };
     match options.format {
         FaultFormat::Text => report.table(out)?,
         FaultFormat::Json => report.json(out)?,

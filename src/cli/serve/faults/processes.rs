@@ -56,6 +56,9 @@ impl FaultProcess {
 
 impl FaultProcesses<'_> {
     /// Runs the faults, and returns the results in the same order.
+    ///
+    /// The outer error means that a process could not be started. The inner one means that a signal
+    /// or a broken run has aborted the others.
     pub(super) fn run(
         &self,
         faults: &[FaultName],
@@ -90,6 +93,7 @@ impl FaultProcesses<'_> {
                         signal_all(&running, Some(RawSignal::TERM));
                         abort = Some(broken);
                     }
+                    // Only the first reason to abort is reported.
                     Err(_) => {}
                 }
             }

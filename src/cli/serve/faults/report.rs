@@ -97,6 +97,7 @@ impl FaultReport<'_> {
         Some(verdict.run.fault.file(self.kept?, extension)).filter(|path| path.exists())
     }
 
+    /// Writes a table of the runs, their findings, and the location of any files that were kept.
     pub(super) fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         let headings = HEADINGS.into_iter().map(|row| row.map(str::to_owned));
         let rows: Vec<[String; 8]> = headings.chain(self.verdicts.iter().map(cells)).collect();
@@ -104,12 +105,12 @@ impl FaultReport<'_> {
         columns[..LABEL_COLUMNS].fill(Column::left(0));
         write!(out, "{}", table(&columns, &rows))?;
 
-        let notable: Vec<_> =
+        let with_findings: Vec<_> =
             self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty()).collect();
-        if !notable.is_empty() {
+        if !with_findings.is_empty() {
             writeln!(out)?;
         }
-        for verdict in &notable {
+        for verdict in &with_findings {
             let label = format!("{}: ", verdict.run.fault.name());
             let text = format!("{}.", Visible(&findings(verdict).join("; ")));
             write!(out, "{}", width().hanging(&label, &text))?;
@@ -118,8 +119,8 @@ impl FaultReport<'_> {
         let Some(kept) = self.kept else { return Ok(()) };
         writeln!(out, "\nOutput (FAULT.log) and sessions (FAULT.toml) are in {}", kept.display())?;
 
-        // Suggest a look at the first of the worst runs.
-        let worst = notable.iter().rev().max_by_key(|verdict| verdict.grade());
+        // Suggest a look at the first of the worst runs. `max_by_key` returns the last of a tie.
+        let worst = with_findings.iter().rev().max_by_key(|verdict| verdict.grade());
         if let Some(session) = worst.and_then(|verdict| self.file(verdict, "toml")) {
             writeln!(out, "  sim timeline {}", shell::quote(&session.to_string_lossy()))?;
         }

@@ -85,15 +85,18 @@ impl<'a> FaultVerdict<'a> {
     /// Adds a finding if the command ended before it had seen the whole fault.
     fn judge_stage(&mut self, timeout: Span) {
         let run = self.run;
-        let within = if run.exit_code.is_none() {
+        let was_stopped = run.exit_code.is_none();
+        let timeout_suffix = if was_stopped {
             format!(" within {} (see `--timeout`)", duration(timeout))
         } else {
             String::new()
         };
 
         let text = match &run.measured.stage {
-            FaultStage::NoConnection => format!("the command did not connect to REDIS_URL{within}"),
-            FaultStage::NoKeys => format!("no command with a key succeeded{within}"),
+            FaultStage::NoConnection => {
+                format!("the command did not connect to REDIS_URL{timeout_suffix}")
+            }
+            FaultStage::NoKeys => format!("no command with a key succeeded{timeout_suffix}"),
             FaultStage::BeforeFault if run.fault != FaultName::Baseline => {
                 "the command ended before the fault, which starts after 1 s of traffic".to_owned()
             }
@@ -166,14 +169,14 @@ impl<'a> FaultVerdict<'a> {
     /// Judges whether the client returned to the work that it does in the baseline.
     fn judge_recovery(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
         let measured = &self.run.measured;
-        let watched = Span(measured.watched_us);
-        let (Some(work), Some(usual)) = (&measured.work, &baseline.measured.work) else {
+        let time_since_recovery = Span(measured.watched_us);
+        let (Some(work), Some(baseline_work)) = (&measured.work, &baseline.measured.work) else {
             self.add(FaultGrade::Unknown, "the baseline ended too early to show the usual work");
             return;
         };
 
-        let has_finished = self.run.exit_code == Some(0) && baseline.exit_code == Some(0);
-        match work.recovery(usual, has_finished) {
+        let both_succeeded = self.run.exit_code == Some(0) && baseline.exit_code == Some(0);
+        match work.recovery(baseline_work, both_succeeded) {
             WorkRecovery::After(span) => self.recovery = JudgedRecovery::After(span),
             WorkRecovery::Silent => self.add(
                 FaultGrade::Unknown,
@@ -184,12 +187,12 @@ impl<'a> FaultVerdict<'a> {
                 self.add(FaultGrade::Unknown, text);
             }
             WorkRecovery::Failing(stalled) => {
-                self.recovery = JudgedRecovery::NotWithin(watched);
-                let had_time = watched >= RECOVERY_ALLOWED.min(timeout);
-                let grade = if had_time { FaultGrade::Fail } else { FaultGrade::Unknown };
+                self.recovery = JudgedRecovery::NotWithin(time_since_recovery);
+                let had_enough_time = time_since_recovery >= RECOVERY_ALLOWED.min(timeout);
+                let grade = if had_enough_time { FaultGrade::Fail } else { FaultGrade::Unknown };
                 let text = format!(
                     "the client had not recovered {} after the cluster: {}",
-                    duration(watched),
+                    duration(time_since_recovery),
                     list(&stalled)
                 );
                 self.add(grade, text);
