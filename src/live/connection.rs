@@ -84,8 +84,8 @@ impl RealConnection {
         self.is_aborted = true;
     }
 
-    /// Reads all available commands into `commands`. Returns a protocol error if the remaining
-    /// input is malformed.
+    /// Parses available commands into `commands`, up to the limit for one turn of the event loop.
+    /// Returns a protocol error if the remaining input is malformed.
     pub(super) fn read(
         &mut self,
         buffer: &mut [u8],
@@ -98,6 +98,7 @@ impl RealConnection {
         while commands.len() < COMMANDS_TURN && self.has_room() {
             match self.requests.take() {
                 Ok(Some(command)) => commands.push(command),
+                // The next command is incomplete. Wait for the rest, unless it is already too long.
                 Ok(None) if self.requests.buffered_bytes() > COMMAND_MAX => {
                     return Some(ProtocolError::Length);
                 }
@@ -114,6 +115,7 @@ impl RealConnection {
 
     /// Moves bytes from the socket to the request buffer. Returns true if the socket is drained.
     fn receive(&mut self, buffer: &mut [u8]) -> bool {
+        // Leave the input in the socket while it cannot be processed.
         if self.has_backlog || self.close_after_flush || !self.has_room() {
             return false;
         }

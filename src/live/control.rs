@@ -14,7 +14,9 @@ pub(super) enum ControlCommand {
     /// Resets the cluster to its initial state.
     Reset,
     /// Returns the session as a scenario. If the flag is true, the clients' commands are included.
-    Scenario(bool),
+    Scenario {
+        with_clients: bool,
+    },
     /// Explains an event, like `sim why`.
     Why(String),
     Timeline,
@@ -90,8 +92,10 @@ fn parse_sim(arguments: &[String]) -> ControlCommand {
     match (subcommand.to_ascii_uppercase().as_str(), rest.as_str()) {
         ("" | "HELP", "") => ControlCommand::Help,
         ("RESET", "") => ControlCommand::Reset,
-        ("SCENARIO", "") => ControlCommand::Scenario(true),
-        ("SCENARIO", bare) if bare.eq_ignore_ascii_case("bare") => ControlCommand::Scenario(false),
+        ("SCENARIO", "") => ControlCommand::Scenario { with_clients: true },
+        ("SCENARIO", bare) if bare.eq_ignore_ascii_case("bare") => {
+            ControlCommand::Scenario { with_clients: false }
+        }
         ("TIMELINE", "") => ControlCommand::Timeline,
         ("NODES", "") => ControlCommand::Nodes,
         ("TIME", "") => ControlCommand::Time,
@@ -137,7 +141,10 @@ mod tests {
     fn subcommands_are_not_parsed_as_steps() {
         let command = |words: &str| parse(&args(words.split(' ')));
         assert_eq!(command("SIM reset"), Ok(ControlCommand::Reset));
-        assert_eq!(command("SIM scenario bare"), Ok(ControlCommand::Scenario(false)));
+        assert_eq!(
+            command("SIM scenario bare"),
+            Ok(ControlCommand::Scenario { with_clients: false })
+        );
         assert_eq!(
             command("SIM watch cluster ok"),
             Ok(ControlCommand::Watch("cluster ok".to_owned()))

@@ -86,6 +86,7 @@ impl NodeListeners {
             return Err(format!("`--bind` limits the nodes to {}", listening.ip()));
         }
 
+        // With `--bind`, different cluster addresses can map to the same listening address.
         let others = session.plan().roster.all().filter(|&other| other != node);
         let mut addresses = others.map(|other| session.address(other));
         if addresses.any(|other| other != to && self.listening_address(other) == listening) {
@@ -113,6 +114,8 @@ impl NodeListeners {
         self.nodes = node_states(session).collect();
         self.used.extend(self.nodes.iter().map(|(address, _)| *address));
 
+        // Ports are keyed by their listening address, which may differ from the announced one.
+        // Dropping a port closes it.
         let wanted = self.wanted_ports(session);
         self.ports.retain(|address, _| wanted.contains_key(address));
         for (address, (announced, state)) in wanted {

@@ -172,9 +172,10 @@ impl PeerConnection {
 
 impl RealPeers {
     /// Collects the real servers of a session. Bus ports are assigned poll tokens starting at
-    /// `first`.
-    pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
+    /// `first_token`.
+    pub(super) fn of(session: &LiveSession<'_>, first_token: usize) -> RealPeers {
         let nodes = &session.plan().nodes;
+        // Simulated nodes only need real bus ports if a real server can connect to them.
         let needs_bus_ports = nodes.iter().any(|planned| planned.real);
 
         let mut servers = Vec::new();
@@ -183,7 +184,7 @@ impl RealPeers {
             if planned.real {
                 servers.push((node, planned.address));
             } else if needs_bus_ports {
-                let token = Token(first + node.index());
+                let token = Token(first_token + node.index());
                 let port = planned.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
                 let address = SocketAddr::new(planned.address.ip(), port);
                 ports.insert(token, (node, RealPort::closed(address, token)));
@@ -254,7 +255,8 @@ impl RealPeers {
             self.unread.insert(token);
         } else if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
-                let connection = PeerConnection::new(stream, PeerState::Unknown(*node), true);
+                let is_bus = true;
+                let connection = PeerConnection::new(stream, PeerState::Unknown(*node), is_bus);
                 register(connection, next_token, registry, &mut self.connections)?;
             }
         } else {
@@ -298,6 +300,7 @@ impl RealPeers {
             }
             match self.link_of(token, &message, session) {
                 Some(link) => session.act_as_server(link, RemoteAction::Say(message)),
+                // The sender is not one of the cluster's real servers.
                 None => is_open = false,
             }
         }

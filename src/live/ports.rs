@@ -66,26 +66,29 @@ impl RealPort {
             PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
             PortSocket::Closed | PortSocket::Full(_) => None,
         };
+        let is_silent = state == PortState::Silent;
         self.socket = match state {
             PortState::Refusing => PortSocket::Closed,
             PortState::Silent if !silence::is_available() => {
+                // Fall back to a listener with a full accept queue, for which the kernel drops
+                // SYNs. The old listener must release the address first.
                 drop(listener);
                 PortSocket::Full(saturated_listener(self.address)?)
             }
             PortState::Silent => {
                 let listener = match listener {
                     Some(listener) => listener,
-                    None => self.listen(true, registry)?,
+                    None => self.listen(is_silent, registry)?,
                 };
-                silence::set(&listener, true)?;
+                silence::set(&listener, is_silent)?;
                 PortSocket::Silenced(listener)
             }
             PortState::Open => PortSocket::Open(match listener {
                 Some(listener) => {
-                    silence::set(&listener, false)?;
+                    silence::set(&listener, is_silent)?;
                     listener
                 }
-                None => self.listen(false, registry)?,
+                None => self.listen(is_silent, registry)?,
             }),
         };
         Ok(())

@@ -70,8 +70,10 @@ impl TlsAuthority {
             self.names.extend(announced.filter(|name| !name.is_empty() && name.is_ascii()));
         }
 
+        // The set of names only grows, so its size shows whether the certificate covers them all.
+        let has_new_names = self.names.len() != names_before;
         let config = match self.config.take() {
-            Some(config) if self.names.len() == names_before => config,
+            Some(config) if !has_new_names => config,
             _ => self.issue().map_err(io::Error::other)?,
         };
         self.config = Some(Arc::clone(&config));

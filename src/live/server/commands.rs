@@ -51,7 +51,8 @@ impl LiveCluster<'_> {
         Ok(None)
     }
 
-    /// Returns the reply to a command, or `None` if it is sent later.
+    /// Executes a control command and returns its reply. Returns `None` if the reply has already
+    /// been sent, or if a replay or a watch sends it later.
     fn answer(&mut self, token: Token, command: ControlCommand) -> Result<Option<Reply>, String> {
         Ok(Some(match command {
             ControlCommand::Ping => Reply::Status("PONG".to_owned()),
@@ -70,14 +71,14 @@ impl LiveCluster<'_> {
                 Reply::ok()
             }
             ControlCommand::Time => {
-                let passed = self.session.now().since(self.began).0;
-                Reply::bulk(format!("{}.{:06}s", passed / 1_000_000, passed % 1_000_000))
+                let elapsed_us = self.session.now().since(self.began).0;
+                Reply::bulk(format!("{}.{:06}s", elapsed_us / 1_000_000, elapsed_us % 1_000_000))
             }
             ControlCommand::Fingerprint => {
                 Reply::bulk(format!("{:016x}", self.session.fingerprint()))
             }
             ControlCommand::Nodes => Reply::bulk(self.nodes()),
-            ControlCommand::Scenario(with_clients) => {
+            ControlCommand::Scenario { with_clients } => {
                 let too_much =
                     "the clients sent too many commands to record; use SIM SCENARIO BARE";
                 Reply::bulk(self.session.scenario(with_clients).ok_or(too_much)?)
@@ -96,11 +97,13 @@ impl LiveCluster<'_> {
             // Steps only get here in a cluster with real servers, where they cannot fast-forward.
             ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
                 let (condition, within) = parse_wait(&line)?;
-                return self.watch(token, condition, within).map(|()| None);
+                self.watch(token, condition, within)?;
+                return Ok(None);
             }
             ControlCommand::Watch(condition) => {
                 let (condition, within) = split_timeout(&condition)?;
-                return self.watch(token, Some(condition), within).map(|()| None);
+                self.watch(token, Some(condition), within)?;
+                return Ok(None);
             }
         }))
     }

@@ -72,9 +72,10 @@ impl LiveCluster<'_> {
 
         // A waiting request blocks the later ones of its connection, to keep replies in order.
         let mut blocked = BTreeSet::new();
-        for (token, since, request) in std::mem::take(&mut self.queue.waiting) {
+        for (token, waiting_since, request) in std::mem::take(&mut self.queue.waiting) {
             let now = self.launched.elapsed();
             if self.is_over || blocked.contains(&token) || self.queue.is_awaited_by(token) {
+                // Time spent behind an earlier request does not count towards a BUSY error.
                 self.queue.push(token, now, request);
                 continue;
             }
@@ -93,11 +94,11 @@ impl LiveCluster<'_> {
                     self.queue.resetting = Some(token);
                 }
                 ControlRequest::Command(command) if self.must_wait(&command) => {
-                    if is_step_running && now.saturating_sub(since) >= BUSY_AFTER {
+                    if is_step_running && now.saturating_sub(waiting_since) >= BUSY_AFTER {
                         self.reply(token, Reply::Error(BUSY.to_owned()));
                     } else {
                         blocked.insert(token);
-                        self.queue.push(token, since, ControlRequest::Command(command));
+                        self.queue.push(token, waiting_since, ControlRequest::Command(command));
                     }
                 }
                 ControlRequest::Command(command) => self.start_command(token, command)?,
@@ -132,7 +133,7 @@ impl LiveCluster<'_> {
             ControlCommand::Step(_)
             | ControlCommand::RealTime(_)
             | ControlCommand::Reset
-            | ControlCommand::Scenario(_) => has_step,
+            | ControlCommand::Scenario { .. } => has_step,
             _ => false,
         }
     }

@@ -46,6 +46,7 @@ impl LiveCluster<'_> {
         }
     }
 
+    /// Handles a readiness event of a listener, a real server's socket or a client connection.
     pub(super) fn handle(&mut self, event: &Event) -> Result<(), ServerError> {
         let token = event.token();
         let is_listener = !self.connections.contains_key(&token)
@@ -111,8 +112,8 @@ impl LiveCluster<'_> {
             return Ok(());
         };
 
-        // A listener on the wildcard address also gets the connections to addresses that its node
-        // has left.
+        // A listener on the wildcard address also gets the connections to its node's former
+        // addresses. Simulate those as connections to the address that the client dialled.
         let address = match socket.local_addr() {
             Ok(dialled) if self.listeners.was_used(dialled) => dialled,
             _ => node,
@@ -153,7 +154,7 @@ impl LiveCluster<'_> {
         let Some(&(kind, _)) = self.connections.get(&token) else { return };
         if !self.can_be_read(token) {
             self.unread.insert(token);
-            // Still flush, since the socket may have become writable.
+            // The socket may have become writable. Any access queues the connection for flushing.
             self.with_connection(token, |_| {});
             return;
         }
@@ -206,16 +207,17 @@ impl LiveCluster<'_> {
     fn submit_commands(
         &mut self,
         token: Token,
-        peer: ConnectionKind,
+        kind: ConnectionKind,
         commands: impl Iterator<Item = Args>,
     ) {
         for command in commands.map(Arc::new) {
+            // As Redis does, guard against requests that a web page makes a browser send.
             if is_http_request(&command) {
                 return self.close_after_output(token);
             }
             self.with_connection(token, |connection| connection.pending += 1);
 
-            let ConnectionKind::Client(client) = peer else {
+            let ConnectionKind::Client(client) = kind else {
                 let request = match control::parse(&command) {
                     Ok(command) => ControlRequest::Command(command),
                     Err(message) => ControlRequest::Invalid(Reply::Error(message)),

@@ -53,7 +53,8 @@ impl LiveCluster<'_> {
             let reply = self.run_sequence(&step, events, control)?;
             self.deliver_client_events();
 
-            // The sockets must reflect the step by the time the reply arrives.
+            // The sockets must reflect the step by the time the reply arrives, so make the periodic
+            // sweep of the connections due now.
             self.next_sweep = Duration::ZERO;
             self.set_ports()?;
             self.reply(token, reply);
@@ -68,6 +69,8 @@ impl LiveCluster<'_> {
     }
 
     /// Runs the steps of one request, up to the first that fails.
+    ///
+    /// A failed step yields an error reply. `Err` means that the server itself has failed.
     fn run_sequence(
         &mut self,
         request: &RequestedStep,
@@ -78,7 +81,8 @@ impl LiveCluster<'_> {
             Ok(lines) => lines,
             Err(error) => return Ok(step_reply(Err(error))),
         };
-        if !self.peers.is_empty() && lines.iter().any(|line| fast_forwards(line)) {
+        let has_real_servers = !self.peers.is_empty();
+        if has_real_servers && lines.iter().any(|line| fast_forwards(line)) {
             return Ok(Reply::err(
                 "with a real server, send each step of this sequence separately",
             ));
@@ -90,7 +94,7 @@ impl LiveCluster<'_> {
                 Ok(step) => step,
                 Err(error) => return Ok(step_reply(Err(error))),
             };
-            if step.is_lasting_expectation() && !self.peers.is_empty() {
+            if step.is_lasting_expectation() && has_real_servers {
                 let message =
                     "`expect … for` fast-forwards time, which a real server cannot follow";
                 return Ok(Reply::err(message));
@@ -106,7 +110,8 @@ impl LiveCluster<'_> {
         Ok(step_reply(Ok(total)))
     }
 
-    /// Runs one step, and serves the sockets at intervals. The inner result is the step's own.
+    /// Runs one step, and serves the sockets at intervals. The outer error is a failure of the
+    /// server, and the inner one a failure of the step.
     fn run_step(
         &mut self,
         step: ParsedStep,
@@ -120,37 +125,42 @@ impl LiveCluster<'_> {
         let mut step = self.session.start_parsed(step);
         let is_cancellable = step.is_cancellable();
 
+        // A paced step follows the wall clock instead of fast-forwarding. `set_pace` returns false
+        // for a step that does not advance the session's clock.
         let is_paced = if wants_real_time { step.set_pace(PACE) } else { false };
         let wall_clock =
             is_paced.then(|| VirtualClock::new(Speed::Real, virtual_start, wall_start));
 
-        let mut next_poll = wall_start + FIRST_SLICE;
-        let mut last_poll = virtual_start;
+        let mut next_poll_wall = wall_start + FIRST_SLICE;
+        let mut last_poll_virtual = virtual_start;
         let mut poll_result = Ok(());
         self.queue.running = Some(request.connection);
         let finished = step.run(&mut |stage| {
             // A paced step also polls as virtual time passes, and whenever a reply is ready.
             let polls_early = is_paced
-                && (stage.now() >= last_poll + REAL_TIME_SLICE || stage.external.has_events());
-            if !polls_early && self.launched.elapsed() < next_poll {
+                && (stage.now() >= last_poll_virtual + REAL_TIME_SLICE
+                    || stage.external.has_events());
+            if !polls_early && self.launched.elapsed() < next_poll_wall {
                 return ControlFlow::Continue(());
             }
 
             // The running step holds the simulation, so lend it to the session for the poll.
-            last_poll = stage.now();
+            last_poll_virtual = stage.now();
             self.session.swap_stage(stage);
             poll_result = self.serve_during_step(events, wall_clock.as_ref());
             self.session.swap_stage(stage);
-            next_poll = self.launched.elapsed() + SLICE;
+            next_poll_wall = self.launched.elapsed() + SLICE;
 
             let instruction = control();
-            self.is_over |= instruction == ServeControl::Stop;
+            if instruction == ServeControl::Stop {
+                self.is_over = true;
+            }
             if poll_result.is_err() || self.is_over || self.queue.resetting.is_some() {
                 return ControlFlow::Break(());
             }
 
             let is_abandoned =
-                next_poll >= wall_start + ABANDONED_AFTER && self.has_left(request.connection);
+                next_poll_wall >= wall_start + ABANDONED_AFTER && self.has_left(request.connection);
             if is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait) {
                 return ControlFlow::Break(());
             }
@@ -158,6 +168,7 @@ impl LiveCluster<'_> {
         });
         self.queue.running = None;
 
+        // Return the simulation to the session and resynchronise the clock, even after an error.
         let outcome = self.session.finish_step(finished);
         self.clock.set(self.session.now(), self.launched.elapsed());
         poll_result?;
