@@ -74,15 +74,18 @@ impl ClientActivity {
         }
     }
 
+    /// Returns the location of each workload, and the times at which it starts and stops.
     pub(super) fn writers<'a>(&self, plan: &'a Plan) -> Vec<PageWriter<'a>> {
         let mut writers = Vec::new();
         for workload in &plan.workloads {
             let settings = &workload.settings;
             let Some(mut switches) = self.switches.get(&settings.name).cloned() else { continue };
             if workload.started {
+                // Entries are (time, is running). This workload runs from the very beginning.
                 switches.insert(0, (0, true));
             }
 
+            // If the key prefix has a hash tag, all of the workload's keys are in one slot.
             let tag = settings.prefix.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
             let tag = tag.map(|(tag, _)| tag).filter(|tag| !tag.is_empty());
             writers.push(PageWriter {
@@ -105,7 +108,8 @@ impl ClientActivity {
     }
 }
 
-/// Reads the requests of one invocation from its transcript.
+/// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
+/// transcript does not consist of plain replies, as with `--cluster` or filtered output.
 fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
     let cli = parse_cli(plan, &run.line)?;
     if cli.is_cluster_manager() || !cli.filters.is_empty() {

@@ -128,6 +128,7 @@ fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
 }
 
 impl<'a> Data<'a> {
+    /// Collects everything that the HTML page shows about one run.
     pub(super) fn of(run: &PageRun<'a>, clients: &ClientActivity) -> Data<'a> {
         let PageRun { name, story, timeline, logs, only } = *run;
         let plan = story.plan;

@@ -33,9 +33,9 @@ impl PageQuorum {
 #[derive(Default)]
 pub(super) struct Decisions {
     /// The replicas with a manual failover in progress.
-    manual: BTreeSet<NodeNo>,
+    manual_failovers: BTreeSet<NodeNo>,
     /// The reason for each change of master whose new role has not been published yet.
-    switches: BTreeMap<NodeNo, SwitchCause>,
+    pending_switches: BTreeMap<NodeNo, SwitchCause>,
     /// The last event in which another ID replied at a peer's address, and that peer.
     lost_address: Option<(EventId, NodeIx)>,
     quorums: BTreeMap<NodeNo, PageQuorum>,
@@ -44,10 +44,13 @@ pub(super) struct Decisions {
 }
 
 impl Decisions {
+    /// Tracks the state that explains a node's later events: manual failovers in progress, the
+    /// reasons for changes of master, and quorums that must be recomputed.
     pub(super) fn apply(&mut self, story: &Story<'_>, event: &StoryEvent) {
+        // A new process has none of the state of the previous one.
         if let Act::Started(node, _) = event.act {
-            self.manual.remove(&node);
-            self.switches.remove(&node);
+            self.manual_failovers.remove(&node);
+            self.pending_switches.remove(&node);
         }
         let Act::Notice(node, notice) = event.act else { return };
         if matches!(notice, Notice::Slots { .. } | Notice::Role { .. } | Notice::Settings(_)) {
@@ -56,19 +59,20 @@ impl Decisions {
 
         match notice {
             Notice::ManualFailover(_) => {
-                self.manual.insert(node);
+                self.manual_failovers.insert(node);
             }
             Notice::ManualFailoverExpired(_)
             | Notice::Promoted { .. }
             | Notice::Obeyed(AdminCommand::Reset) => {
-                self.manual.remove(&node);
+                self.manual_failovers.remove(&node);
             }
             Notice::MasterSwitched(cause) => {
-                self.manual.remove(&node);
-                self.switches.insert(node, cause);
+                self.manual_failovers.remove(&node);
+                self.pending_switches.insert(node, cause);
             }
+            // The node has published its own new role, which completes the switch.
             Notice::Role { of, .. } if story.node(of) == Some(node) => {
-                self.switches.remove(&node);
+                self.pending_switches.remove(&node);
             }
             Notice::AddressLost { about, .. } => self.lost_address = Some((event.event, about)),
             _ => {}
@@ -90,12 +94,12 @@ impl Decisions {
 
     /// Returns whether a replica's failover is manual. Runs on real servers do not record this.
     pub(super) fn is_manual(&self, story: &Story<'_>, replica: NodeNo) -> Option<bool> {
-        (!story.is_real()).then(|| self.manual.contains(&replica))
+        (!story.is_real()).then(|| self.manual_failovers.contains(&replica))
     }
 
     /// Returns the reason why a node has just switched to another master.
     pub(super) fn switch_cause(&self, node: NodeNo) -> Option<&'static str> {
-        Some(match self.switches.get(&node)? {
+        Some(match self.pending_switches.get(&node)? {
             SwitchCause::Claim => "claim",
             SwitchCause::SubReplica => "sub-replica",
             SwitchCause::Reassigned => "reassigned",

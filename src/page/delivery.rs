@@ -72,9 +72,9 @@ impl<'a> DeliveryTracker<'a> {
 
     /// Returns the responsive nodes that miss the message sent by this event, or receive it too
     /// late.
-    pub(super) fn missed(&self, turn: &StoryEvent, kind: MessageType) -> Vec<u32> {
-        let Some(node) = turn.act.node() else { return Vec::new() };
-        let Some(reached) = self.story.deliveries.reached(node, kind, turn.at) else {
+    pub(super) fn missed(&self, event: &StoryEvent, kind: MessageType) -> Vec<u32> {
+        let Some(node) = event.act.node() else { return Vec::new() };
+        let Some(reached) = self.story.deliveries.reached(node, kind, event.at) else {
             return Vec::new();
         };
         let sender = self.view.node(node);

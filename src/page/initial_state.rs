@@ -59,7 +59,8 @@ pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
 /// Returns the state of the cluster at time `zero`.
 pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
     let mut view = story.initial_view().clone();
-    for event in &story.turns[..begin(story, zero)] {
+    let first_shown = begin(story, zero);
+    for event in &story.turns[..first_shown] {
         event.act.apply_to(&mut view);
     }
     let nodes: Vec<NodeNo> = story.plan.roster.all().collect();
@@ -145,6 +146,7 @@ fn view_differences(
         events.push(PageEventKind::Suspect { node, about, silent: None, broken: None });
     }
     if observer_view.marks_failed(peer_id) {
+        // The view has only the flag, and not the evidence that led to it.
         events.push(PageEventKind::Fail {
             node,
             about,

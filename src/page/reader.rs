@@ -54,6 +54,7 @@ impl StoryReader<'_> {
         // Earlier events only update the tracked state.
         let first_shown = begin(story, self.timeline.zero);
         for event in &story.turns[..first_shown] {
+            // Discard the reports from before time zero.
             self.deliveries.undelivered_reports(event.at);
             self.apply(event);
         }
@@ -61,6 +62,7 @@ impl StoryReader<'_> {
         let mut redundant_reports = RedundantReports::default();
         let mut output = PageEvents::default();
         for (index, event) in story.turns.iter().enumerate().skip(first_shown) {
+            // An event is converted against the state before it, and only then applied.
             let mut converted = self.deliveries.undelivered_reports(event.at);
             converted.extend(self.event(index, event));
             converted.retain(|page_event| page_event.what.is_visible(selected));
@@ -100,24 +102,25 @@ impl StoryReader<'_> {
     }
 
     /// Converts the event with this index in the run. Returns `None` if the page does not show it.
-    fn read(&self, number: usize, turn: &StoryEvent) -> Option<PageEventKind> {
-        match turn.act {
+    fn read(&self, index: usize, event: &StoryEvent) -> Option<PageEventKind> {
+        match event.act {
             Act::Typed(ref text) => {
                 // Only the commands that have a row in the timeline are shown.
-                self.line(number, |row| matches!(row, RowContent::Typed(_)))?;
+                self.line(index, |row| matches!(row, RowContent::Typed(_)))?;
                 Some(PageEventKind::Typed { text: text.clone() })
             }
-            Act::Fault(ref fault) => self.fault(number, fault),
+            Act::Fault(ref fault) => self.fault(index, fault),
             Act::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
             Act::Crashed(node) => Some(PageEventKind::Down { node: node.0, how: "crashed" }),
             Act::Ended(node, exit) => {
                 Some(PageEventKind::Down { node: node.0, how: how_ended(exit) })
             }
             Act::Refused(..) => None,
+            // A node has stale addresses for some peers. Reuse the timeline's description.
             Act::Astray { .. } => {
-                Some(PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() })
+                Some(PageEventKind::Fault { text: self.line(index, |_| true)?.to_owned() })
             }
-            Act::Notice(node, notice) => self.notice(turn, node.0, notice),
+            Act::Notice(node, notice) => self.notice(event, node.0, notice),
             Act::Observed(node, ref observation) => Some(PageEventKind::Observed {
                 node: node.0,
                 kind: observation.kind(),
@@ -187,44 +190,49 @@ impl StoryReader<'_> {
     /// Converts a notice about failure detection or the cluster state.
     fn detection_notice(
         &self,
-        turn: &StoryEvent,
+        event: &StoryEvent,
         node: u32,
         notice: Notice,
     ) -> Option<PageEventKind> {
         Some(match notice {
             Notice::Pfail { about, why } => {
-                let silent = match why {
+                let silent_since = match why {
                     Suspicion::Silent { unanswered, .. } => {
-                        let waited = u64::try_from(unanswered.0).unwrap_or(0) * 1_000;
-                        Some(turn.at.0.saturating_sub(waited))
+                        let waited_us = u64::try_from(unanswered.0).unwrap_or(0) * 1_000;
+                        Some(event.at.0.saturating_sub(waited_us))
                     }
                     Suspicion::Inherited => None,
                 };
-                let broken = self.deliveries.blocked_direction(turn, about);
-                PageEventKind::Suspect { node, about: self.index_of(about)?, silent, broken }
+                let blocked_direction = self.deliveries.blocked_direction(event, about);
+                PageEventKind::Suspect {
+                    node,
+                    about: self.index_of(about)?,
+                    silent: silent_since,
+                    broken: blocked_direction,
+                }
             }
             Notice::PfailCleared(about) => {
                 PageEventKind::Relieved { node, about: self.index_of(about)? }
             }
-            Notice::Fail { about, by } => {
-                let basis = self.fail_basis(turn, about, by);
-                let (by, reporters, needed) = match by {
+            Notice::Fail { about, by: evidence } => {
+                let basis = self.fail_basis(event, about, evidence);
+                let (sender, reporters, needed) = match evidence {
                     FailEvidence::Majority { reporters, needed } => {
                         (None, self.indices_of(reporters), needed)
                     }
-                    FailEvidence::Message(by) => (self.index_of(by), Vec::new(), 0),
+                    FailEvidence::Message(sender) => (self.index_of(sender), Vec::new(), 0),
                     FailEvidence::Inherited => (None, Vec::new(), 0),
                 };
                 // A node that reached the quorum itself broadcasts FAIL, which some peers may miss.
-                let missed = match by {
-                    None if needed > 0 => self.deliveries.missed(turn, MessageType::Fail),
+                let missed = match sender {
+                    None if needed > 0 => self.deliveries.missed(event, MessageType::Fail),
                     _ => Vec::new(),
                 };
                 PageEventKind::Fail {
                     node,
                     about: self.index_of(about)?,
                     basis,
-                    by,
+                    by: sender,
                     reporters,
                     needed,
                     missed,
@@ -263,7 +271,7 @@ impl StoryReader<'_> {
     /// Converts a notice from a candidate or a voter.
     fn election_notice(
         &self,
-        turn: &StoryEvent,
+        event: &StoryEvent,
         node: u32,
         notice: Notice,
     ) -> Option<PageEventKind> {
@@ -280,7 +288,7 @@ impl StoryReader<'_> {
                 PageEventKind::TooOld { node, age, allowed: (allowed + node_timeout).0 }
             }
             Notice::Election { epoch, .. } => {
-                let missed = self.deliveries.missed(turn, MessageType::AuthRequest);
+                let missed = self.deliveries.missed(event, MessageType::AuthRequest);
                 let view = self.deliveries.view().node(NodeNo(node));
                 let voters = view.voters().into_iter().filter_map(|id| self.index_of(id)).collect();
                 let timeout = view.timing().election_timeout().0;
@@ -291,8 +299,9 @@ impl StoryReader<'_> {
             }
             Notice::Vote { to, epoch } => {
                 let to = self.index_of(to)?;
-                let mut missed = self.deliveries.missed(turn, MessageType::AuthAck);
-                missed.retain(|&node| node == to);
+                let mut missed = self.deliveries.missed(event, MessageType::AuthAck);
+                // A vote is only sent to the candidate.
+                missed.retain(|&peer| peer == to);
                 PageEventKind::Vote { node, to, epoch: epoch.0, missed }
             }
             Notice::VoteRefused { to, epoch, why } => PageEventKind::Denied {
@@ -309,6 +318,7 @@ impl StoryReader<'_> {
                     PromotionBasis::Votes { from, .. } => self.indices_of(from),
                     PromotionBasis::Nobody => Vec::new(),
                 };
+                // The log of a real server may show neither votes nor a takeover.
                 let unexplained =
                     self.story.is_real() && voters.is_empty() && by != PromotionBasis::Nobody;
                 let over = self.index_of(over)?;
@@ -338,6 +348,7 @@ impl StoryReader<'_> {
             }
             Notice::Role { of, role } => {
                 let about = self.index_of(of)?;
+                // The cause is only known for a change of the node's own role.
                 let cause =
                     if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
                 PageEventKind::Role { node, about, master: master(self.story, role), cause }

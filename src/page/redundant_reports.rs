@@ -14,6 +14,9 @@ pub(super) struct RedundantReports {
 
 impl RedundantReports {
     /// Processes the next event and returns the events to emit in its place.
+    ///
+    /// Failure reports about a peer are redundant while a node has it marked as FAIL, so they are
+    /// held back until the flag is cleared.
     pub(super) fn filter(&mut self, event: PageEvent) -> Vec<PageEvent> {
         match event.what {
             // From now on, the node's failure reports about this peer are suppressed.

@@ -24,6 +24,7 @@ impl ShownNodes {
 
         let mut wanted =
             if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
+        // Remove duplicates but keep the order, which decides the shards that still fit.
         let mut seen = BTreeSet::new();
         wanted.retain(|&node| seen.insert(node));
 

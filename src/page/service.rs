@@ -83,7 +83,8 @@ impl PageService {
     }
 }
 
-/// Adds an event for each change of the service, and returns the service before the first event.
+/// Adds an event for each change in the availability of slots to clients, and returns the
+/// availability before the first event.
 pub(super) fn add(
     story: &Story<'_>,
     timeline: &Timeline,
@@ -96,8 +97,8 @@ pub(super) fn add(
     // Resharding changes the record for every slot. The page merges those moves, and the shards
     // follow the merged events.
     let moves = events.iter().filter(|event| matches!(event.what, PageEventKind::Slots { .. }));
-    let moves: BTreeSet<Time> = moves.map(|event| Time(event.at)).collect();
-    let mut times = moves.clone();
+    let move_times: BTreeSet<Time> = moves.map(|event| Time(event.at)).collect();
+    let mut times = move_times.clone();
     times.extend(moment.change_times());
     times.insert(zero);
 
@@ -105,8 +106,10 @@ pub(super) fn add(
         moment.seek(at);
         describe(&moment, &timeline.names, columns)
     };
-    let acts_at_zero = story.turns.get(begin(story, zero)).is_some_and(|event| event.at == zero);
-    let opening = if !acts_at_zero {
+    // The opening state must not include the effects of an event at time zero.
+    let has_event_at_zero =
+        story.turns.get(begin(story, zero)).is_some_and(|event| event.at == zero);
+    let opening = if !has_event_at_zero {
         service_at(zero)
     } else if zero > story.service.clients.start() {
         service_at(Time(zero.0 - 1))
@@ -115,20 +118,20 @@ pub(super) fn add(
         PageService::default()
     };
 
-    let mut shown = opening.clone();
+    let mut last_shown = opening.clone();
     for &at in times.range(zero..) {
         let service = service_at(at);
-        let is_within_merged_move = service.is_alike(&shown) && !moves.contains(&at);
-        if service == shown || is_within_merged_move {
+        let is_within_merged_move = service.is_alike(&last_shown) && !move_times.contains(&at);
+        if service == last_shown || is_within_merged_move {
             continue;
         }
 
         // A change that the scenario's clients do not notice needs no caption.
-        let found = service.texts.headline == shown.texts.headline
-            && service.texts.causes == shown.texts.causes;
-        let what = PageEventKind::Service(Box::new(service.changes_since(&shown)));
-        events.push(PageEvent { at: at.0, found, sent: None, what });
-        shown = service;
+        let omits_caption = service.texts.headline == last_shown.texts.headline
+            && service.texts.causes == last_shown.texts.causes;
+        let what = PageEventKind::Service(Box::new(service.changes_since(&last_shown)));
+        events.push(PageEvent { at: at.0, found: omits_caption, sent: None, what });
+        last_shown = service;
     }
     events.sort_by_key(|event| event.at);
     opening
@@ -142,9 +145,10 @@ fn describe(
 ) -> PageService {
     let mut shards = BTreeMap::new();
     for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
-        let owner = state.service.asked_by.or(state.service.node);
+        // If only keys that are redirected with ASK are affected, use the source of the migration.
+        let outage_node = state.service.asked_by.or(state.service.node);
         let shard = PageShard {
-            node: if state.service.is_served() { None } else { owner.map(|node| node.0) },
+            node: if state.service.is_served() { None } else { outage_node.map(|node| node.0) },
             is: if state.is_doomed { "doomed" } else { state.service.access.name() },
             label: state.label(names),
             runs: state.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),

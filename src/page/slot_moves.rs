@@ -52,27 +52,28 @@ impl PageEvents {
         self.open.remove(&node.0);
     }
 
-    /// Returns the earlier event that this slot change can be merged into, if any.
+    /// Returns the earlier event that this slot change can be merged into, if any, and extends the
+    /// node's open group of changes to `now`. `owners` is the old and the new owner.
     fn merge_target(
         &mut self,
         node: u32,
         now: u64,
         owners: (Option<u32>, Option<u32>),
     ) -> Option<&mut PageEvent> {
-        let open = self.open.get_mut(&node)?;
-        let index = open.events.iter().copied().find(|&index| match self.events[index].what {
+        let group = self.open.get_mut(&node)?;
+        let index = group.events.iter().copied().find(|&index| match self.events[index].what {
             PageEventKind::Slots { from, to, .. } => (from, to) == owners,
             _ => false,
         })?;
 
         // Merging advances the event's time, which must not separate it from simultaneous changes.
-        let is_simultaneous = open.until == now;
-        let can_advance = open.events.len() == 1 && now - open.since <= MERGE_WINDOW;
+        let is_simultaneous = group.until == now;
+        let can_advance = group.events.len() == 1 && now - group.since <= MERGE_WINDOW;
         if !is_simultaneous && !can_advance {
             return None;
         }
 
-        open.until = now;
+        group.until = now;
         Some(&mut self.events[index])
     }
 

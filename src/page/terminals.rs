@@ -50,6 +50,7 @@ impl Terminals {
         command.line_times.extend(text.matches('\n').map(|_| at));
     }
 
+    /// Adds a record to the transcript of the command that it belongs to.
     pub(super) fn record(&mut self, record: &Record) {
         let at = record.at.0;
         match &record.what {
@@ -68,7 +69,8 @@ impl Terminals {
                 self.beside.push(index);
             }
             RecordEvent::Typed(line) => {
-                self.print(at, self.last.unwrap_or(Job::Foreground), &format!("{line}\n"));
+                let prompting_job = self.last.unwrap_or(Job::Foreground);
+                self.print(at, prompting_job, &format!("{line}\n"));
             }
             RecordEvent::Output(job, _, text) => self.print(at, *job, text),
             RecordEvent::Exited(job, _) => {

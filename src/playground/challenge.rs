@@ -37,6 +37,7 @@ pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
         "name": challenge.name,
         "number": challenge.number,
         "count": names().count(),
+        // Numbers start at 1, so this challenge's number is the index of the next one.
         "next": names().nth(challenge.number),
         "start": start.at.0,
         "end": start.end.0,

@@ -12,11 +12,11 @@ use sim_store::time::Span;
 /// How long the script keeps running after the last action, so that its effects can be observed.
 const AFTERMATH: Span = Span::secs(60);
 
-/// Inserts a step `at` microseconds into the script, extending the script if necessary. If `step`
-/// has several lines, the extra lines are passed to redis-cli as input.
+/// Inserts a step `at_micros` into a script that lasts `script_micros`, extending it if necessary.
+/// If `step` has several lines, the extra lines are passed to redis-cli as input.
 pub(super) fn act(
     text: &str,
-    at: u64,
+    at_micros: u64,
     step: &str,
     script_micros: u64,
 ) -> Result<String, PageErrors> {
@@ -25,7 +25,7 @@ pub(super) fn act(
 
     // Round up to whole milliseconds so that the step runs after everything the user has already
     // seen.
-    let delay = Span::millis(at.div_ceil(1_000).max(1));
+    let delay = Span::millis(at_micros.div_ceil(1_000).max(1));
     let mut index = steps.iter().take_while(|entry| stays_before(entry, delay)).count();
     let mut lines = step.lines();
     let command = lines.next().unwrap_or_default();
@@ -107,12 +107,15 @@ fn wait_longer(steps: &mut Array, more: Span) {
 /// `[script]`.
 pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
+    // Anything that is not a TOML value is taken as a string.
     let value: Value = value.parse().unwrap_or_else(|_| Value::from(value));
     let (table, key) = key.rsplit_once('.').unwrap_or(("", key));
 
     if !table.is_empty() && document.get(table).is_none() {
-        let script = Document::parse(text).ok().and_then(|document| document.get("script")?.span());
-        let (before, after) = text.split_at(script.map_or(text.len(), |span| span.start));
+        // Parse the text again, because the editable document has no source positions.
+        let script_span =
+            Document::parse(text).ok().and_then(|document| document.get("script")?.span());
+        let (before, after) = text.split_at(script_span.map_or(text.len(), |span| span.start));
         return Ok(format!("{before}[{table}]\n{key} = {value}\n\n{after}"));
     }
 

@@ -263,10 +263,13 @@ fn figure(
     let prepared = prepare_figure(figure, name, text)
         .map_err(|error| vec![PageError::plain(error.to_string())])?;
 
-    let first = values.len() as u64;
-    let seeds = Seeds::up_to(Seed(first + runs));
+    // `values` has one entry for each seed so far, starting at seed 0.
+    let first_seed = values.len() as u64;
+    let seeds = Seeds::up_to(Seed(first_seed + runs));
     let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
-    values.extend((first..first + runs).map(|seed| prepared.value(&sweep.run_one(Seed(seed)))));
+    values.extend(
+        (first_seed..first_seed + runs).map(|seed| prepared.value(&sweep.run_one(Seed(seed)))),
+    );
     Ok(json!({ "says": prepared.sentence(&values), "values": values }))
 }
 

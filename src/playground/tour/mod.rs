@@ -224,6 +224,7 @@ impl Observer for TourRecorder {
         Wants { packets: true, commands: true, ..View::FULL }
     }
 
+    /// Records the bus messages, network faults and node states that the tour animates.
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         self.clients.record(record);
 
@@ -244,10 +245,11 @@ impl Observer for TourRecorder {
                 return;
             }
             RecordPayload::Delivered { link, .. } => {
+                // A message is identified by the sender's end of the link and the sending event.
                 let origin = (link.other(), record.cause);
-                let mut unread =
+                let mut in_flight =
                     self.run.messages.iter_mut().filter(|message| message.delivered.is_none());
-                if let Some(message) = unread.find(|message| message.origin == origin) {
+                if let Some(message) = in_flight.find(|message| message.origin == origin) {
                     message.delivered = Some(at);
                 }
                 return;
