@@ -22,7 +22,8 @@ const EVENTS_MAX: usize = 5;
 
 /// Describes the decisions that the nodes made from `since` on, and the run's downtime.
 pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) -> Vec<String> {
-    let lines = &timeline.lines[timeline.lines.partition_point(|line| line.until < since)..];
+    let first_relevant = timeline.lines.partition_point(|line| line.until < since);
+    let lines = &timeline.lines[first_relevant..];
     let mut playback = Playback::of(story);
     let mut events = describe_detection(story, &timeline.names, since);
     for (index, line) in lines.iter().enumerate() {
@@ -60,7 +61,8 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
 /// Describes the nodes that were marked as FAIL, and those that were only flagged as PFAIL. This
 /// reads the notices, because the timeline omits failures that have no effect on clients.
 fn describe_detection(story: &Story<'_>, names: &Names, since: Time) -> Vec<(Time, String)> {
-    // Find the time at which each node first got each flag.
+    // Find the time at which each node first got each flag. Events with `is_found` only repeat
+    // state that a node has loaded from disk.
     let mut suspected = BTreeMap::new();
     let mut failed = BTreeMap::new();
     for event in story.turns.iter().filter(|event| !event.is_found && event.at >= since) {
@@ -102,6 +104,7 @@ fn describe_row(
             let mut sentence = format!("{} {verb} in epoch {epoch}", name(node));
             if let Some(master) = master_of(story, before, *node) {
                 sentence += &format!(" and replaced {}", name(&master));
+                // If the master is down, add the time that the failover took.
                 if before.down_reason(master).is_some()
                     && let Some(stop) = earlier_rows.iter().rfind(|row| stops(row, master))
                 {
@@ -197,10 +200,10 @@ fn describe_cluster_state(
     }
 
     let nodes = names.all(&differing, "and");
-    let (actual, verb) = if wants_ok { ("down", "accepts") } else { ("ok", "rejects") };
+    let (actual_state, goal_verb) = if wants_ok { ("down", "accepts") } else { ("ok", "rejects") };
     Some(format!(
-        "At the end, the cluster is {actual} according to {nodes}; the goal is that \
-         every node {verb} requests"
+        "At the end, the cluster is {actual_state} according to {nodes}; the goal is that \
+         every node {goal_verb} requests"
     ))
 }
 

@@ -126,7 +126,8 @@ impl<'a> Attempt<'a> {
         for (step, (_, kind)) in scheduled.iter().zip(&self.kept) {
             match kind {
                 PlayerStepKind::Move => moves.push((story.began + step.at, step.text.clone())),
-                // The node accepted this unlisted command, so it was not a typo.
+                // The challenge does not allow this command. It would be excused as a typo if the
+                // node had rejected it.
                 PlayerStepKind::Doubtful => {
                     self.errors.push(forbidden(challenge, step, &self.node_names))
                 }
@@ -213,7 +214,7 @@ fn failed_steps(
     story: &Story<'_>,
     replies: &DelayedOutput,
 ) -> Vec<(usize, String)> {
-    // The setup's own delayed steps all precede `begins`.
+    // The player's steps are those delayed until `begins` or later. Earlier ones are the setup.
     let player_steps =
         story.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins)).enumerate();
     let outputs = replies.jobs.iter().filter(|(time, _)| *time >= story.began + challenge.begins);

@@ -43,28 +43,31 @@ pub(super) fn added_steps(
     plan: &Plan,
 ) -> Result<Vec<PlayerStep>, Box<Rejected>> {
     let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
-    let mut setup: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
+    let mut unmatched_setup: Vec<Vec<String>> =
+        base.steps.iter().map(|step| step.lines()).collect();
 
     let mut clock = Span::ZERO;
-    let mut found = Vec::new();
+    let mut added = Vec::new();
     for step in &plan.steps {
         // Each step of the setup accounts for one identical step in the plan.
-        if let Some(index) = setup.iter().position(|lines| *lines == step.lines()) {
-            setup.remove(index);
+        if let Some(index) = unmatched_setup.iter().position(|lines| *lines == step.lines()) {
+            unmatched_setup.remove(index);
             continue;
         }
 
         // Input lines of an interactive redis-cli session are part of the same step.
-        let typed = step.lines().into_iter().skip(1);
-        let text = std::iter::once(step.text.clone()).chain(typed).collect::<Vec<_>>().join("\n");
+        let input_lines = step.lines().into_iter().skip(1);
+        let text =
+            std::iter::once(step.text.clone()).chain(input_lines).collect::<Vec<_>>().join("\n");
+        // A `wait` only delays the steps that follow it.
         if let Some(pause) = wait_duration(&text) {
             clock = clock + pause;
             continue;
         }
         let at = clock + step.after.unwrap_or(Span::ZERO);
-        found.push(PlayerStep { at, text, span: step.span.clone() });
+        added.push(PlayerStep { at, text, span: step.span.clone() });
     }
-    Ok(found)
+    Ok(added)
 }
 
 /// Returns the duration of a plain `wait` step, or `None` for any other step.
@@ -123,6 +126,7 @@ pub(super) fn classify(challenge: &Challenge, text: &str, nodes: &[String]) -> P
         return PlayerStepKind::Forbidden;
     }
 
+    // A player's steps run as delayed steps, so try that form. The delay is arbitrary.
     let plan = match load_with_step(challenge, format!("after 1ms {text}")) {
         Ok(plan) => plan,
         // Some valid steps, such as `expect`, cannot be delayed.
@@ -140,6 +144,7 @@ pub(super) fn classify(challenge: &Challenge, text: &str, nodes: &[String]) -> P
         && let Step::Command(Command::RedisCli(cli)) = &added.step
         && is_plain(cli)
     {
+        // Only running any other command shows whether it is a typo or forbidden.
         let is_read_only = is_query(&args(cli.command()));
         return if is_read_only { PlayerStepKind::Query } else { PlayerStepKind::Doubtful };
     }

@@ -160,12 +160,13 @@ impl Challenge {
         };
 
         let plan = load(name, scenario.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
-        let (lasts, setup_end) = durations(&plan);
+        let (time_limit, setup_end) = durations(&plan);
+        // The player may act from `begins` on, which defaults to shortly after the setup.
         let begins = match &table.begins {
             Some(time) => units::positive(time).map_err(|error| error.problem)?,
             None => setup_end.map_or(Span::ZERO, |end| end + Span::secs(1)),
         };
-        if setup_end.is_some_and(|end| begins <= end) || begins >= lasts {
+        if setup_end.is_some_and(|end| begins <= end) || begins >= time_limit {
             return Err("`begins` must be after the setup and before the time limit".to_owned());
         }
 
@@ -177,7 +178,7 @@ impl Challenge {
             tools: table.tools.iter().map(|tool| PlayerTool::new(tool)).collect(),
             why: one_line(&table.why),
             solution: table.solution,
-            lasts,
+            lasts: time_limit,
             begins,
             script_length: plan.steps.len(),
             ground: scenario,

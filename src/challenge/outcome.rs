@@ -29,7 +29,7 @@ pub(super) fn verdict(
     let begins = story.began + challenge.begins;
     let first_move = moves.first().map_or(begins, |(time, _)| *time);
     let last_move = moves.last().map_or(begins, |(time, _)| *time);
-    let settled = last_change(story, &timeline).max(last_move);
+    let settled_at = last_change(story, &timeline).max(last_move);
 
     let violation = match check_goal(challenge, story, &timeline) {
         Ok(violation) => violation,
@@ -40,23 +40,23 @@ pub(super) fn verdict(
                 describe_run(story, &timeline, first_move)
             };
             sentences.push(shortfall);
-            return (AttemptResult::NotYet(sentences.join(". ")), story.ended, settled);
+            return (AttemptResult::NotYet(sentences.join(". ")), story.ended, settled_at);
         }
     };
 
     // The goal is reached once all of its parts hold. Its steps are the last ones in the plan.
-    let mut reached = last_move;
+    let mut reached_at = last_move;
     for goal in story.plan.steps.iter().rev().take(challenge.steps.len()) {
-        reached = reached.max(met_since(story, &goal.step, settled));
+        reached_at = reached_at.max(met_since(story, &goal.step, settled_at));
     }
     if let Some(violation) = violation {
-        reached = reached.max(violation.at);
+        reached_at = reached_at.max(violation.at);
     }
 
-    let decided = (reached + NOTICE_DELAY).min(story.ended);
-    let moments = summary(story, &timeline, violation, first_move, decided);
+    let decided_at = (reached_at + NOTICE_DELAY).min(story.ended);
+    let moments = summary(story, &timeline, violation, first_move, decided_at);
     let solution = ChallengeSolution { steps: moves.len(), moments };
-    (AttemptResult::Done(solution), decided, settled.min(decided))
+    (AttemptResult::Done(solution), decided_at, settled_at.min(decided_at))
 }
 
 /// Returns the first violation of the target invariant, if the challenge has one. If the run missed
@@ -129,21 +129,22 @@ fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Op
     None
 }
 
-/// Lists the key events from `first` to `last`, and the violation of the target invariant.
+/// Lists the key events between `from` and `until`, and the violation of the target invariant.
+/// Times are relative to the timeline's zero.
 fn summary(
     story: &Story<'_>,
     timeline: &Timeline,
     violation: Option<&Violation>,
-    first: Time,
-    last: Time,
+    from: Time,
+    until: Time,
 ) -> Vec<(Span, String)> {
     let mut events = Vec::new();
     for moment in moments(story) {
         if moment.name.is_some()
-            && moment.at >= first
-            && let Some(text) = moment.text_by(last)
+            && moment.at >= from
+            && let Some(text) = moment.text_by(until)
         {
-            events.push((moment.at.min(last).since(timeline.zero), text.to_owned()));
+            events.push((moment.at.min(until).since(timeline.zero), text.to_owned()));
         }
     }
 
