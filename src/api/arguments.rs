@@ -10,6 +10,7 @@ use sim_scenario::units::is_supported_date;
 use sim_store::id::Endpoint;
 use sim_store::time::Wall;
 
+/// Checks that the nodes named by `fault` exist, and that its parameters are in range.
 pub(super) fn check_fault(fault: &Fault, world: &World) -> Result<(), ClusterError> {
     let sites: Vec<Site> = match fault {
         Fault::Cut(paths) | Fault::Mend(paths) => {
@@ -26,21 +27,24 @@ pub(super) fn check_fault(fault: &Fault, world: &World) -> Result<(), ClusterErr
         }
     }
 
-    match problem(fault, world) {
+    match violated_requirement(fault, world) {
         Some(problem) => Err(ClusterError::invalid("fault", format!("{fault:?}"), problem)),
         None => Ok(()),
     }
 }
 
-fn problem(fault: &Fault, world: &World) -> Option<&'static str> {
-    const DATE: &str = "the date must be between the years 1970 and 2099";
+/// Returns the requirement that a parameter of `fault` violates, if any.
+fn violated_requirement(fault: &Fault, world: &World) -> Option<&'static str> {
+    const DATE_OUT_OF_RANGE: &str = "the date must be between the years 1970 and 2099";
     const TOO_LONG: &str = "the duration must be at most 366 days";
+    const DRIFT_MAX_PPM: u32 = 1_000_000;
+    // The cluster bus port, which is at a fixed offset, must be valid too.
     const PORT_MAX: u16 = u16::MAX - Endpoint::BUS_PORT_OFFSET;
 
     Some(match *fault {
-        Fault::Clock(_, offset) if !can_shift(world.wall(), offset) => DATE,
-        Fault::ClockJump(node, by) if !can_shift(world.clock(node), by) => DATE,
-        Fault::Drift(_, drift) if drift.unsigned_abs() > 1_000_000 => {
+        Fault::Clock(_, offset) if !can_shift(world.wall(), offset) => DATE_OUT_OF_RANGE,
+        Fault::ClockJump(node, by) if !can_shift(world.clock(node), by) => DATE_OUT_OF_RANGE,
+        Fault::Drift(_, drift) if drift.unsigned_abs() > DRIFT_MAX_PPM => {
             "the drift must be at most one second per second"
         }
         Fault::Delay(_, _, delay) if delay.low > delay.high => "`low` must not exceed `high`",

@@ -175,6 +175,7 @@ impl ClusterBuilder {
             for (directive, value) in &self.directives {
                 let value = value.replace("{port}", &node.config.port.to_string());
                 node.config.set(directive, &value)?;
+                // Keep the text of the node's config file in step with its settings.
                 node.config.lines.extend(rewrite::lines(directive, &value));
             }
         }

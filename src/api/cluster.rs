@@ -353,16 +353,17 @@ impl Cluster {
 
         let Stage { world, tools, .. } = self.stage();
         let tool = tools.start(world, Invocation { words, ..Invocation::default() });
-        let limit = world.now() + TIME_LIMIT;
+        let deadline = world.now() + TIME_LIMIT;
         let outcome =
-            self.run.advance_until(limit, &|stage| stage.tools.status(tool) != Status::Running);
+            self.run.advance_until(deadline, &|stage| stage.tools.status(tool) != Status::Running);
 
         // Collect the output and remove the process, even if the run was interrupted.
         let Stage { world, tools, .. } = self.stage();
         let status = tools.status(tool);
         let printed = tools.printed(tool, |printed| {
-            let seen = printed.iter().filter(|piece| piece.source != TextSource::Typed);
-            seen.flat_map(|piece| piece.text.iter().copied()).collect::<Vec<u8>>()
+            // The record of the terminal also contains the input, which a pipe would not receive.
+            let output = printed.iter().filter(|piece| piece.source != TextSource::Typed);
+            output.flat_map(|piece| piece.text.iter().copied()).collect::<Vec<u8>>()
         });
         tools.forget(world, tool);
 

@@ -161,6 +161,8 @@ fn profile_with(key: &str, value: toml::Value) -> Result<Profile> {
 
 /// Parses and checks the scenario to fuzz, using the profile's version if it has one.
 fn base_scenario(text: &str, profile: &Profile) -> Result<BaseScenario> {
+    // The text is both parsed for the fuzzer and loaded for diagnostics, so the version is set in
+    // both.
     let mut file = sim_scenario::parse("scenario", text.as_bytes(), &[])?;
     let mut overrides = Vec::new();
     if let (Some(cluster), Some(version)) = (&mut file.cluster, profile.version) {

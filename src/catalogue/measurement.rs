@@ -108,6 +108,7 @@ impl Measurement {
             seeds.sort_unstable();
         }
 
+        // `reason` explains the seeds in `not_run`. Prefer the newer explanation.
         if self.not_run.is_empty() {
             self.reason = None;
         } else if self.reason.is_none() {

@@ -42,9 +42,10 @@ impl Probe {
     pub fn new(finding: &Finding, version: Option<&str>) -> Probe {
         let text = String::from_utf8_lossy(finding.scenario().text());
         let mut document: DocumentMut = text.parse().expect("built-in scenarios are valid TOML");
-        let own_version = document["cluster"].get("version").and_then(|item| item.as_str());
-        let version = version.or(own_version).unwrap_or("6.2.3").to_owned();
+        let scenario_version = document["cluster"].get("version").and_then(|item| item.as_str());
+        let version = version.or(scenario_version).unwrap_or("6.2.3").to_owned();
 
+        // A probe runs the steps that trigger the bug, and then checks for its symptom.
         let script = document["script"]["steps"].as_array().expect("a scenario has steps");
         let mut steps = trigger_steps(finding, script, &version);
         steps.extend(finding.details.symptom.iter().map(String::as_str));
@@ -160,16 +161,16 @@ fn trigger_steps<'a>(finding: &Finding, script: &'a Array, version: &str) -> Vec
     }
 
     // A step can be replaced by any number of steps.
-    let mut trigger: Vec<Vec<&str>> = originals.iter().map(|&step| vec![step]).collect();
+    let mut steps_per_original: Vec<Vec<&str>> = originals.iter().map(|&step| vec![step]).collect();
     for (prefix, steps) in replacements {
         let matching: Vec<usize> =
             (0..originals.len()).filter(|&index| originals[index].starts_with(prefix)).collect();
         let [index] = matching[..] else {
             panic!("`{prefix}` must match exactly one step of {}", finding.name);
         };
-        trigger[index] = steps.iter().map(String::as_str).collect();
+        steps_per_original[index] = steps.iter().map(String::as_str).collect();
     }
-    trigger.concat()
+    steps_per_original.concat()
 }
 
 fn options(seed: Seed) -> Options {

@@ -73,20 +73,20 @@ fn untag(reply: &Reply) -> TypedReply {
         Reply::Nil | Reply::NilArray => return TypedReply::Null,
         plain => return TypedReply::Plain(plain.clone()),
     };
-    let all = |items: &[Reply]| items.iter().map(untag).collect();
-    let text = |text: &Reply| text.text().unwrap_or_default().to_owned();
+    let untag_all = |items: &[Reply]| items.iter().map(untag).collect();
+    let text_of = |item: &Reply| item.text().unwrap_or_default().to_owned();
     match (tag(reply), items.as_slice()) {
         (Some("%"), [_, items @ ..]) => {
             let fields = items.as_chunks().0.iter();
             TypedReply::Map(fields.map(|[name, value]| (untag(name), untag(value))).collect())
         }
-        (Some("~"), [_, items @ ..]) => TypedReply::Set(all(items)),
-        (Some(">"), [_, items @ ..]) => TypedReply::Push(all(items)),
-        (Some(","), [_, number]) => TypedReply::Double(text(number)),
-        (Some("("), [_, number]) => TypedReply::BigNumber(text(number)),
+        (Some("~"), [_, items @ ..]) => TypedReply::Set(untag_all(items)),
+        (Some(">"), [_, items @ ..]) => TypedReply::Push(untag_all(items)),
+        (Some(","), [_, number]) => TypedReply::Double(text_of(number)),
+        (Some("("), [_, number]) => TypedReply::BigNumber(text_of(number)),
         (Some("="), [_, Reply::Bulk(text)]) => TypedReply::Verbatim(text.clone()),
         (Some("#"), [_, value]) => TypedReply::Boolean(*value == Reply::Int(1)),
-        _ => TypedReply::Array(all(items)),
+        _ => TypedReply::Array(untag_all(items)),
     }
 }
 

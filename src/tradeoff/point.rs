@@ -42,12 +42,14 @@ impl TradeoffPoint {
             |rank| times.percentile(rank).map(Span::as_micros).filter(|&us| us != NEVER);
 
         // The rates of false failovers are rounded to one decimal.
+        const MS_PER_HOUR: f64 = 3_600_000.0;
         let counts: Vec<f64> =
             samples.iter().map(|sample| f64::from(sample.false_failovers)).collect();
-        let hours = samples.len() as f64 * PAUSE_RUN.as_millis() as f64 / 3_600_000.0;
+        let hours = samples.len() as f64 * PAUSE_RUN.as_millis() as f64 / MS_PER_HOUR;
         let [per_hour_low, per_hour, per_hour_high] =
             total_with_interval(&counts).map(|count| (count / hours * 10.0).round() / 10.0);
 
+        // As an example, choose the run with the earliest false failover.
         let examples = samples.iter().filter(|sample| sample.false_failovers > 0);
         let example = examples.min_by_key(|sample| sample.first_failover_us.unwrap_or(NEVER));
         TradeoffPoint {

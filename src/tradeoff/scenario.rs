@@ -35,22 +35,25 @@ impl TradeoffCase {
     /// even if the earlier ones caused failovers.
     pub(super) fn pauses(&self, seed: Seed) -> Vec<ScheduledPause> {
         const SCALE: u64 = 1_000;
+        const OFFSET_MS: u64 = 2_000;
+        const JITTER_MS: u32 = 1_000;
+
         if self.pause == Span::ZERO {
             return Vec::new();
         }
         let mut random = seed.small_stream(Purpose::Plan, 0, 0);
-        let interval = PAUSE_RUN.as_millis() / MASTERS.len() as u64;
+        let interval_ms = PAUSE_RUN.as_millis() / MASTERS.len() as u64;
 
         let mut pauses = Vec::new();
         for (port, turn) in MASTERS.into_iter().zip(0_u64..) {
-            let at = turn * interval + 2_000 + u64::from(random.below(1_000));
+            let at = turn * interval_ms + OFFSET_MS + u64::from(random.below(JITTER_MS));
             // Squaring makes short pauses common and long ones rare, as on real machines.
-            let share = 1 + u64::from(random.below(SCALE as u32));
-            let length = (self.pause.as_millis() * share * share).div_ceil(SCALE * SCALE);
+            let permille = 1 + u64::from(random.below(SCALE as u32));
+            let length_ms = (self.pause.as_millis() * permille * permille).div_ceil(SCALE * SCALE);
             pauses.push(ScheduledPause {
                 at: Span::millis(at),
                 port,
-                length: Span::millis(length),
+                length: Span::millis(length_ms),
             });
         }
         pauses
