@@ -456,11 +456,10 @@ impl DiagnosisReport<'_> {
         let mut unprotected = Vec::new();
         for master in ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master()) {
             let has_replica = nodes.iter().any(|node| node.master() == Some(master) && node.is_up);
-            if !has_replica {
+            if !has_replica && !unprotected.contains(&master) {
                 unprotected.push(master);
             }
         }
-        unprotected.dedup();
 
         let is = if ids.len() == 1 { "is" } else { "are" };
         let names = self.names(ids);
