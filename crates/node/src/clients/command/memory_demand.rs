@@ -16,7 +16,7 @@ impl From<MemoryExceeded> for CommandError {
     }
 }
 
-/// The largest result of [`copies`].
+/// The largest result of [`temporary_copies`].
 const MAX_COPIES: u64 = 3;
 
 /// Returns how many temporary copies a command makes of the values it accesses.
