@@ -5,6 +5,7 @@
 use crate::story::Act;
 use crate::story::why::loss::describe_loss;
 use crate::story::why::no_failover::Blocker;
+use crate::story::why::views::ViewEvidence;
 use crate::story::why::{Answer, Explainer, Reason, UNKNOWN_CAUSE};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::network::NodeNo;
@@ -34,10 +35,7 @@ impl Explainer<'_> {
         };
 
         if let Some(evidence) = evidence {
-            answer.notes.extend(evidence.notes);
-            if answer.reasons.is_empty() {
-                answer.reasons = evidence.rows;
-            }
+            self.add_evidence(&mut answer, evidence, violation);
         } else if answer.reasons.is_empty()
             && !answer.notes.iter().any(|note| note == UNKNOWN_CAUSE)
         {
@@ -56,6 +54,20 @@ impl Explainer<'_> {
             answer.reasons.push(Reason { at: violation.at, until: violation.at, text, after });
         }
         Answer { because: None, from: Some(violation.at), is_moment: true, ..answer }
+    }
+
+    /// Adds the facts from the nodes' views to an answer, with the events that led to them.
+    fn add_evidence(&self, answer: &mut Answer, evidence: ViewEvidence, violation: &Violation) {
+        answer.notes.extend(evidence.notes);
+        if answer.reasons.is_empty() {
+            answer.reasons = evidence.rows;
+        }
+        if answer.reasons.is_empty() {
+            answer.reasons = self.of_lasting_state(answer.claim.clone(), violation).reasons;
+        }
+        if answer.reasons.iter().all(|reason| reason.at >= violation.at) {
+            answer.notes.push("the earlier events that led to this are unknown".to_owned());
+        }
     }
 
     /// Returns the decisions that the nodes involved made in the event that was found at fault.
