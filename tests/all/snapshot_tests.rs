@@ -139,6 +139,28 @@ fn exit_codes_are_those_of_run_and_a_failed_run_gets_no_snapshot() {
 }
 
 #[test]
+fn a_scenario_is_skipped_on_versions_that_it_does_not_list() {
+    let listing = |versions| with_step("wait 1s") + "test.versions = " + versions;
+    let project = Project::with(&[
+        ("some.toml", &listing("['6.2', 'valkey-9.1']")),
+        (
+            "newer.toml",
+            &(with_step("expect on 7000 cluster myshardid = x") + "test.versions = ['8.2']"),
+        ),
+        ("typo.toml", &listing("['valky']")),
+        ("empty.toml", &listing("[]")),
+    ]);
+
+    project.sim("test some.toml --as 7.0").assert(0, &["ignored, applies only to 6.2, valkey-9.1"]);
+    project.sim("test newer.toml --as 6.2").assert(0, &["ignored, applies only to 8.2"]);
+    for version in ["6.2.3", "6.2.14", "valkey-9.1"] {
+        project.sim(&format!("test some.toml --as {version}")).assert(1, &["does not exist"]);
+    }
+    project.sim("test typo.toml --as 7.0").assert(2, &["unknown version `valky`"]);
+    project.sim("test empty.toml --as 7.0").assert(2, &["`versions` is empty"]);
+}
+
+#[test]
 fn a_scenario_can_expect_a_failure_or_be_ignored() {
     let expecting = |step| with_step(step) + "test.exit-code = 1";
     let project = Project::with(&[

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::cli::args::version_key;
 use crate::cli::cause;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::load;
+use crate::cli::load::{load_text, text};
 use crate::cli::output::OutputFile;
 use crate::cli::progress::Stopwatch;
 use crate::cli::servers::RealServers;
@@ -335,8 +335,13 @@ impl ReadyCase {
 /// Loads a scenario for the model. One that `--seeds` cannot check is an error if the command line
 /// names it, and is reported as ignored if it was found in a directory.
 fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Plan, CaseOutcome> {
+    let text = text(path)?;
+    if let Some(version) = mode.version {
+        check_applies_to(version, &text)?;
+    }
+
     let overrides: Vec<String> = mode.version.map(version_key).into_iter().collect();
-    let plan = load(path, &overrides)?;
+    let plan = load_text(path, &text, &overrides)?;
     if let Some(reason) = &plan.test.ignore
         && !mode.include_ignored
     {
@@ -352,6 +357,16 @@ fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Pla
     }
     let hint = "set `stable = true` in `[test]`, then store the snapshot with `--update`";
     Err(CliError::usage(format!("{}: {reason}", display_name(path)), hint).into())
+}
+
+/// Skips a scenario whose `test.versions` excludes `version`.
+pub(super) fn check_applies_to(version: &str, text: &[u8]) -> Result<(), CaseOutcome> {
+    // Syntax errors are reported when the scenario is loaded.
+    let file = sim_scenario::parse("", text, &[]).unwrap_or_default();
+    match file.test.and_then(|test| test.reason_to_skip(version)) {
+        Some(reason) => Err(CaseOutcome::Ignored(reason)),
+        None => Ok(()),
+    }
 }
 
 fn snapshot_path(scenario: &Path, mode: TestMode<'_>) -> SnapshotPath {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::cli::load::text;
 use crate::cli::servers::{RealServers, run_error};
-use crate::cli::test::case::{CaseOutcome, TestMode};
+use crate::cli::test::case::{CaseOutcome, TestMode, check_applies_to};
 use crate::cli::test::layout::SnapshotPath;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Sink, Summary};
@@ -21,7 +21,10 @@ pub(super) fn load(
     is_named: bool,
     mode: TestMode<'_>,
 ) -> Result<Plan, CaseOutcome> {
-    let plan = real.load_unchecked(path, &text(path)?, &[])?;
+    let text = text(path)?;
+    check_applies_to(real.servers().version(), &text)?;
+
+    let plan = real.load_unchecked(path, &text, &[])?;
     if let Some(reason) = &plan.test.ignore
         && !mode.include_ignored
     {

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
+use sim_store::rules::Version;
 
 /// Settings for `sim test`. Other commands ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -22,4 +23,38 @@ pub struct TestTable {
     /// Skips the scenario unless `--include-ignored` is given. The value is the reason, for example
     /// `takes several minutes`.
     pub ignore: Option<Located<String>>,
+    /// The versions that the scenario applies to, such as `["redis-8.10", "valkey-9.1"]`. It is
+    /// skipped if `--as` or `--server` selects another version. By default, it applies to all.
+    pub versions: Option<Located<Vec<Located<String>>>>,
+}
+
+impl TestTable {
+    /// Returns true unless `versions` excludes `version`. Patch releases are not distinguished.
+    ///
+    /// Call this before loading a plan, because the scenario may be invalid for an excluded version.
+    /// An invalid list excludes nothing, so that loading reports the error.
+    #[must_use]
+    pub fn applies_to(&self, version: &str) -> bool {
+        let Some(listed) = &self.versions else { return true };
+        let listed: Option<Vec<_>> = listed.value.iter().map(|name| series(&name.value)).collect();
+        match (listed, series(version)) {
+            (Some(listed), Some(version)) if !listed.is_empty() => listed.contains(&version),
+            _ => true,
+        }
+    }
+
+    /// Returns the reason for skipping the scenario on `version`, if it does not apply.
+    #[must_use]
+    pub fn reason_to_skip(&self, version: &str) -> Option<String> {
+        if self.applies_to(version) {
+            return None;
+        }
+        let listed = &self.versions.as_ref()?.value;
+        let names: Vec<&str> = listed.iter().map(|name| name.value.as_str()).collect();
+        Some(format!("applies only to {}", names.join(", ")))
+    }
+}
+
+fn series(version: &str) -> Option<&'static str> {
+    Some(Version::resolve(version).ok()?.version.series_name())
 }

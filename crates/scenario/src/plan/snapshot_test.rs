@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::file::TestTable;
 use crate::located::Located;
-use crate::plan::ValueReader;
+use crate::plan::{ValueReader, versions};
 
 /// A scenario's settings for `sim test`.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +29,10 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
             Diagnostic::new("`only` is empty or has an empty phrase", only.span.clone(), label);
         reader.report(error.hint("remove `only` to keep the whole transcript"));
     }
+    if let Some(names) = &table.versions {
+        check_versions(names, reader);
+    }
+
     let exit_code = table.exit_code.as_ref().map_or(0, |code| match code.value {
         0 => 0,
         1 => 1,
@@ -45,5 +49,16 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
+    }
+}
+
+fn check_versions(names: &Located<Vec<Located<String>>>, reader: &mut ValueReader<'_>) {
+    if names.value.is_empty() {
+        let label = r#"expected versions such as `["redis-8.10", "valkey-9.1"]`"#;
+        let error = Diagnostic::new("`versions` is empty", names.span.clone(), label);
+        reader.report(error.hint("remove `versions` to test on all versions"));
+    }
+    for name in &names.value {
+        versions::named(name, reader.source, &mut reader.errors);
     }
 }
