@@ -147,6 +147,7 @@ fn a_scenario_is_skipped_on_versions_that_it_does_not_list() {
             "newer.toml",
             &(with_step("expect on 7000 cluster myshardid = x") + "test.versions = ['8.2']"),
         ),
+        ("patch.toml", &listing("['6.2.3']")),
         ("typo.toml", &listing("['valky']")),
         ("empty.toml", &listing("[]")),
     ]);
@@ -156,6 +157,7 @@ fn a_scenario_is_skipped_on_versions_that_it_does_not_list() {
     for version in ["6.2.3", "6.2.14", "valkey-9.1"] {
         project.sim(&format!("test some.toml --as {version}")).assert(1, &["does not exist"]);
     }
+    project.sim("test patch.toml --as 6.2.14").assert(0, &["ignored, applies only to 6.2.3"]);
     project.sim("test typo.toml --as 7.0").assert(2, &["unknown version `valky`"]);
     project.sim("test empty.toml --as 7.0").assert(2, &["`versions` is empty"]);
 }

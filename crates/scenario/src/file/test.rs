@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
-use sim_store::rules::Version;
+use sim_store::rules::{ResolvedVersion, Version};
 
 /// Settings for `sim test`. Other commands ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -24,23 +24,21 @@ pub struct TestTable {
     /// `takes several minutes`.
     pub ignore: Option<Located<String>>,
     /// The versions that the scenario applies to, such as `["redis-8.10", "valkey-9.1"]`. It is
-    /// skipped if `--as` or `--server` selects another version. By default, it applies to all.
+    /// skipped if `--as` or `--server` selects another version. `6.2` includes all patch releases
+    /// of Redis 6.2. By default, the scenario applies to all versions.
     pub versions: Option<Located<Vec<Located<String>>>>,
 }
 
 impl TestTable {
-    /// Returns true unless `versions` excludes `version`. Patch releases are not distinguished.
+    /// Returns true unless `versions` excludes `version`.
     ///
     /// Call this before loading a plan, because the scenario may be invalid for an excluded version.
     /// An invalid list excludes nothing, so that loading reports the error.
     #[must_use]
     pub fn applies_to(&self, version: &str) -> bool {
         let Some(listed) = &self.versions else { return true };
-        let listed: Option<Vec<_>> = listed.value.iter().map(|name| series(&name.value)).collect();
-        match (listed, series(version)) {
-            (Some(listed), Some(version)) if !listed.is_empty() => listed.contains(&version),
-            _ => true,
-        }
+        let Ok(selected) = Version::resolve(version) else { return true };
+        listed.value.is_empty() || listed.value.iter().any(|name| includes(&name.value, &selected))
     }
 
     /// Returns the reason for skipping the scenario on `version`, if it does not apply.
@@ -55,6 +53,11 @@ impl TestTable {
     }
 }
 
-fn series(version: &str) -> Option<&'static str> {
-    Some(Version::resolve(version).ok()?.version.series_name())
+fn includes(name: &str, selected: &ResolvedVersion) -> bool {
+    let Ok(listed) = Version::resolve(name) else { return true };
+    let names_patch_release = name.matches('.').count() >= 2;
+    if names_patch_release {
+        return listed.name == selected.name;
+    }
+    listed.version.series_name() == selected.version.series_name()
 }
