@@ -604,3 +604,20 @@ fn the_manual_lists_all_versions_and_rules() {
         }
     }
 }
+
+#[test]
+fn valkey_9_logs_the_slot_migration_cleanup_before_loading_an_aof() {
+    let text = r#"
+        cluster = { masters = 1, formed = true, version = "valkey-9.1" }
+        config.appendonly = true
+        script.steps = [
+          "set key value",
+          "restart 7000",
+          "log 7000",
+          "expect output contains 'Cleaning slot migration log'",
+        ]"#;
+    let plan = sim_scenario::load("aof", text.as_bytes(), &[]).unwrap();
+    let options = redis_cluster_sim::Options::default();
+    let finished = redis_cluster_sim::run(&plan, &options, &mut redis_cluster_sim::Silence);
+    assert!(finished.summary.failure.is_none(), "{:?}", finished.summary.failure);
+}

@@ -199,15 +199,22 @@ impl Node {
     }
 
     fn open_rdb_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
-        if LOGS_CLEANING.is_in(self.config.version.release()) {
-            notice!(self, ctx, "{CLEANING}");
-        }
+        self.log_start_of_load(ctx);
         self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
         self.server.storage.file = Some(Arc::clone(dump));
     }
 
-    /// Logs the RDB preamble of the append-only file, which is present only after a rewrite.
+    fn log_start_of_load(&self, ctx: &mut Ctx<'_>) {
+        if LOGS_CLEANING.is_in(self.config.version.release()) {
+            notice!(self, ctx, "{CLEANING}");
+        }
+    }
+
+    /// Logs the start of loading the append-only file.
     pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
+        self.log_start_of_load(ctx);
+
+        // The RDB preamble is present only after a rewrite.
         let Storage { rewritten_at, aof_base, .. } = self.server.storage;
         if rewritten_at.is_none() || aof_base.is_none() {
             return;
