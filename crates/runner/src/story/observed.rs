@@ -81,7 +81,7 @@ impl<'a> ObservedStory<'a> {
             if !is_due {
                 break;
             }
-            self.recorder.script(record);
+            self.recorder.record_script_event(record);
             self.script.pop_front();
         }
 
@@ -109,7 +109,7 @@ impl<'a> ObservedStory<'a> {
         ended: Time,
     ) -> Story<'a> {
         for record in &self.script {
-            self.recorder.script(record);
+            self.recorder.record_script_event(record);
         }
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
         Story { real_servers: Some(servers), data: self.data, ..story }

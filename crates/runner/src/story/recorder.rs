@@ -45,9 +45,9 @@ pub(super) struct Recorder {
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
     /// The index of the event for the command that is currently running.
-    typed: Option<usize>,
+    running_command: Option<usize>,
     /// The latest command for each port since redis-cli last exited. Delayed commands can overlap.
-    typed_by_port: BTreeMap<u16, usize>,
+    running_commands_by_port: BTreeMap<u16, usize>,
     /// The initial port of each node.
     ports: Vec<u16>,
     /// Detects stale addresses after nodes have moved.
@@ -85,7 +85,7 @@ impl Recorder {
     }
 
     /// Records an event that does not originate in the simulation's event queue.
-    fn keep_from_outside(&mut self, at: Time, act: Act) {
+    fn record_external_event(&mut self, at: Time, act: Act) {
         self.keep(StoryEvent {
             at,
             event: EventId::OUTSIDE,
@@ -133,22 +133,22 @@ impl Recorder {
     }
 
     /// Records the commands and workload results of the script.
-    pub(super) fn script(&mut self, record: &record::Record) {
+    pub(super) fn record_script_event(&mut self, record: &record::Record) {
         match &record.what {
-            record::RecordEvent::Command(text) => self.typed(record.at, text),
+            record::RecordEvent::Command(text) => self.record_command(record.at, text),
             // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
             // `Command` record.
             record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
-                self.typed(record.at, text);
+                self.record_command(record.at, text);
             }
             // The start has rows of its own.
             record::RecordEvent::Pod(event) if event.change != record::PodChange::Started => {
-                self.keep_from_outside(record.at, Act::Typed(event.text.clone()));
+                self.record_external_event(record.at, Act::Typed(event.text.clone()));
             }
-            record::RecordEvent::Typed(text) => self.typed_into_session(record.at, text),
+            record::RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
             record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
-                self.typed = None;
-                self.typed_by_port.clear();
+                self.running_command = None;
+                self.running_commands_by_port.clear();
             }
             record::RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
             _ => {}
@@ -157,43 +157,44 @@ impl Recorder {
 
     /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
     /// treated as the cause of later events.
-    fn typed(&mut self, at: Time, text: &str) {
+    fn record_command(&mut self, at: Time, text: &str) {
         let index = self.events.len();
-        self.keep_from_outside(at, Act::Typed(text.to_owned()));
+        self.record_external_event(at, Act::Typed(text.to_owned()));
         if !text.starts_with("redis-cli") {
-            self.typed = None;
+            self.running_command = None;
             return;
         }
 
-        self.typed = Some(index);
+        self.running_command = Some(index);
         if let Some(arguments) = text.strip_prefix("redis-cli -p ")
             && let Some(port) = arguments.split(' ').next()
             && let Ok(port) = port.parse()
         {
-            self.typed_by_port.insert(port, index);
+            self.running_commands_by_port.insert(port, index);
         }
     }
 
     /// Returns the running command that is addressed to the event's node, or else the latest one.
     fn command_behind(&self, act: &Act) -> Option<usize> {
-        let latest = self.typed?;
+        let latest = self.running_command?;
         // A command without a port, such as `--cluster reshard`, can reach any node.
-        if !self.typed_by_port.values().any(|&index| index == latest) {
+        if !self.running_commands_by_port.values().any(|&index| index == latest) {
             return Some(latest);
         }
         let port = act.node().and_then(|node| self.ports.get(node.index()));
-        port.and_then(|port| self.typed_by_port.get(port)).copied().or(Some(latest))
+        port.and_then(|port| self.running_commands_by_port.get(port)).copied().or(Some(latest))
     }
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
-    fn typed_into_session(&mut self, at: Time, line: &str) {
-        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.events[typed].act) else {
+    fn record_repl_input(&mut self, at: Time, line: &str) {
+        let Some(Act::Typed(text)) = self.running_command.map(|typed| &self.events[typed].act)
+        else {
             return;
         };
         let program = text.split("> ").next().unwrap_or_default();
         if !program.contains(" --cluster ") {
             let text = format!("{program}> {line}");
-            self.typed(at, &text);
+            self.record_command(at, &text);
         }
     }
 
@@ -314,7 +315,7 @@ impl Sink for ScriptRecorder<'_> {
                 _ => {}
             }
         }
-        self.recorder.borrow_mut().script(record);
+        self.recorder.borrow_mut().record_script_event(record);
         self.sink.record(record)
     }
 
@@ -352,7 +353,7 @@ impl Sink for ScriptRecorder<'_> {
 
         let stale_addresses = self.recorder.borrow_mut().watch.scan(world);
         for act in stale_addresses {
-            self.recorder.borrow_mut().keep_from_outside(now, act);
+            self.recorder.borrow_mut().record_external_event(now, act);
         }
 
         // A condition is evaluated every time, but a query only once per period.

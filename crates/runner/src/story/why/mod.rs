@@ -325,25 +325,29 @@ impl<'s> Explainer<'s> {
 
     /// Explains why the subject became true or false at the start of `interval`.
     fn of_interval(&self, subject: &Subject, interval: &ConditionInterval) -> Answer {
-        let trigger = interval
-            .events_before
-            .and_then(|events_before| triggering_event(self, subject, interval, events_before));
-        let targets = match subject {
+        // The first interval of a run does not begin with a change, so nothing has triggered it.
+        let begins_with_change = interval.events_before.is_some();
+        let trigger = match interval.events_before {
+            Some(events_before) => triggering_event(self, subject, interval, events_before),
+            None => None,
+        };
+
+        let events_to_explain = match subject {
             Subject::Condition(Condition::Cluster(_)) => self.with_other_exits(trigger),
             _ => trigger.into_iter().collect(),
         };
-        let mut answer = self.answer(self.claim(subject, interval.holds), &targets);
+        let mut answer = self.answer(self.claim(subject, interval.holds), &events_to_explain);
         if let Some(trigger) = trigger
             && subject.is_cluster_state()
+            && let Some(reason) = self.explain_startup_refusal(&answer.claim, trigger)
         {
-            let startup_reason = self.explain_startup_refusal(&answer.claim, trigger);
-            answer.because = startup_reason.or(answer.because);
+            answer.because = Some(reason);
         }
-        // The first interval of a run does not begin with a change, so it gets no start time.
-        answer.from = interval.events_before.map(|_| interval.from);
+
+        answer.from = begins_with_change.then_some(interval.from);
         answer.to = interval.to;
-        answer.notes = self.notes(&targets, interval);
-        if answer.from.is_some() && answer.because.is_none() {
+        answer.notes = self.notes(&events_to_explain, interval);
+        if begins_with_change && answer.because.is_none() {
             answer.notes.push(UNKNOWN_CAUSE.to_owned());
         }
         answer
