@@ -439,3 +439,15 @@ fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
         "{report}"
     );
 }
+
+#[test]
+fn master_is_named_once_if_several_of_its_replicas_are_down() {
+    let master = "3".repeat(40);
+    let failed_replica = format!("slave,fail {master} 1 1 3 disconnected");
+    let mut text = changed(&[(&format!("slave {master} 0 1 3 connected"), &failed_replica)]);
+    text += &format!("{} 10.0.0.2:6381@16381 {failed_replica}\n", "d".repeat(40));
+
+    let (_, _, report) = only_finding(&text);
+    let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(report.contains("are down, which leaves 10.0.0.3:6379 without a replica."), "{report}");
+}
