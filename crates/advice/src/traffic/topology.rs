@@ -1,6 +1,7 @@
 //! The actual roles and slot owners of a simulated cluster.
 
 use sim_engine::network::NodeNo;
+use sim_engine::world::claims::slot_owners;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::bus::Bus;
 use sim_store::id::NodeIx;
@@ -41,16 +42,11 @@ impl ShardLayout {
     pub fn of(world: &World) -> ShardLayout {
         let mut claimants: Vec<_> =
             world.claimants().filter(|master| master.server.dataset_state().is_serving).collect();
+        claimants.retain(|master| !master.slots.is_empty());
         claimants.sort_by_key(|master| master.priority);
-        let mut layout = ShardLayout { masters: Vec::new(), owners: Owners::new() };
-        for master in claimants {
-            for (first, last) in master.slots.runs() {
-                layout.owners.assign(first, last, Some(master.node));
-                layout.masters.push(master.node);
-            }
-        }
-        layout.masters.dedup();
-        layout
+
+        let masters = claimants.iter().map(|master| master.node).collect();
+        ShardLayout { masters, owners: slot_owners(claimants) }
     }
 
     #[must_use]

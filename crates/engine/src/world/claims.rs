@@ -7,6 +7,7 @@ use crate::world::{Program, World};
 use sim_node::Node;
 use sim_store::id::{NodeId, NodeIx};
 use sim_store::slot::SlotSet;
+use sim_store::slot::owners::Owners;
 
 /// The strength of a master's slot claims. The higher config epoch wins. In a tie, the smaller ID
 /// wins, because that node resolves the collision by taking a new epoch (§5.11).
@@ -34,6 +35,22 @@ pub struct Claimant<'w> {
     /// The slots that the master owns in its own view.
     pub slots: &'w SlotSet,
     pub priority: ClaimPriority,
+}
+
+/// Returns the master with the strongest claim to each slot.
+pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owners<NodeNo> {
+    // Claims with a higher priority come last, and overwrite the others.
+    let mut masters: Vec<_> = masters.into_iter().collect();
+    masters.sort_by_key(|master| master.priority);
+
+    let mut owners = Owners::new();
+    for master in masters {
+        let bus = &master.server.bus;
+        for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+            owners.assign(first, last, Some(master.node));
+        }
+    }
+    owners
 }
 
 impl<P: Program> World<P> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
 use crate::world::World;
-use crate::world::claims::ClaimPriority;
+use crate::world::claims::{ClaimPriority, slot_owners};
 use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_store::id::NodeIx;
@@ -49,16 +49,7 @@ fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, ClaimPriority)>
 
 /// Returns the effective owner of every slot.
 pub(super) fn owners(world: &World) -> Owners<NodeNo> {
-    let mut owners = Owners::new();
-    let mut masters: Vec<_> = masters(world).collect();
-    // Claims with a higher priority come last, and overwrite the others.
-    masters.sort_by_key(|&(_, _, claim)| claim);
-    for (node, bus, _) in masters {
-        for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
-            owners.assign(first, last, Some(node));
-        }
-    }
-    owners
+    slot_owners(world.claimants())
 }
 
 /// Returns the master that owns a slot. If several claim it, the one with the highest priority
