@@ -5,6 +5,8 @@
 //! event in the world, the actors get a chance to react.
 
 pub mod external;
+#[doc(hidden)]
+pub mod machines;
 mod quiescence;
 
 #[cfg(test)]
@@ -13,9 +15,10 @@ mod tests;
 use crate::admin::tools::Tools;
 use crate::network::NodeNo;
 use crate::stage::external::{ExternalAction, ExternalClients};
+use crate::stage::machines::MachineActions;
 use crate::workload::ClientGroups;
 use crate::world::schedule::{FaultPattern, Schedule};
-use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, ProcessStatus, Setup, World};
+use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, Setup, World};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
@@ -34,23 +37,11 @@ pub struct Stage {
     pub tools: Tools,
     pub crew: ClientGroups,
     pub external: ExternalClients,
-    schedule: Schedule,
+    #[doc(hidden)]
+    pub actions: MachineActions,
     /// The active fault patterns, in start order.
     patterns: Vec<FaultPattern>,
-    /// The nodes to start as soon as their current process exits.
-    pending_starts: Vec<NodeNo>,
-    exit_actions: Vec<ExitAction>,
-    /// The nodes that are being shut down cleanly. Their writes are flushed to disk before they are
-    /// powered off.
-    shutting_down: Vec<NodeNo>,
     rejected_faults: Vec<RejectedFault>,
-}
-
-/// The faults to schedule when a node's process exits, each with its delay.
-#[derive(Debug)]
-struct ExitAction {
-    node: NodeNo,
-    faults: Vec<(Span, Fault)>,
 }
 
 /// A scheduled fault that could not be applied when it became due.
@@ -78,11 +69,8 @@ impl Stage {
             tools: Tools::new(seed),
             crew: ClientGroups::default(),
             external: ExternalClients::default(),
-            schedule: Schedule::new(),
+            actions: MachineActions::default(),
             patterns: Vec::new(),
-            pending_starts: Vec::new(),
-            exit_actions: Vec::new(),
-            shutting_down: Vec::new(),
             rejected_faults: Vec::new(),
         }
     }
@@ -117,7 +105,7 @@ impl Stage {
 
     /// Adds faults to the schedule and immediately applies any that are already due.
     pub fn schedule(&mut self, faults: Schedule) {
-        self.schedule.extend(faults);
+        self.actions.schedule.extend(faults);
         self.apply_due();
     }
 
@@ -129,19 +117,7 @@ impl Stage {
 
     /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, node: NodeNo) {
-        self.pending_starts.push(node);
-        self.start_exited_nodes();
-    }
-
-    fn start_exited_nodes(&mut self) {
-        self.pending_starts.retain(|&node| {
-            if self.world.status(node) != ProcessStatus::Down {
-                return true;
-            }
-            // If another node has taken the address, startup fails and the node stays down.
-            let _ = self.world.start(node);
-            false
-        });
+        self.actions.start_when_down(&mut self.world, node);
     }
 
     /// Shuts a machine down cleanly, like an init system: stops the process and then powers off.
@@ -149,12 +125,7 @@ impl Stage {
     /// # Errors
     /// Returns an error if the machine is already powered off.
     pub fn shut_down(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        let is_down = self.world.status(node) == ProcessStatus::Down;
-        if is_down && !self.world.has_power(node) {
-            return Err(FaultError::NoPower);
-        }
-        self.shutting_down.push(node);
-        self.end(node, vec![(SHUTDOWN_DELAY, Fault::PowerOff(node))])
+        self.actions.shut_down(&mut self.world, node)
     }
 
     /// Stops a node's process with SIGTERM, followed by SIGCONT if the process is paused. The
@@ -163,52 +134,23 @@ impl Stage {
     /// # Errors
     /// Returns an error if the node does not exist.
     pub fn end(&mut self, node: NodeNo, then: Vec<(Span, Fault)>) -> Result<(), FaultError> {
-        let status = self.world.status(node);
-        if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
-            self.world.terminate(node)?;
-        }
-        if status == ProcessStatus::Paused {
-            self.world.resume(node)?;
-        }
-
-        self.exit_actions.push(ExitAction { node, faults: then });
-        self.schedule_exit_actions();
-        Ok(())
+        self.actions.stop(&mut self.world, node, then)
     }
 
     /// Returns true if a node is being [stopped](Stage::end) or still has follow-up faults pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
-        let awaits_exit = self.exit_actions.iter().any(|action| action.node == node);
-        if awaits_exit || self.shutting_down.contains(&node) {
-            return true;
-        }
-
-        self.schedule.iter().any(|(_, fault)| match *fault {
-            Fault::Move(target, _) | Fault::Start(target) => target == node,
-            _ => false,
-        })
-    }
-
-    fn schedule_exit_actions(&mut self) {
-        let due = self
-            .exit_actions
-            .extract_if(.., |action| self.world.status(action.node) == ProcessStatus::Down);
-        for action in due {
-            for (delay, fault) in action.faults {
-                self.schedule.add(self.world.now() + delay, fault);
-            }
-        }
+        self.actions.is_shutting_down(node)
     }
 
     fn has_no_exit_actions(&self) -> bool {
-        self.pending_starts.is_empty() && self.exit_actions.is_empty()
+        !self.actions.awaits_exits()
     }
 
     /// Returns the pending faults, excluding those generated by patterns.
     #[must_use]
     pub fn pending_faults(&self) -> &Schedule {
-        &self.schedule
+        &self.actions.schedule
     }
 
     /// Returns the scheduled faults that could not be applied.
@@ -218,14 +160,14 @@ impl Stage {
     }
 
     fn next_fault(&self) -> Option<Time> {
-        self.patterns.iter().filter_map(FaultPattern::due).chain(self.schedule.next()).min()
+        self.patterns.iter().filter_map(FaultPattern::due).chain(self.actions.next_fault()).min()
     }
 
     /// Removes and returns the next fault that is due. If several are due at the same time,
     /// scheduled faults come first, followed by the faults of each pattern in start order.
     fn take_due(&mut self) -> Option<(Time, Fault)> {
         let due = self.next_fault().filter(|at| *at <= self.world.now())?;
-        if let Some(fault) = self.schedule.take_due(due) {
+        if let Some(fault) = self.actions.schedule.take_due(due) {
             return Some(fault);
         }
 
@@ -235,20 +177,9 @@ impl Stage {
         fault
     }
 
-    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        // The power-off that ends a clean shutdown loses no writes.
-        if let Fault::PowerOff(node) = *fault
-            && let Some(index) = self.shutting_down.iter().position(|&other| other == node)
-        {
-            self.shutting_down.swap_remove(index);
-            return self.world.switch_off(node);
-        }
-        self.world.apply(fault)
-    }
-
     fn apply_due(&mut self) {
         while let Some((at, fault)) = self.take_due() {
-            if let Err(error) = self.apply(&fault) {
+            if let Err(error) = self.actions.apply(&mut self.world, &fault) {
                 self.rejected_faults.push(RejectedFault { at, fault, error });
             }
         }
@@ -313,10 +244,7 @@ impl Stage {
 
         self.tools.advance(&mut self.world);
         self.crew.advance(&mut self.world);
-        if !self.has_no_exit_actions() {
-            self.start_exited_nodes();
-            self.schedule_exit_actions();
-        }
+        self.actions.handle_exits(&mut self.world);
     }
 
     /// Runs every event up to `time` and advances the clock to it.

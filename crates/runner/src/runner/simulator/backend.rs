@@ -1,8 +1,8 @@
 //! Connects the interpreter to the simulated world.
 
 use crate::runner::interpreter::{
-    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, TerminalHost,
-    Terminals, WaitGoal,
+    Backend, ClusterView, InquiryResult, MachineSteps, Observed, ScriptEvent, ScriptState,
+    TerminalHost, Terminals, WaitGoal,
 };
 use crate::runner::record::RecordEvent;
 use crate::runner::simulator::faults::Affected;
@@ -149,9 +149,15 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+        let steps = MachineSteps {
+            plan: self.plan,
+            script: &self.script,
+            actions: &mut self.stage.actions,
+            machines: &mut self.stage.world,
+        };
         match step {
-            Step::Process(_, nodes) => self.shut_down(nodes)?,
-            Step::RestartAt(node, to) => self.begin_restart_at(*node, *to, stays_down)?,
+            Step::Process(_, nodes) => steps.begin_reboot(nodes)?,
+            Step::RestartAt(node, to) => steps.begin_restart_at(*node, *to, stays_down)?,
             Step::Upgrade(nodes, version) => {
                 for &node in nodes {
                     // This cannot fail, because every node in a plan exists.

@@ -6,7 +6,6 @@ pub(super) mod failure;
 mod faults;
 pub(super) mod invariants;
 mod logs;
-mod machines;
 mod memory;
 mod notes;
 mod output;

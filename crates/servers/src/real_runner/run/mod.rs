@@ -28,10 +28,10 @@ use crate::real_runner::{
 };
 use connections::Connections;
 use logs::ShownLogs;
-use machines::MachineActions;
 use nodes::RealNodes;
 use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
+use sim_engine::stage::machines::MachineActions;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
@@ -294,7 +294,7 @@ impl<'a> VirtualRun<'a> {
 
         if is_alarm_due {
             self.net.nodes.poll_due();
-            self.actions.apply_due(&mut self.net.nodes);
+            self.apply_due_faults();
         }
         self.actions.handle_exits(&mut self.net.nodes);
         self.advance_clients();
