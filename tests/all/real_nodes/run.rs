@@ -188,6 +188,40 @@ fn machines_addresses_and_clocks_behave_as_in_the_model() {
     assert!(!project.has("snapshots"));
 }
 
+/// Returns a scenario in which two steps wait for the exit of each node.
+fn overlapping_restarts() -> String {
+    let steps = [
+        "after 1s restart 7000 at 10.0.0.5:7000",
+        "after 1s restart 7000",
+        "after 1s restart 7001",
+        "after 1s restart 7001 at 10.0.0.6:7001",
+        "after 1s restart 7002",
+        "after 1s restart 7002",
+        "wait 3s",
+        "redis-cli -h 10.0.0.5 -p 7000 ping",
+        "expect output contains 'PONG'",
+        "redis-cli -h 10.0.0.6 -p 7001 ping",
+        "expect output contains 'PONG'",
+        "kill 7002",
+        "wait 1s",
+        "redis-cli -p 7002 ping",
+        "expect output contains 'Connection refused'",
+    ];
+    scenario(FORMED, &steps)
+}
+
+#[test]
+fn overlapping_restarts_share_one_exit() {
+    Project::with(&[("a.toml", &overlapping_restarts())]).sim("run a.toml").assert(0, &[]);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn overlapping_restarts_share_one_exit_of_a_real_server() {
+    let (project, _) = with_real_servers(&overlapping_restarts());
+    project.sim("run a.toml --server ./s0").assert(0, &[]);
+}
+
 #[test]
 #[ignore = "real servers"]
 fn redis_cli_creates_and_extends_a_cluster() {

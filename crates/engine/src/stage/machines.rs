@@ -112,7 +112,17 @@ impl MachineActions {
 
     /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, machines: &mut dyn Machines, node: NodeNo) {
-        self.pending_starts.push(node);
+        // A start at the exit itself would preempt the move or power-off that is waiting for it.
+        if let Some(action) = self.exit_actions.iter_mut().rfind(|action| action.node == node) {
+            let last_delay = action.faults.iter().map(|(delay, _)| *delay).max();
+            action.faults.push((last_delay.unwrap_or(Span::ZERO), Fault::Start(node)));
+            return;
+        }
+
+        // A second entry would remain after the start, and undo the node's next exit.
+        if !self.pending_starts.contains(&node) {
+            self.pending_starts.push(node);
+        }
         self.start_exited_nodes(machines);
     }
 
@@ -150,6 +160,8 @@ impl MachineActions {
             machines.apply(&Fault::Resume(node))?;
         }
 
+        // This request supersedes an earlier restart that is waiting for the same exit.
+        self.pending_starts.retain(|&other| other != node);
         self.exit_actions.push(ExitAction { node, faults: then });
         self.schedule_exit_actions(machines);
         Ok(())
