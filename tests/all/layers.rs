@@ -43,7 +43,10 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["stage", "invariants"],
         ],
     ),
-    ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
+    (
+        "crates/runner/src",
+        &[&["runner", "server_log"], &["story"], &["sweep"], &["lesson"], &["report"]],
+    ),
     ("crates/servers/src", &[&["real"], &["real_runner"], &["verify"], &["report"]]),
     (
         "crates/fuzz/src",

@@ -77,6 +77,7 @@ mod serve_network;
 mod serve_steps;
 mod serve_tls;
 mod served_replies;
+mod server_log;
 mod service_probes;
 mod session_logs;
 mod signals;

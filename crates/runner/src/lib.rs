@@ -4,5 +4,6 @@ mod compat;
 pub mod lesson;
 pub mod report;
 pub mod runner;
+pub mod server_log;
 pub mod story;
 pub mod sweep;

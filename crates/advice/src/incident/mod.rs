@@ -17,9 +17,7 @@ mod clusters;
 mod creation;
 mod elections;
 mod episode;
-mod fact;
 mod identity;
-mod line;
 mod log;
 mod messages;
 mod order;
@@ -52,6 +50,7 @@ use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::outcome::OutcomeFinder;
+use sim_runner::server_log::{fact, line};
 use sim_scenario::listing::{ListedCluster, NodeListing, Origin};
 use sim_store::id::NodeId;
 

@@ -24,7 +24,7 @@ pub enum LogLevel {
 
 /// The role letter of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Writer {
+pub enum Writer {
     Master,
     Replica,
     /// A forked child, or a server that has not stored its pid yet.
@@ -35,20 +35,20 @@ pub(super) enum Writer {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct ServerLine<'t> {
+pub struct ServerLine<'t> {
     /// The pod, container or host that the prefix names.
-    pub(super) label: String,
-    pub(super) pid: Option<u32>,
-    pub(super) level: LogLevel,
-    pub(super) writer: Writer,
+    pub label: String,
+    pub pid: Option<u32>,
+    pub level: LogLevel,
+    pub writer: Writer,
     /// Milliseconds since 1970 on the server's clock. A signal handler's line has no local time.
-    pub(super) at: Option<i64>,
-    pub(super) message: Cow<'t, str>,
+    pub at: Option<i64>,
+    pub message: Cow<'t, str>,
 }
 
 impl ServerLine<'_> {
     /// Splits off a further record, which follows in the same line if a paste lost its line ends.
-    pub(super) fn split_off_next(&mut self) -> Option<ServerLine<'static>> {
+    pub fn split_off_next(&mut self) -> Option<ServerLine<'static>> {
         let (prefix, next) = legacy(&self.message)?;
         let message = next.message.into_owned().into();
         let next = ServerLine { label: self.label.clone(), message, ..next };
@@ -58,11 +58,13 @@ impl ServerLine<'_> {
 }
 
 /// Returns false for the time of a line that has no year.
-pub(crate) fn has_year(at: i64) -> bool {
+#[must_use]
+pub fn has_year(at: i64) -> bool {
     at > DATED_FROM
 }
 
-pub(super) fn parse(line: &str) -> Option<ServerLine<'_>> {
+#[must_use]
+pub fn parse(line: &str) -> Option<ServerLine<'_>> {
     let structured = line.find('{').and_then(|start| json(&line[..start], &line[start..]));
     structured
         .or_else(|| legacy(line).map(|(_, record)| record))
@@ -186,7 +188,8 @@ fn syslog(line: &str) -> Option<ServerLine<'_>> {
 }
 
 /// Returns the text that Docker or journald has wrapped in JSON, or else the line itself.
-pub(super) fn unwrapped(line: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn unwrapped(line: &str) -> Cow<'_, str> {
     if let Some(start) = line.find('{')
         && let Ok(object) = serde_json::from_str::<Value>(&line[start..])
         && let Some(text) = first_string(&object, &["log", "MESSAGE"])
@@ -321,7 +324,8 @@ fn names_source(word: &str) -> bool {
 }
 
 /// Removes ANSI colour codes, which stern and Docker Compose add.
-pub(super) fn without_colours(line: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn without_colours(line: &str) -> Cow<'_, str> {
     if !line.contains('\x1b') {
         return line.into();
     }

@@ -1,0 +1,37 @@
+//! The failures, elections and resyncs that a real server logs during a run.
+
+use crate::server_log::{line, messages};
+use sim_node::effect::notice::Denial;
+use sim_node::wire::packet::Epoch;
+use sim_store::id::NodeId;
+use sim_store::time::Millis;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogEvent {
+    QuorumReached(NodeId),
+    FailReceived { from: NodeId, about: NodeId },
+    FailCleared(NodeId),
+    ElectionScheduled { delay: Millis, rank: u32, offset: u64 },
+    RankRaised { rank: u32, added: Millis },
+    ElectionStarted(Epoch),
+    ElectionWon,
+    ElectionExpired,
+    DataTooOld,
+    Vote { to: NodeId, epoch: Epoch },
+    VoteDenied { to: NodeId, why: Denial },
+    FailoverRequested(NodeId),
+    FailoverTimedOut,
+    TookOver,
+    Migrating(NodeId),
+    Imported,
+    FullResync,
+    PartialResync,
+}
+
+impl LogEvent {
+    /// Parses a whole log line, in any `log-format` and `log-timestamp-format`.
+    #[must_use]
+    pub fn parse(line: &str) -> Option<LogEvent> {
+        messages::parse_event(&line::parse(line)?.message)
+    }
+}
