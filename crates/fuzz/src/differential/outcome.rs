@@ -10,6 +10,7 @@ use std::ops::ControlFlow;
 
 use crate::differential::probes;
 use sim_node::wire::flags::Flags;
+use sim_runner::report::masking::{is_reply_time, replace_ids};
 use sim_runner::runner::interpreter::info_field;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
@@ -207,12 +208,13 @@ fn is_prompt(word: &str) -> bool {
 
 /// Masks a word that depends on the seed, and keeps the punctuation around it.
 fn mask(word: &str, numbers_are_epochs: bool) -> String {
-    let core = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
-    let is_id = core.len() == 40 && core.bytes().all(|byte| byte.is_ascii_hexdigit());
-    // redis-cli prints the elapsed time after a slow reply, such as `(0.52s)`.
-    let is_elapsed = core.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok());
-    let is_epoch = numbers_are_epochs && core.parse::<u64>().is_ok();
-    if is_id || is_elapsed || is_epoch { word.replace(core, MASK) } else { word.to_owned() }
+    if is_reply_time(word) {
+        return format!("({MASK})");
+    }
+    if numbers_are_epochs && word.parse::<u64>().is_ok() {
+        return MASK.to_owned();
+    }
+    replace_ids(word, |_| Some(MASK.to_owned()))
 }
 
 fn fields(node: u16, info: &str) -> Vec<(Fact, String)> {

@@ -7,6 +7,7 @@ pub mod data_loss;
 pub mod invariants;
 pub mod json;
 pub mod lesson;
+pub mod masking;
 mod service_json;
 pub mod shell;
 pub mod snapshot;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::real::ports::BUS_OFFSET;
-use crate::verify::evidence::split_token;
 use sim_engine::network::NodeNo;
+use sim_runner::report::masking::split_token;
 use sim_scenario::roster::{DEFAULT_IP, Roster};
 use sim_scenario::step::{RedisCli, Renaming};
 use sim_store::resp::Reply;

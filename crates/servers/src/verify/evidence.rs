@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
+use sim_runner::report::masking::{ID_DIGITS, replace_ids, split_token};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
@@ -315,30 +316,12 @@ impl Mask<'_> {
     /// Replaces node IDs with node names. This also handles IDs that redis-cli has abbreviated to
     /// eight digits.
     fn with_names(&self, line: &str) -> String {
-        const ID_DIGITS: usize = 40;
-        const ABBREVIATED_DIGITS: usize = 8;
-
-        let mut masked = String::new();
-        let mut remaining = line;
-        while let Some((before, digits, after)) = split_token(remaining, is_lowercase_hex) {
-            let name = match digits.len() {
-                ID_DIGITS => self.ids.get(digits),
-                ABBREVIATED_DIGITS if after.starts_with("...") => {
-                    self.ids.iter().find(|(id, _)| id.starts_with(digits)).map(|(_, name)| name)
-                }
-                _ => None,
-            };
-
-            masked.push_str(before);
-            match name {
-                // The angle brackets stop the name from being masked as a number.
-                Some(name) => masked.push_str(&format!("<{name}>")),
-                None if digits.len() == ID_DIGITS => masked.push_str("<id>"),
-                None => masked.push_str(digits),
-            }
-            remaining = after;
-        }
-        masked + remaining
+        replace_ids(line, |digits| match self.ids.iter().find(|(id, _)| id.starts_with(digits)) {
+            // The angle brackets stop the name from being masked as a number.
+            Some((_, name)) => Some(format!("<{name}>")),
+            None if digits.len() == ID_DIGITS => Some("<id>".to_owned()),
+            None => None,
+        })
     }
 }
 
@@ -373,23 +356,6 @@ fn mask_numbers_in_word(word: &str, min: u64) -> String {
         remaining = after;
     }
     masked + remaining
-}
-
-fn is_lowercase_hex(c: char) -> bool {
-    matches!(c, '0'..='9' | 'a'..='f')
-}
-
-/// Finds the first run of matching characters. Returns the text before it, the run itself, and the
-/// text after it.
-pub(super) fn split_token(
-    text: &str,
-    matches: impl Fn(char) -> bool,
-) -> Option<(&str, &str, &str)> {
-    let start = text.find(&matches)?;
-    let (before, tail) = text.split_at(start);
-    let length = tail.find(|c| !matches(c)).unwrap_or(tail.len());
-    let (token, after) = tail.split_at(length);
-    Some((before, token, after))
 }
 
 #[cfg(test)]

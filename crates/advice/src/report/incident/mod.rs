@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use crate::incident::{LogAnalysis, LogQuote, LoggedIncident, LoggedNode, has_year};
+use sim_runner::report::masking::{ID_DIGITS, replace_ids};
 use sim_runner::report::width::Width;
 use sim_scenario::units::plural;
 
@@ -131,16 +132,5 @@ fn time(at: i64, format: &str) -> String {
 
 /// Shortens each ID to eight digits.
 fn short_ids(text: &str) -> String {
-    const ID_DIGITS: usize = 40;
-
-    let mut shortened = String::new();
-    for word in text.split_inclusive(|c: char| !c.is_ascii_hexdigit()) {
-        let digits = word.bytes().take_while(u8::is_ascii_hexdigit).count();
-        if digits == ID_DIGITS {
-            shortened += &format!("{}…{}", &word[..8], &word[ID_DIGITS..]);
-        } else {
-            shortened += word;
-        }
-    }
-    shortened
+    replace_ids(text, |id| (id.len() == ID_DIGITS).then(|| format!("{}…", &id[..8])))
 }

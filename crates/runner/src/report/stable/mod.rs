@@ -18,6 +18,8 @@ pub(super) use names::StableNames;
 pub use observer::StableOutput;
 pub(super) use records::{StableRecords, mask_durations};
 
+use crate::report::masking::is_reply_time;
+
 /// Rewrites the program output in a transcript.
 pub(super) fn rewrite(transcript: &str, names: &StableNames) -> String {
     let mut lines: Vec<String> = transcript.lines().map(str::to_owned).collect();
@@ -27,10 +29,4 @@ pub(super) fn rewrite(transcript: &str, names: &StableNames) -> String {
     let lines = cluster_manager::rewrite(lines);
 
     lines.iter().map(|line| names.replace_ids(line) + "\n").collect()
-}
-
-/// Returns true for a line such as `(1.53s)`, which redis-cli prints after a slow reply.
-fn is_reply_time(line: &str) -> bool {
-    let seconds = line.strip_prefix('(').and_then(|rest| rest.strip_suffix("s)"));
-    seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }

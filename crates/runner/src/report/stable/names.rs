@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use crate::report::masking;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::Roster;
 use sim_store::id::NodeId;
@@ -42,13 +43,6 @@ impl StableNames {
 
     /// Replaces the known IDs in a line. Other hexadecimal words, such as a script's SHA-1, stay.
     pub(super) fn replace_ids(&self, line: &str) -> String {
-        let is_separator = |c: char| !c.is_ascii_hexdigit();
-        let mut replaced = String::new();
-        for piece in line.split_inclusive(is_separator) {
-            let word = piece.trim_end_matches(is_separator);
-            replaced += self.get(word).map_or(word, |name| &name.text);
-            replaced += &piece[word.len()..];
-        }
-        replaced
+        masking::replace_ids(line, |id| Some(self.get(id)?.text.clone()))
     }
 }
