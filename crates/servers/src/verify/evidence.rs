@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
-use sim_runner::report::masking::{ID_DIGITS, replace_ids, split_token};
+use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
@@ -274,7 +274,7 @@ impl Mask<'_> {
 
         // Outside counters, only mask the numbers that are large enough to be Unix timestamps.
         let line = self.with_names(line);
-        let is_counter = line.starts_with("cluster_stats_") || line.ends_with("s)");
+        let is_counter = line.starts_with("cluster_stats_") || is_reply_time(&line);
         Some(mask_numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
     }
 
@@ -396,6 +396,8 @@ mod tests {
                 Some("7000 master 0-5460 epoch 1"),
             ),
             ("cluster_stats_messages_sent:281".to_owned(), Some("cluster_stats_messages_sent:N")),
+            ("(1.53s)".to_owned(), Some("(N.Ns)")),
+            ("   2 additional replica(s)".to_owned(), Some("   2 additional replica(s)")),
             ("...".to_owned(), None),
         ] {
             assert_eq!(mask.output(&output).as_deref(), masked);
