@@ -239,6 +239,15 @@ fn final_state_matches_real_valkey() {
     }
 }
 
+#[test]
+#[ignore = "real servers"]
+fn logs_are_compared_in_any_format() {
+    let report = compare_with_valkey("valkey/log_formats", "virtual");
+    let texts = report["texts"].as_array().unwrap();
+    assert!(texts.iter().any(|text| text["kind"] == "log"), "{report}");
+    assert_eq!(report["same"], true, "{report}");
+}
+
 mod wall_clock {
     use super::*;
 

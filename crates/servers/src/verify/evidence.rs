@@ -11,12 +11,12 @@ use sim_node::wire::flags::Flags;
 use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
+use sim_runner::server_log;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Role;
-use sim_store::time::Time;
+use sim_store::time::{Time, Wall};
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,9 +124,10 @@ impl Sink for Collector {
             RecordEvent::Exited(Job::Foreground, code @ 1..) => {
                 self.add(&format!("\n[exit {code}]\n"))
             }
-            // Skip raw lines, such as crash reports, which have no timestamp.
-            RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
-                self.add_log(line.node, record.at, &line.text);
+            RecordEvent::Log { line, .. } => {
+                if let Some((_, message)) = log_message(&line.to_string()) {
+                    self.add_log(line.node, record.at, &message);
+                }
             }
             RecordEvent::Workload(outcome) => {
                 let Summary { name, .. } = &outcome.summary;
@@ -237,17 +238,12 @@ fn is_host_specific(line: &str) -> bool {
         || PREFIXES.iter().any(|prefix| line.starts_with(prefix))
 }
 
-/// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns
-/// `None` for lines without a header, as in crash reports.
-pub(super) fn log_text(line: &str) -> Option<&str> {
-    const HEADER_WORDS: usize = 6;
-
-    let (pid, role) = line.split(' ').next()?.split_once(':')?;
-    let has_header = pid.bytes().all(|byte| byte.is_ascii_digit()) && role.len() == 1;
-    if !has_header {
-        return None;
-    }
-    line.splitn(HEADER_WORDS + 1, ' ').nth(HEADER_WORDS)
+/// Returns the time and the message of a log line. Returns `None` for lines without a timestamp, as
+/// in crash reports.
+pub(super) fn log_message(line: &str) -> Option<(Wall, String)> {
+    let record = server_log::line::parse(line)?;
+    let millis = u64::try_from(record.at?).ok()?;
+    Some((Wall(millis * 1_000), record.message.into_owned()))
 }
 
 /// Masks the parts of a line that vary between runs.
@@ -264,8 +260,8 @@ impl Mask<'_> {
         if is_version || line.trim_matches(['.', ' ']).is_empty() {
             return None;
         }
-        if let Some(logged) = log_text(line) {
-            return Some(self.log(logged));
+        if let Some((_, logged)) = log_message(line) {
+            return Some(self.log(&logged));
         }
         if let Some(of_node) = &NodeLine::parse(line) {
             let epoch = of_node.config_epoch;

@@ -13,7 +13,7 @@ use crate::real_runner::{self, Servers, TraceEvent};
 use crate::verify::VerifyError;
 use crate::verify::backend::RealRun;
 use crate::verify::cluster::{self, RealCluster};
-use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
+use crate::verify::evidence::{Collector, Evidence, FinalState, log_message};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::disk::DurationModel;
@@ -24,7 +24,7 @@ use sim_runner::sweep::{Instruments, Measure, WriteCounts, in_parallel};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_store::rng::{Purpose, Seed};
-use sim_store::time::{Span, Time, Wall};
+use sim_store::time::{Span, Time};
 
 /// A way to execute a scenario.
 #[derive(Debug, Clone, Copy)]
@@ -229,11 +229,10 @@ impl Protocol<'_> {
         // Only the lines that were logged during the script are compared.
         for &node in &nodes {
             for line in cluster.log(node).split_off(startup_lines[node.index()]) {
-                let Some(timestamp) = logged_at(&line) else { continue };
-                let Some(text) = log_text(&line) else { continue };
+                let Some((timestamp, text)) = log_message(&line) else { continue };
                 if timestamp <= ended {
                     let script_time = Time(timestamp.0.saturating_sub(started.0));
-                    collector.add_log(node, script_time, text);
+                    collector.add_log(node, script_time, &text);
                     poller.add_at(script_time, TraceEvent::Log(node, line));
                 }
             }
@@ -301,12 +300,4 @@ fn describe_failure(plan: &Plan, diagnostic: &Diagnostic) -> String {
     let step = plan.steps.iter().find(|step| step.span == diagnostic.span);
     let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
     format!("{step}{}: {}", diagnostic.message, diagnostic.label)
-}
-
-/// Parses the timestamp of a log line.
-fn logged_at(line: &str) -> Option<Wall> {
-    let date: Vec<&str> = line.split(' ').skip(1).take(4).collect();
-    let date = jiff::civil::DateTime::strptime("%d %b %Y %H:%M:%S%.f", date.join(" ")).ok()?;
-    let micros = jiff::tz::TimeZone::UTC.to_timestamp(date).ok()?.as_microsecond();
-    u64::try_from(micros).ok().map(Wall)
 }
