@@ -71,8 +71,8 @@ impl LiveCluster<'_> {
                 Reply::ok()
             }
             ControlCommand::Time => {
-                let elapsed_us = self.session.now().since(self.began).0;
-                Reply::bulk(format!("{}.{:06}s", elapsed_us / 1_000_000, elapsed_us % 1_000_000))
+                let elapsed = self.session.now().since(self.began);
+                Reply::bulk(format!("{}s", seconds(elapsed, 6)))
             }
             ControlCommand::Fingerprint => {
                 Reply::bulk(format!("{:016x}", self.session.fingerprint()))
