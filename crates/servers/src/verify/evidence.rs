@@ -8,14 +8,15 @@ use std::ops::ControlFlow;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
+use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
+use sim_runner::server_log;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Role;
-use sim_store::time::Time;
+use sim_store::time::{Time, Wall};
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,9 +124,10 @@ impl Sink for Collector {
             RecordEvent::Exited(Job::Foreground, code @ 1..) => {
                 self.add(&format!("\n[exit {code}]\n"))
             }
-            // Skip raw lines, such as crash reports, which have no timestamp.
-            RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
-                self.add_log(line.node, record.at, &line.text);
+            RecordEvent::Log { line, .. } => {
+                if let Some((_, message)) = log_message(&line.to_string()) {
+                    self.add_log(line.node, record.at, &message);
+                }
             }
             RecordEvent::Workload(outcome) => {
                 let Summary { name, .. } = &outcome.summary;
@@ -236,17 +238,12 @@ fn is_host_specific(line: &str) -> bool {
         || PREFIXES.iter().any(|prefix| line.starts_with(prefix))
 }
 
-/// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns
-/// `None` for lines without a header, as in crash reports.
-pub(super) fn log_text(line: &str) -> Option<&str> {
-    const HEADER_WORDS: usize = 6;
-
-    let (pid, role) = line.split(' ').next()?.split_once(':')?;
-    let has_header = pid.bytes().all(|byte| byte.is_ascii_digit()) && role.len() == 1;
-    if !has_header {
-        return None;
-    }
-    line.splitn(HEADER_WORDS + 1, ' ').nth(HEADER_WORDS)
+/// Returns the time and the message of a log line. Returns `None` for lines without a timestamp, as
+/// in crash reports.
+pub(super) fn log_message(line: &str) -> Option<(Wall, String)> {
+    let record = server_log::line::parse(line)?;
+    let millis = u64::try_from(record.at?).ok()?;
+    Some((Wall(millis * 1_000), record.message.into_owned()))
 }
 
 /// Masks the parts of a line that vary between runs.
@@ -263,8 +260,8 @@ impl Mask<'_> {
         if is_version || line.trim_matches(['.', ' ']).is_empty() {
             return None;
         }
-        if let Some(logged) = log_text(line) {
-            return Some(self.log(logged));
+        if let Some((_, logged)) = log_message(line) {
+            return Some(self.log(&logged));
         }
         if let Some(of_node) = &NodeLine::parse(line) {
             let epoch = of_node.config_epoch;
@@ -273,7 +270,7 @@ impl Mask<'_> {
 
         // Outside counters, only mask the numbers that are large enough to be Unix timestamps.
         let line = self.with_names(line);
-        let is_counter = line.starts_with("cluster_stats_") || line.ends_with("s)");
+        let is_counter = line.starts_with("cluster_stats_") || is_reply_time(&line);
         Some(mask_numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
     }
 
@@ -315,30 +312,12 @@ impl Mask<'_> {
     /// Replaces node IDs with node names. This also handles IDs that redis-cli has abbreviated to
     /// eight digits.
     fn with_names(&self, line: &str) -> String {
-        const ID_DIGITS: usize = 40;
-        const ABBREVIATED_DIGITS: usize = 8;
-
-        let mut masked = String::new();
-        let mut remaining = line;
-        while let Some((before, digits, after)) = split_token(remaining, is_lowercase_hex) {
-            let name = match digits.len() {
-                ID_DIGITS => self.ids.get(digits),
-                ABBREVIATED_DIGITS if after.starts_with("...") => {
-                    self.ids.iter().find(|(id, _)| id.starts_with(digits)).map(|(_, name)| name)
-                }
-                _ => None,
-            };
-
-            masked.push_str(before);
-            match name {
-                // The angle brackets stop the name from being masked as a number.
-                Some(name) => masked.push_str(&format!("<{name}>")),
-                None if digits.len() == ID_DIGITS => masked.push_str("<id>"),
-                None => masked.push_str(digits),
-            }
-            remaining = after;
-        }
-        masked + remaining
+        replace_ids(line, |digits| match self.ids.iter().find(|(id, _)| id.starts_with(digits)) {
+            // The angle brackets stop the name from being masked as a number.
+            Some((_, name)) => Some(format!("<{name}>")),
+            None if digits.len() == ID_DIGITS => Some("<id>".to_owned()),
+            None => None,
+        })
     }
 }
 
@@ -373,23 +352,6 @@ fn mask_numbers_in_word(word: &str, min: u64) -> String {
         remaining = after;
     }
     masked + remaining
-}
-
-fn is_lowercase_hex(c: char) -> bool {
-    matches!(c, '0'..='9' | 'a'..='f')
-}
-
-/// Finds the first run of matching characters. Returns the text before it, the run itself, and the
-/// text after it.
-pub(super) fn split_token(
-    text: &str,
-    matches: impl Fn(char) -> bool,
-) -> Option<(&str, &str, &str)> {
-    let start = text.find(&matches)?;
-    let (before, tail) = text.split_at(start);
-    let length = tail.find(|c| !matches(c)).unwrap_or(tail.len());
-    let (token, after) = tail.split_at(length);
-    Some((before, token, after))
 }
 
 #[cfg(test)]
@@ -430,6 +392,8 @@ mod tests {
                 Some("7000 master 0-5460 epoch 1"),
             ),
             ("cluster_stats_messages_sent:281".to_owned(), Some("cluster_stats_messages_sent:N")),
+            ("(1.53s)".to_owned(), Some("(N.Ns)")),
+            ("   2 additional replica(s)".to_owned(), Some("   2 additional replica(s)")),
             ("...".to_owned(), None),
         ] {
             assert_eq!(mask.output(&output).as_deref(), masked);
