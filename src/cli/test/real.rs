@@ -25,7 +25,7 @@ pub(super) fn load(
     check_applies_to(real.servers().version(), &text)?;
 
     let plan = real.load_unchecked(path, &text, &[])?;
-    if let Some(reason) = &plan.test.ignore
+    if let Some(reason) = plan.test.ignore.as_ref().or(plan.test.model_only.as_ref())
         && !mode.include_ignored
     {
         return Err(CaseOutcome::Ignored(reason.clone()));

@@ -101,6 +101,17 @@ fn conflicting_options_are_rejected() {
 }
 
 #[test]
+fn test_skips_a_scenario_that_does_not_apply_to_the_server() {
+    for (setting, reason) in [
+        ("versions = ['valkey-9.1']", "ignored, applies only to valkey-9.1"),
+        ("model-only = 'a race'", "ignored, a race"),
+    ] {
+        let text = scenario(&format!("{FORMED}[test]\n{setting}\n"), &["wait 1s"]);
+        with_fake_server(&text).sim("test a.toml --server ./fake").assert(0, &[reason]);
+    }
+}
+
+#[test]
 fn a_server_that_does_not_start_is_quoted() {
     let text = scenario(&format!("{FORMED}version = 'valkey-9.1'\n"), &["wait 1s"]);
     let texts = ["node 7000 did not start", "out of order", "but runs on Redis 7.0.15"];

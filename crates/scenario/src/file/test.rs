@@ -27,6 +27,9 @@ pub struct TestTable {
     /// skipped if `--as` or `--server` selects another version. `6.2` includes all patch releases
     /// of Redis 6.2. By default, the scenario applies to all versions.
     pub versions: Option<Located<Vec<Located<String>>>>,
+    /// Skips the scenario with `--server`, unless `--include-ignored` is given. The value is the
+    /// reason, for example `needs the timing of this seed`.
+    pub model_only: Option<Located<String>>,
 }
 
 impl TestTable {

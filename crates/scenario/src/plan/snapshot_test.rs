@@ -17,6 +17,8 @@ pub struct TestSettings {
     pub exit_code: u8,
     /// The reason why the scenario is skipped by default.
     pub ignore: Option<String>,
+    /// The reason why the scenario is skipped on real servers by default.
+    pub model_only: Option<String>,
 }
 
 pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> TestSettings {
@@ -49,6 +51,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
+        model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),
     }
 }
 
