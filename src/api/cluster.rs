@@ -543,7 +543,13 @@ impl Cluster {
     fn bus(&self, port: u16) -> Result<&Bus, ClusterError> {
         let node = self.world().node(self.at(port)?).ok_or(FaultError::NotRunning)?;
         let reason = "the node is not running in cluster mode";
-        node.cluster().ok_or_else(|| ClusterError::invalid("port", port, reason))
+        let bus = node.cluster().ok_or_else(|| ClusterError::invalid("port", port, reason))?;
+
+        // A node that is about to start has not read its nodes.conf yet.
+        if bus.table.is_empty() {
+            return Err(FaultError::NotRunning.into());
+        }
+        Ok(bus)
     }
 }
 

@@ -95,3 +95,9 @@ fn a_node_that_has_not_joined_is_named() {
     assert!(error.contains("7005, which is running but has not joined"), "{error}");
     assert!(!error.contains("cause:"), "{error}");
 }
+
+#[test]
+fn a_condition_on_cluster_info_is_explained_across_a_restart() {
+    let error = error_of("1m", "kill 7000; start 7000; expect 7000 cluster_my_epoch = 99");
+    assert!(error.contains("found: 7000 has cluster_my_epoch:1"), "{error}");
+}

@@ -21,6 +21,11 @@ impl WorldView<'_> {
         self.0.node(node)?.cluster()
     }
 
+    /// Returns `None` for a node that is about to start, and has not read its nodes.conf yet.
+    fn loaded_bus(&self, node: NodeNo) -> Option<&Bus> {
+        self.bus(node).filter(|bus| !bus.table.is_empty())
+    }
+
     /// Builds the entry for a peer. It is inlined so that a condition computes only the fields that
     /// it reads.
     #[inline(always)]
@@ -50,10 +55,8 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn id(&self, node: NodeNo) -> Option<NodeId> {
-        if let Some(running) = self.0.node(node) {
-            // A node that is about to start has not read its nodes.conf yet.
-            let bus = running.cluster().filter(|bus| !bus.table.is_empty());
-            return bus.map(|bus| bus.id_of(self.0.ids(), bus.myself));
+        if self.0.node(node).is_some() {
+            return self.loaded_bus(node).map(|bus| bus.id_of(self.0.ids(), bus.myself));
         }
         let saved = self.0.disk(node)?.nodes_conf.as_deref().and_then(|text| {
             let myself = text.lines().find(|line| line.contains("myself"))?;
@@ -91,7 +94,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn info(&self, node: NodeNo) -> Option<String> {
-        Some(self.bus(node)?.info_text())
+        Some(self.loaded_bus(node)?.info_text())
     }
 
     fn known_nodes(&self, node: NodeNo) -> Option<usize> {
@@ -111,7 +114,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn myself(&self, node: NodeNo) -> Option<PeerEntry> {
-        let bus = self.bus(node).filter(|bus| !bus.table.is_empty())?;
+        let bus = self.loaded_bus(node)?;
         Some(self.peer(bus, bus.myself))
     }
 
