@@ -199,6 +199,17 @@ fn machines_addresses_and_clocks_behave_as_in_the_model() {
     assert!(!project.has("snapshots"));
 }
 
+#[test]
+#[ignore = "real servers"]
+fn each_reply_of_a_repeated_expectation_has_its_own_timeout() {
+    let tables = "cluster = { masters = 1, formed = true }\nnetwork.latency = '1s'\n";
+    let text = scenario(tables, &["expect 50 times on 7000 dbsize = 0"]);
+    let (project, servers) = with_real_servers(&text);
+    for server in servers {
+        project.sim(&format!("run a.toml --server {server}")).assert(0, &[]);
+    }
+}
+
 /// Returns a scenario in which two steps wait for the exit of each node.
 fn overlapping_restarts() -> String {
     let steps = [

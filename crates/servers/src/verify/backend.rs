@@ -308,8 +308,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        let deadline = self.now() + QUERY_TIMEOUT;
-        match self.interpreter().inquire(inquiry, deadline) {
+        match self.interpreter().inquire_with_timeout(inquiry, QUERY_TIMEOUT) {
             Err(Halt::TimeUp) => Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked))),
             other => other,
         }

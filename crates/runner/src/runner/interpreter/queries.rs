@@ -103,6 +103,23 @@ impl dyn Backend<'_> + '_ {
     /// Runs a query the requested number of times. The inner error describes the first unexpected
     /// reply. The outer error halts the run, and is `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
+        self.run_query(inquiry, |_| deadline)
+    }
+
+    /// Like [`Self::inquire`], but each command has its own timeout.
+    pub fn inquire_with_timeout(
+        &mut self,
+        inquiry: &ClientQuery,
+        timeout: Span,
+    ) -> RunResult<InquiryResult> {
+        self.run_query(inquiry, |sent_at| sent_at + timeout)
+    }
+
+    fn run_query(
+        &mut self,
+        inquiry: &ClientQuery,
+        reply_deadline: impl Fn(Time) -> Time,
+    ) -> RunResult<InquiryResult> {
         let nodes = self.target_nodes(&inquiry.asked);
         if nodes.is_empty() {
             return Ok(Err("no node is running".to_owned()));
@@ -118,6 +135,7 @@ impl dyn Backend<'_> + '_ {
         for round in 0..inquiry.times {
             let mut replies = Vec::new();
             for (&node, client) in nodes.iter().zip(&mut clients) {
+                let deadline = reply_deadline(self.now());
                 let reply = self.call(client, args(inquiry.command_at(round)), deadline)?;
                 replies.push((self.plan().name(node), reply.map_err(NoReply::description)));
             }

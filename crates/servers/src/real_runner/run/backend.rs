@@ -179,8 +179,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        let deadline = self.now() + QUERY_TIMEOUT;
-        match self.interpreter().inquire(inquiry, deadline) {
+        match self.interpreter().inquire_with_timeout(inquiry, QUERY_TIMEOUT) {
             Err(Halt::TimeUp) if self.now() < self.script.horizon => {
                 Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked)))
             }
