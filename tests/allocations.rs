@@ -5,12 +5,12 @@
 
 use std::alloc::System;
 
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::{Millis, Span};
-use redis_cluster_sim::world::{Setup, World};
+use sim_engine::world::{Setup, World};
+use sim_node::config::Config;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
+use sim_store::rng::Seed;
+use sim_store::time::{Millis, Span};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[global_allocator]

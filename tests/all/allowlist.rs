@@ -7,8 +7,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use redis_cluster_sim::scenario::{self, shipped::BuiltIn};
-use redis_cluster_sim::verify::impossible;
+use redis_cluster_sim::scenario::shipped::BuiltIn;
+use sim_servers::verify::impossible;
 
 use crate::common;
 use crate::support::size::sample;
@@ -18,7 +18,7 @@ const CLUSTER: &str = "[cluster]\nmasters = 3\nformed = true\n";
 /// Returns the line number and a description of each item that the allow list rejects.
 #[track_caller]
 fn refusals(text: &str) -> Vec<(usize, String)> {
-    let plan = scenario::load("a.toml", text.as_bytes(), &[]);
+    let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let refusals = impossible(&plan).into_iter().filter_map(|refusal| {
         let subject = refusal.message.strip_suffix(" is not allowed on real servers")?;
@@ -156,7 +156,7 @@ fn the_allow_list_refuses_no_shipped_scenario() {
     let compared = compared.map(|path| (path.display().to_string(), fs::read(path).unwrap()));
     let mut refused = Vec::new();
     for (name, text) in sample(15, shipped.chain(compared)) {
-        let found = impossible(&scenario::load(&name, &text, &[]).unwrap());
+        let found = impossible(&sim_scenario::load(&name, &text, &[]).unwrap());
         // A scenario that uses a simulator-only fault never reaches a real server.
         if !found.is_empty() && found.iter().all(|it| it.message.contains("not allowed")) {
             refused.push((name, found));

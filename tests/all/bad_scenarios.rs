@@ -3,8 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use redis_cluster_sim::scenario;
-
 #[test]
 fn invalid_scenarios_match_their_snapshots() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bad");
@@ -15,7 +13,7 @@ fn invalid_scenarios_match_their_snapshots() {
     for path in paths {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let bytes = fs::read(&path).unwrap();
-        let rejected = match scenario::load(&format!("{name}.toml"), &bytes, &[]) {
+        let rejected = match sim_scenario::load(&format!("{name}.toml"), &bytes, &[]) {
             Ok(_) => panic!("{name} was accepted"),
             Err(rejected) => rejected,
         };
@@ -32,7 +30,8 @@ fn invalid_scenarios_match_their_snapshots() {
 fn invalid_overrides_match_their_snapshot() {
     let text = "[cluster]\nmasters = 3\n[script]\nsteps = [\"start all\"]\n";
     let diagnostic = |pair: &str| {
-        let rejected = scenario::load("a.toml", text.as_bytes(), &[pair.to_owned()]).unwrap_err();
+        let rejected =
+            sim_scenario::load("a.toml", text.as_bytes(), &[pair.to_owned()]).unwrap_err();
         anstream::adapter::strip_str(&rejected.render()).to_string()
     };
     let all: Vec<String> =

@@ -2,10 +2,9 @@
 
 use std::num::NonZeroUsize;
 
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
-use redis_cluster_sim::sweep::{Distribution, Measure, Results, Sweep};
-use redis_cluster_sim::time::Span;
+use sim_runner::runner::record::Ending;
+use sim_runner::sweep::{Distribution, Measure, Results, Sweep};
+use sim_store::time::Span;
 
 /// How far a real minimum or maximum may lie outside the simulated range, to allow for scheduling
 /// jitter.
@@ -45,7 +44,7 @@ pub(crate) fn on_one_host(node_timeout: u64, cluster: &str, steps: &str) -> Stri
 /// Runs a scenario with `count` seeds starting at `first`, and asserts that every run succeeds.
 #[track_caller]
 pub(crate) fn sweep(scenario: &str, measures: &[&str], first: u64, count: u64) -> Results {
-    let plan = scenario::load("sweep.toml", scenario.as_bytes(), &[])
+    let plan = sim_scenario::load("sweep.toml", scenario.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let parse = |name: &&str| Measure::parse(name, &plan).unwrap_or_else(|bad| panic!("{bad:?}"));
     let measures: Vec<Measure> = measures.iter().map(parse).collect();

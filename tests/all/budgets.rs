@@ -3,10 +3,9 @@
 #[cfg(target_os = "linux")]
 use std::process::Command;
 
+use sim_runner::runner::record::Ending;
 #[cfg(unix)]
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use sim_store::resp::Reply;
 
 use crate::common::{run, try_run};
 #[cfg(unix)]
@@ -22,9 +21,9 @@ fn text(head: &str, steps: &[&str]) -> String {
     format!("{head}[script]\nsteps = [\n{steps}]\n")
 }
 
-fn plan(head: &str, steps: &[&str], budget: &str) -> scenario::plan::Plan {
+fn plan(head: &str, steps: &[&str], budget: &str) -> sim_scenario::plan::Plan {
     let overrides = [format!("memory-budget={budget}")];
-    scenario::load("a.toml", text(head, steps).as_bytes(), &overrides)
+    sim_scenario::load("a.toml", text(head, steps).as_bytes(), &overrides)
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
@@ -198,7 +197,7 @@ fn freed_memory_is_available_again() {
 fn a_lenient_script_does_not_skip_the_step() {
     let text = text(MASTERS, &["send on 7000 setbit {b} 4294967295 1", "wait 1s"]);
     let overrides = ["memory-budget=8mb".to_owned(), "script.strict=false".to_owned()];
-    let plan = scenario::load("a.toml", text.as_bytes(), &overrides).unwrap();
+    let plan = sim_scenario::load("a.toml", text.as_bytes(), &overrides).unwrap();
     assert_eq!(try_run(&plan).1.failure.unwrap().span, plan.steps[0].span);
 }
 
@@ -206,7 +205,7 @@ fn a_lenient_script_does_not_skip_the_step() {
 fn an_invalid_budget_is_rejected() {
     for budget in ["lots", "-1gb", "1kb", "99999999999gb"] {
         let text = format!("memory-budget = '{budget}'\n{}", text(MASTERS, &["wait 1s"]));
-        let error = scenario::load("a.toml", text.as_bytes(), &[]).unwrap_err().render();
+        let error = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap_err().render();
         assert!(error.contains("must be between `1mb` and `1024gb`"), "{error}");
     }
 }

@@ -5,20 +5,18 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
-use redis_cluster_sim::admin::tools::Invocation;
-use redis_cluster_sim::id::{Ids, NodeIx};
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::notice::{
-    Coverage, FailEvidence, Notice, PromotionBasis, Suspicion,
-};
-use redis_cluster_sim::node::log::Level;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::stage::Stage;
-use redis_cluster_sim::time::{EventId, Millis, Span};
-use redis_cluster_sim::workload::{ClientGroups, Pace, Settings, Workload};
-use redis_cluster_sim::world::{
+use sim_engine::admin::tools::Invocation;
+use sim_engine::stage::Stage;
+use sim_engine::workload::{ClientGroups, Pace, Settings, Workload};
+use sim_engine::world::{
     Formation, NodeNo, NodeSetup, Observer, Record, RecordPayload, Setup, Site, Wants,
 };
+use sim_node::config::Config;
+use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PromotionBasis, Suspicion};
+use sim_store::id::{Ids, NodeIx};
+use sim_store::rng::Seed;
+use sim_store::text::log::Level;
+use sim_store::time::{EventId, Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

@@ -6,18 +6,18 @@ use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use redis_cluster_sim::id::Ids;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::log::Level;
-use redis_cluster_sim::node::packet::MessageType;
-use redis_cluster_sim::resp::args;
-use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
-use redis_cluster_sim::time::{Millis, Span};
-use redis_cluster_sim::world::points::{Armed, DeathKind, Point};
-use redis_cluster_sim::world::traps::Interception;
-use redis_cluster_sim::world::{
+use sim_engine::world::interception::Interception;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_engine::world::{
     ClientNo, Fault, NodeNo, Observer, ProcessStatus, Record, Setup, Site, Wants, World,
 };
+use sim_node::config::Config;
+use sim_node::wire::packet::MessageType;
+use sim_store::id::Ids;
+use sim_store::resp::args;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::text::log::Level;
+use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;

@@ -323,7 +323,7 @@ fn missing_file_suggests_the_built_in_scenario() {
 #[test]
 fn manual_is_built_in_and_help_fits_80_columns() {
     let steps = stdout(&sim(&["help", "steps"]));
-    for verb in redis_cluster_sim::scenario::step::verbs() {
+    for verb in sim_scenario::step::verbs() {
         assert!(steps.contains(verb), "{verb}");
     }
     let kill = stdout(&sim(&["help", "kill"]));

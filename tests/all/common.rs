@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use redis_cluster_sim::report::transcript::Transcript;
-use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::{Ending, Summary};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::{runner, scenario};
+use sim_runner::report::transcript::Transcript;
+use sim_runner::report::width::Width;
+use sim_runner::runner;
+use sim_runner::runner::record::{Ending, Summary};
+use sim_scenario::plan::Plan;
 
 /// Resolves a path relative to the repository root.
 pub(crate) fn path(name: &str) -> PathBuf {
@@ -29,7 +29,8 @@ pub(crate) fn three_masters(node_timeout: u64, config: &str) -> String {
 pub(crate) fn load(name: &str, overrides: &[&str]) -> Plan {
     let overrides: Vec<String> = overrides.iter().map(|pair| (*pair).to_owned()).collect();
     let bytes = std::fs::read(path(name)).unwrap();
-    scenario::load(name, &bytes, &overrides).unwrap_or_else(|error| panic!("{}", error.render()))
+    sim_scenario::load(name, &bytes, &overrides)
+        .unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
 /// Runs a plan and returns its transcript and summary, even if the run fails.
@@ -59,7 +60,7 @@ fn try_run_with(
 pub(crate) fn run(plan: &Plan) -> (String, Summary) {
     let (text, summary) = try_run(plan);
     if let Some(failure) = &summary.failure {
-        panic!("{}\n{}", text, scenario::diagnostic::render(&plan.source, failure));
+        panic!("{}\n{}", text, sim_scenario::diagnostic::render(&plan.source, failure));
     }
     assert_eq!(summary.ending, Ending::Done);
     (text, summary)

@@ -3,12 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redis_cluster_sim::node::effect::Notice;
-use redis_cluster_sim::runner::Options;
-use redis_cluster_sim::runner::record::Silence;
-use redis_cluster_sim::scenario;
-use redis_cluster_sim::story::{Act, Causes, Story};
-use redis_cluster_sim::world::{Fault, NodeNo};
+use sim_engine::world::{Fault, NodeNo};
+use sim_node::effect::Notice;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::{Act, Causes, Story};
 
 use crate::common;
 
@@ -51,7 +50,7 @@ fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     }
     let head = common::three_masters(1_000, "");
     let text = format!("seed = 3\n{head}[script]\nsteps = [{steps}\"wait 8s\"]\n");
-    let plan = scenario::load("plan.toml", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("plan.toml", text.as_bytes(), &[]).unwrap();
     let options = Options { without_logs: true, ..Options::default() };
     let story = Story::of(&plan, &options, &mut Silence);
     let causes = Causes::of(&story);

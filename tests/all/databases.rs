@@ -2,7 +2,7 @@
 //! a single node are compared with recordings in `replies`.
 #![cfg(unix)]
 
-use redis_cluster_sim::resp::Reply;
+use sim_store::resp::Reply;
 
 use crate::support::served::{Client, Served, serve};
 

@@ -3,9 +3,9 @@
 
 use std::process::Command;
 
-use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::Summary;
-use redis_cluster_sim::scenario::plan::Plan;
+use sim_runner::report::width::Width;
+use sim_runner::runner::record::Summary;
+use sim_scenario::plan::Plan;
 
 use crate::common;
 use crate::support::size::{sample, scaled};
@@ -20,7 +20,7 @@ const SCENARIOS: [&str; 6] = [
 ];
 
 fn fingerprint(summary: &Summary) -> String {
-    redis_cluster_sim::report::stats::fingerprint(summary.fingerprint)
+    sim_runner::report::stats::fingerprint(summary.fingerprint)
 }
 
 #[test]
@@ -81,8 +81,7 @@ fn crash_and_restart(seed: u64) -> (String, Summary) {
         ]
     "#;
     let overrides = [format!("seed={seed}")];
-    let plan: Plan =
-        redis_cluster_sim::scenario::load("inline", text.as_bytes(), &overrides).unwrap();
+    let plan: Plan = sim_scenario::load("inline", text.as_bytes(), &overrides).unwrap();
     common::run(&plan)
 }
 

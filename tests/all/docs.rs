@@ -6,12 +6,12 @@ mod console;
 use std::path::PathBuf;
 use std::process::Command;
 
-use redis_cluster_sim::report::sweep::SweepReport;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Silence};
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::{self, condition, schema, step};
-use redis_cluster_sim::sweep;
+use sim_runner::report::sweep::SweepReport;
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_runner::sweep;
+use sim_scenario::{condition, schema, step};
+use sim_store::rng::Seed;
 
 use crate::common;
 use crate::support::project::Project;
@@ -140,7 +140,7 @@ fn every_example_scenario_runs_to_completion() {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {
-            let plan = match scenario::load("example", example.as_bytes(), &[]) {
+            let plan = match sim_scenario::load("example", example.as_bytes(), &[]) {
                 Ok(plan) => plan,
                 Err(rejected) => panic!("{}", rejected.render()),
             };
@@ -226,7 +226,7 @@ fn every_link_resolves() {
 #[test]
 fn the_sweep_json_example_is_current() {
     let text = include_bytes!("../../scenarios/master_dies.toml");
-    let plan = scenario::load("master_dies.toml", text, &["seed=0".to_owned()]).unwrap();
+    let plan = sim_scenario::load("master_dies.toml", text, &["seed=0".to_owned()]).unwrap();
     let measures = [sweep::Measure::parse("pfail", &plan).unwrap()];
     let seeds: sweep::Seeds = "0".parse().unwrap();
     let sweep = sweep::Sweep { plan: &plan, measures: &measures, seeds };
@@ -245,7 +245,7 @@ fn the_example_steps_in_the_schema_are_valid() {
     assert!(steps.contains("abort after") && steps.contains("in background"), "{steps}");
     let tables = "[cluster]\nmasters = 3\n[[workload]]\nname = \"shop\"\n";
     let text = format!("{tables}[script]\nsteps = {steps}\n");
-    if let Err(rejected) = scenario::load("schema.toml", text.as_bytes(), &[]) {
+    if let Err(rejected) = sim_scenario::load("schema.toml", text.as_bytes(), &[]) {
         panic!("{}", rejected.render());
     }
 }
@@ -254,7 +254,7 @@ fn the_example_steps_in_the_schema_are_valid() {
 fn json_examples_have_the_current_version() {
     for line in blocks(CLI, "json").into_iter().flat_map(str::lines) {
         let value: serde_json::Value = serde_json::from_str(line).unwrap();
-        assert_eq!(value["v"], redis_cluster_sim::report::json::VERSION);
+        assert_eq!(value["v"], sim_runner::report::json::VERSION);
     }
 }
 

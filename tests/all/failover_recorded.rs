@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::virtual_cluster::{Cluster, Plan};
-use redis_cluster_sim::id::NodeId;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::world::NodeNo;
+use sim_engine::world::NodeNo;
+use sim_node::config::Config;
+use sim_store::id::NodeId;
+use sim_store::resp::Reply;
+use sim_store::time::Span;
 
 /// The log of one node, as pairs of role letter and message.
 type Log = Vec<(char, String)>;

@@ -5,11 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use redis_cluster_sim::fuzz::kind::FaultKind;
-use redis_cluster_sim::invariants::{Exemption, Invariant};
-use redis_cluster_sim::node::config::Defect;
-use redis_cluster_sim::node::rules::{Rule, Version};
-use redis_cluster_sim::sweep;
+use sim_engine::invariants::{Exemption, Invariant};
+use sim_fuzz::kind::FaultKind;
+use sim_runner::sweep;
+use sim_store::rules::{Defect, Rule, Version};
 
 use crate::{catalogue, common};
 

@@ -2,11 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::scenario::step::Step;
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::{runner, scenario};
+use sim_runner::runner;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::time::{Span, Time};
 
 use crate::common;
 use crate::support::size::sample;
@@ -19,7 +19,7 @@ fn run(steps: &[&str]) -> (String, Summary) {
          [script]\nsteps = [\n{}]\n",
         steps.concat()
     );
-    let plan = scenario::load("inline", text.as_bytes(), &[])
+    let plan = sim_scenario::load("inline", text.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     common::try_run(&plan)
 }
@@ -57,7 +57,7 @@ impl Sink for Ticker {
 fn idle_year_is_skipped_in_few_steps() {
     let text = "limit = \"8784h\"\n[cluster]\nmasters = 3\nformed = true\n\
                 [script]\nsteps = [\"kill all\", \"wait 8783h\"]\n";
-    let plan = scenario::load("inline", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("inline", text.as_bytes(), &[]).unwrap();
     let mut ticker = Ticker(0);
     let finished = runner::run(&plan, &runner::Options::default(), &mut ticker);
     assert_eq!(finished.summary.ending, Ending::Done);
@@ -427,6 +427,6 @@ fn audit_during_loading_reports_no_lost_writes() {
         ]
     "#;
     let text = text.replace("VALUE", &"x".repeat(2_000));
-    let plan = scenario::load("inline", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("inline", text.as_bytes(), &[]).unwrap();
     record_run(&plan);
 }

@@ -2,11 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::report::json::JsonLines;
-use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::{runner, scenario};
+use sim_runner::report::json::JsonLines;
+use sim_runner::runner;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
 
 use crate::common;
 use crate::support::size::scaled;
@@ -40,7 +40,7 @@ fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
     let steps: Vec<String> = start.iter().chain(steps).map(|step| format!("{step:?}")).collect();
     text += &format!("[script]\nsteps = [\n{}\n]\n", steps.join(",\n"));
     let overrides: Vec<String> = overrides.iter().map(|pair| (*pair).to_owned()).collect();
-    scenario::load("a.toml", text.as_bytes(), &overrides)
+    sim_scenario::load("a.toml", text.as_bytes(), &overrides)
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 

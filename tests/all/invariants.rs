@@ -4,9 +4,9 @@ mod false_alarms;
 mod harmless_faults;
 mod properties;
 
-use redis_cluster_sim::invariants::{Exemption, Invariant, Report};
-use redis_cluster_sim::runner::record::Silence;
-use redis_cluster_sim::runner::{self, Options};
+use sim_engine::invariants::{Exemption, Invariant, Report};
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
 
 use crate::common;
 
@@ -17,7 +17,7 @@ fn run_with_workload(steps: &str, appendonly: bool) -> Report {
         "{head}[[workload]]\nname = \"shop\"\nclients = 2\nrate = 50\nstarted = true\n\
          [script]\nsteps = [{steps}]\n"
     );
-    let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let options = Options { judged: true, ..Options::default() };
     runner::run(&plan, &options, &mut Silence).report.unwrap()
 }
@@ -66,7 +66,7 @@ fn migrate_copy_leaves_two_copies_of_a_key() {
 
 /// Runs a scenario and returns its invariant report.
 fn check_invariants(text: &str) -> Report {
-    let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let options = Options { judged: true, ..Options::default() };
     runner::run(&plan, &options, &mut Silence).report.unwrap()
 }
@@ -191,8 +191,8 @@ fn a_master_that_can_only_listen_stops_serving() {
 #[ignore = "slow"]
 fn allowed_behaviour_violates_no_invariant() {
     for (path, text) in common::files_below("tests/data/allowed", "toml") {
-        let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();
-        let expected = redis_cluster_sim::fuzz::trial::expected(&plan);
+        let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
+        let expected = sim_fuzz::trial::expected(&plan);
         let report = check_invariants(&text);
         let violation = report.violations().find(|it| expected.contains(&it.invariant));
         assert_eq!(violation, None, "{}", path.display());

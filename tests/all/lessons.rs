@@ -1,15 +1,15 @@
 //! Tests the bundled lessons. Each must pass with any seed and have measurable statistics. Its goal
 //! must be reachable, but not met from the start.
 
-use redis_cluster_sim::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Silence};
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::load;
-use redis_cluster_sim::scenario::plan::lesson::{Check, Lesson};
 use redis_cluster_sim::scenario::shipped::BuiltIn;
-use redis_cluster_sim::sweep::{Seeds, Sweep};
 use serde_json::json;
+use sim_runner::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_runner::sweep::{Seeds, Sweep};
+use sim_scenario::load;
+use sim_scenario::plan::lesson::{Check, Lesson};
+use sim_store::rng::Seed;
 
 use crate::support::size::{IS_FULL, sample, scaled};
 

@@ -4,8 +4,6 @@
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-use redis_cluster_sim::scenario;
-
 use crate::support::size::sample;
 
 /// A scenario header for a formed cluster of six nodes.
@@ -14,7 +12,7 @@ const CLUSTER: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed =
 /// Returns the rendered diagnostics for an invalid scenario.
 #[track_caller]
 fn refused(text: &str) -> String {
-    match scenario::load("a.toml", text.as_bytes(), &[]) {
+    match sim_scenario::load("a.toml", text.as_bytes(), &[]) {
         Ok(_) => panic!("accepted: {text}"),
         Err(rejected) => rejected.render(),
     }
@@ -38,7 +36,7 @@ fn step_that_could_outlast_the_limit_is_rejected() {
         assert!(error.contains(MESSAGE) && error.contains("a.toml:6:11"), "{step}: {error}");
     }
     let fits = steps("'wait 1s..59m', 'flap 7000 | rest every 1s for 30s'");
-    assert!(scenario::load("a.toml", fits.as_bytes(), &[]).is_ok());
+    assert!(sim_scenario::load("a.toml", fits.as_bytes(), &[]).is_ok());
 }
 
 #[test]
@@ -92,7 +90,7 @@ fn scenario_with(table: &str, key: &str, value: &str) -> String {
 fn assert_accepted_or_short_error(table: &str, key: &str, value: &str) {
     const SHORT: usize = 6_000;
     let text = scenario_with(table, key, value);
-    let Err(rejected) = scenario::load("a.toml", text.as_bytes(), &[]) else { return };
+    let Err(rejected) = sim_scenario::load("a.toml", text.as_bytes(), &[]) else { return };
     let error = rejected.to_string();
     let shown = value.get(..value.len().min(40));
     assert!(error.contains("--> a.toml:"), "{table} {key} = {shown:?}: {error}");
@@ -101,7 +99,7 @@ fn assert_accepted_or_short_error(table: &str, key: &str, value: &str) {
 
 #[test]
 fn extreme_values_are_accepted_or_briefly_rejected() {
-    let schema = scenario::schema::schema();
+    let schema = sim_scenario::schema::schema();
     let long = format!("'{}'", "x".repeat(100_000));
     let words =
         ["''", "'0'", "'0s'", "'18446744073709551615us'", "'1h..0s'", "'-1%'", "'nan'", "'/'"];
@@ -185,9 +183,9 @@ fn interrupted_sweep_prints_partial_results() {
 /// Returns the number of runs that the sweep printed.
 #[cfg(unix)]
 fn assert_interrupted_sweep(jobs: &str) -> usize {
-    use redis_cluster_sim::real::group::ProcessGroup;
-    use redis_cluster_sim::real::terminal::TerminalProgram;
     use rustix::process::{Pid, Signal, kill_process};
+    use sim_servers::real::group::ProcessGroup;
+    use sim_servers::real::terminal::TerminalProgram;
 
     use crate::support::served::wait_until;
 

@@ -14,11 +14,11 @@ mod settings;
 use std::net::SocketAddr;
 
 use proptest::prelude::*;
-use redis_cluster_sim::id::NodeId;
-use redis_cluster_sim::listing::{ListedCluster, ListedRole, ListingErrorKind, read};
-use redis_cluster_sim::runner::record::{Ending, Silence};
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::{self, draft};
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_scenario::draft;
+use sim_scenario::listing::{ListedCluster, ListedRole, ListingErrorKind, read};
+use sim_store::id::NodeId;
 
 use crate::support::size::sample;
 
@@ -276,9 +276,9 @@ fn a_scenario_takes_a_listing_from_a_file_or_as_text() {
         let text = format!(
             "[cluster]\nnodes = {nodes}\n{more}\n[script]\nsteps = [\"kill host 10.0.0.5\", \"wait 30s\", \"expect cluster ok\"]"
         );
-        scenario::load_with("a.toml", text.as_bytes(), &[], &files)
+        sim_scenario::load_with("a.toml", text.as_bytes(), &[], &files)
     };
-    let render = |rejected: Box<scenario::diagnostic::Rejected>| rejected.render();
+    let render = |rejected: Box<sim_scenario::diagnostic::Rejected>| rejected.render();
     let inline = format!("'''\n{NODES}'''");
     let ends = ["\"nodes.txt\"", &inline].map(|nodes| {
         let plan = load(nodes, "").unwrap_or_else(|rejected| panic!("{}", render(rejected)));
@@ -306,7 +306,7 @@ fn node_listed_as_failed_starts_stopped() {
         let text = format!(
             "[cluster]\nstart = \"{start}\"\nnodes = '''\n{dead}'''\n[script]\nsteps = {steps}\n"
         );
-        let plan = scenario::load("a.toml", text.as_bytes(), &[]);
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
         let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
         let summary = runner::run(&plan, &Options::default(), &mut Silence).summary;
         assert_eq!(summary.ending, Ending::Done, "{start}: {:?}", summary.failure);
@@ -317,7 +317,7 @@ fn node_listed_as_failed_starts_stopped() {
 fn the_scenario_of_a_listing_works() {
     let text = draft::from_listing("nodes.txt", NODES.as_bytes()).unwrap();
     assert!(text.contains("kill 10.0.0.1:6379"), "{text}");
-    let plan = scenario::load("draft.toml", text.as_bytes(), &[]);
+    let plan = sim_scenario::load("draft.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));
     let finished = runner::run(&plan, &Options::default(), &mut Silence);
     assert_eq!(finished.summary.ending, Ending::Done, "{:?}", finished.summary.failure);

@@ -1,11 +1,11 @@
 //! Tests that an idle cluster sends PINGs at the same rate as a real one (§4.8). The expected rates
 //! were measured on loopback.
 
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::packet::MessageType;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::{Millis, Span};
-use redis_cluster_sim::world::{Setup, World};
+use sim_engine::world::{Setup, World};
+use sim_node::config::Config;
+use sim_node::wire::packet::MessageType;
+use sim_store::rng::Seed;
+use sim_store::time::{Millis, Span};
 
 const WARM_UP: Span = Span::secs(60);
 const MEASURED: Span = Span::secs(120);
@@ -17,7 +17,7 @@ fn ping_rate(masters: u16, replicas_each: u16, node_timeout: Millis) -> f64 {
     world.run_until(world.now() + WARM_UP).unwrap();
     let before = world.stats();
     world.run_until(world.now() + MEASURED).unwrap();
-    let pings = |stats: redis_cluster_sim::world::Stats| stats.sent[MessageType::Ping as usize];
+    let pings = |stats: sim_engine::world::Stats| stats.sent[MessageType::Ping as usize];
     let sent = (pings(world.stats()) - pings(before)) as f64;
     sent / f64::from(masters * (replicas_each + 1)) / (MEASURED.as_millis() as f64 / 1_000.0)
 }

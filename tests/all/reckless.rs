@@ -4,13 +4,13 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
 
-use redis_cluster_sim::node::config::{Config, Mode};
-use redis_cluster_sim::node::nodes_conf::FileText;
-use redis_cluster_sim::node::process::Disk;
-use redis_cluster_sim::resp::{Reply, args};
-use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
-use redis_cluster_sim::time::{Millis, Span};
-use redis_cluster_sim::world::{ClientEvent, NodeNo, Setup, World};
+use sim_engine::world::{ClientEvent, NodeNo, Setup, World};
+use sim_node::bus::nodes_conf::FileText;
+use sim_node::config::{Config, Mode};
+use sim_node::process::Disk;
+use sim_store::resp::{Reply, args};
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Five cluster nodes and one standalone server.

@@ -1,7 +1,6 @@
 //! Tests for loading unmodified redis.conf files from any server version.
 
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::scenario;
+use sim_node::config::Config;
 
 /// Loads a redis.conf and returns the first node's config and the loader's notes, or the rendered
 /// error.
@@ -18,7 +17,7 @@ fn configured(conf: &str) -> Result<(Config, Vec<String>), String> {
         _ => Err("no such file".to_owned()),
     };
     let text = "redis-conf = \"redis.conf\"\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\"wait 1s\"]\n";
-    match scenario::load_with("a.toml", text.as_bytes(), &[], &files) {
+    match sim_scenario::load_with("a.toml", text.as_bytes(), &[], &files) {
         Ok(plan) => Ok((plan.nodes[0].config.clone(), plan.notes)),
         Err(rejected) => Err(anstream::adapter::strip_str(&rejected.render()).to_string()),
     }

@@ -3,15 +3,15 @@
 
 use std::process::Command;
 
-use redis_cluster_sim::node::rules::Version;
-use redis_cluster_sim::report::transcript::Transcript;
-use redis_cluster_sim::runner::record::{Ending, Silence, Summary};
-use redis_cluster_sim::runner::session::LiveSession;
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::diagnostic::Diagnostic;
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::scenario::{self, step};
-use redis_cluster_sim::story::why::Question;
+use sim_runner::report::transcript::Transcript;
+use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::session::LiveSession;
+use sim_runner::runner::{self, Options};
+use sim_runner::story::why::Question;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_scenario::step;
+use sim_store::rules::Version;
 
 use crate::common;
 use crate::support::size::sample;
@@ -25,7 +25,7 @@ fn text(head: &str, steps: &[&str]) -> String {
 }
 
 fn load(text: &str) -> Plan {
-    scenario::load("a.toml", text.as_bytes(), &[]).unwrap()
+    sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap()
 }
 
 fn plan(steps: &[&str]) -> Plan {
@@ -33,7 +33,7 @@ fn plan(steps: &[&str]) -> Plan {
 }
 
 fn errors(text: &str) -> Vec<Diagnostic> {
-    scenario::load("a.toml", text.as_bytes(), &[]).map(|_| ()).unwrap_err().diagnostics
+    sim_scenario::load("a.toml", text.as_bytes(), &[]).map(|_| ()).unwrap_err().diagnostics
 }
 
 /// Runs a plan and returns its transcript, with wrapped comments joined.
@@ -340,8 +340,8 @@ fn questions_and_control_port_accept_synonyms() {
     // `formed = true` is inferred here. It must stay in effect for the whole session and appear in
     // the recording.
     let unformed = text("[cluster]\nmasters = 3\n", &["cluster info"]);
-    let file = scenario::parse("a.toml", unformed.as_bytes(), &[]).unwrap();
-    let reload = |text: &str| scenario::load("a.toml", text.as_bytes(), &[]);
+    let file = sim_scenario::parse("a.toml", unformed.as_bytes(), &[]).unwrap();
+    let reload = |text: &str| sim_scenario::load("a.toml", text.as_bytes(), &[]);
     let mut session = LiveSession::begin(&file, &reload).unwrap();
     assert_eq!(session.holds("7000,7001 are masters"), Ok(true));
     session.step("KILL -9 7000").unwrap();
@@ -565,7 +565,7 @@ fn conditions_joined_by_and_must_all_hold() {
     }
     let error = |step| {
         let rejected =
-            scenario::load("a.toml", text(CLUSTER, &[step]).as_bytes(), &[]).unwrap_err();
+            sim_scenario::load("a.toml", text(CLUSTER, &[step]).as_bytes(), &[]).unwrap_err();
         rejected.diagnostics[0].message.clone()
     };
     assert!(
@@ -599,7 +599,7 @@ fn slot_range_condition_checks_every_slot() {
 
 #[test]
 fn a_number_of_nodes_declares_empty_nodes() {
-    let load = |head, steps| scenario::load("a.toml", text(head, steps).as_bytes(), &[]);
+    let load = |head, steps| sim_scenario::load("a.toml", text(head, steps).as_bytes(), &[]);
     let plan = load("cluster.nodes = 6\n", &["start all", "expect all know 1"]).unwrap();
     assert_eq!(plan.nodes.len(), 6);
     passes(&plan);
@@ -652,7 +652,7 @@ fn a_node_joins_while_another_is_still_empty() {
         "expect 7000 7001 7002 7003 7004 7005 7006 know 7",
         "expect not 7007 joined",
     ];
-    passes(&scenario::load("a.toml", text(&head, &steps).as_bytes(), &[]).unwrap());
+    passes(&sim_scenario::load("a.toml", text(&head, &steps).as_bytes(), &[]).unwrap());
 }
 
 #[test]
@@ -668,7 +668,7 @@ fn the_version_may_be_a_top_level_key() {
     let servers = |head: &str, overrides: &[&str]| {
         let overrides: Vec<String> = overrides.iter().map(|it| (*it).to_owned()).collect();
         let text = text(head, &["wait 1s"]);
-        scenario::load("a.toml", text.as_bytes(), &overrides).ok().map(|plan| plan.servers())
+        sim_scenario::load("a.toml", text.as_bytes(), &overrides).ok().map(|plan| plan.servers())
     };
     let valkey = Some("Valkey 8.1.8".to_owned());
     assert_eq!(servers(&format!("version = 'valkey-8'\n{CLUSTER}"), &[]), valkey);
@@ -695,7 +695,7 @@ fn newcomer_scenarios_pass() {
 #[test]
 #[cfg(unix)]
 fn a_redis_command_as_a_step_is_checked_before_it_reaches_real_servers() {
-    let refusals = |step| redis_cluster_sim::verify::impossible(&plan(&[step]));
+    let refusals = |step| sim_servers::verify::impossible(&plan(&[step]));
     for step in ["cluster info", "set foo bar", "failover 7003"] {
         assert_eq!(refusals(step), [], "{step}");
     }

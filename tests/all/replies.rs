@@ -12,19 +12,18 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redis_cluster_sim::codec::{write_frame, write_typed_reply};
-use redis_cluster_sim::id::Ids;
-use redis_cluster_sim::node::Node;
-use redis_cluster_sim::node::config::{Config, Mode};
-use redis_cluster_sim::node::effect::{
-    CallError, CallResult, Ctx, Effect, Exit, Input, LinkId, Outbox,
-};
-use redis_cluster_sim::node::process::{Boot, Disk, Host};
-use redis_cluster_sim::node::rules::Version;
+use redis_cluster_sim::codec::write_typed_reply;
 use redis_cluster_sim::resp::typed::Typist;
-use redis_cluster_sim::resp::{Args, args};
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::{Span, Wall};
+use sim_engine::codec::write_frame;
+use sim_node::Node;
+use sim_node::config::{Config, Mode};
+use sim_node::effect::{CallError, CallResult, Ctx, Effect, Exit, Input, LinkId, Outbox};
+use sim_node::process::{Boot, Disk, Host};
+use sim_store::id::Ids;
+use sim_store::resp::{Args, args};
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_store::time::{Span, Wall};
 
 use crate::support::size::sample;
 

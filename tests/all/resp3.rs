@@ -6,8 +6,7 @@
 use std::{io::Write as _, net::Shutdown};
 
 #[cfg(unix)]
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::scenario;
+use sim_store::resp::Reply;
 
 use crate::common;
 #[cfg(unix)]
@@ -83,7 +82,7 @@ fn redis_cli_prints_the_type_that_the_command_returned() {
           "redis-cli --json -p 7000 debug protocol push",
           "expect output contains 'Some real reply'",
         ]"#;
-    let plan = scenario::load("inline", text.as_bytes(), &[])
+    let plan = sim_scenario::load("inline", text.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let (output, summary) = common::try_run(&plan);
     assert_eq!(summary.failure, None, "{output}");

@@ -7,9 +7,9 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::codec::write_command;
-use redis_cluster_sim::resp::{Reply, args};
+use sim_engine::codec::write_command;
 use sim_servers::real::ports;
+use sim_store::resp::{Reply, args};
 
 use crate::support::served::{Client, serve, serve_at};
 

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::runner::record::Ending;
+use sim_runner::runner::record::Ending;
+use sim_store::resp::Reply;
 
 use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
 

@@ -7,9 +7,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use redis_cluster_sim::live::free_port;
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use sim_runner::runner::record::Ending;
+use sim_store::resp::Reply;
 
 use crate::common;
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};
@@ -122,7 +121,7 @@ fn network_faults_apply_to_workloads() {
              script.steps = ['wait 1s', '{fault}', 'wait 2s', 'stop workload shop', \
              'expect workload shop unanswered {unanswered}']"
         );
-        let plan = scenario::load("a.toml", text.as_bytes(), &[]);
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
         let summary = common::try_run(&plan.unwrap_or_else(|it| panic!("{}", it.render()))).1;
         assert_eq!(summary.ending, Ending::Done, "{fault}: {:?}", summary.failure);
     }
@@ -141,7 +140,7 @@ fn steps_about_clients_and_keys_are_written_back() {
         ("let a = replica of key b", "let a = replica of slot 3300"),
     ] {
         let text = format!("cluster = {{ masters = 3, formed = true }}\nscript.steps = ['{step}']");
-        let plan = scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
         assert_eq!(plan.steps[0].step.lines(&plan.roster).unwrap(), [written]);
     }
 }

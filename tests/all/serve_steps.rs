@@ -5,8 +5,8 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::runner::record::Ending;
+use sim_runner::runner::record::Ending;
+use sim_store::resp::Reply;
 
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};
 

@@ -24,10 +24,10 @@ mod enabled {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use redis_cluster_sim::codec::write_command;
-    use redis_cluster_sim::resp::args;
     use rustls::pki_types::{CertificateDer, pem::PemObject as _};
     use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+    use sim_engine::codec::write_command;
+    use sim_store::resp::args;
 
     use super::run;
     use crate::support::served::{Client, HANG_GUARD, assert_ok, serve};

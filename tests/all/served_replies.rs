@@ -5,7 +5,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
-use redis_cluster_sim::resp::Reply;
+use sim_store::resp::Reply;
 
 use crate::support::served::{Client, Served, serve};
 

@@ -6,10 +6,10 @@ use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
 
-use redis_cluster_sim::real::group::ProcessGroup;
-use redis_cluster_sim::real::terminal::TerminalProgram;
-use redis_cluster_sim::resp::Reply;
 use rustix::process::{Pid, Signal, kill_process};
+use sim_servers::real::group::ProcessGroup;
+use sim_servers::real::terminal::TerminalProgram;
+use sim_store::resp::Reply;
 use tempfile::TempDir;
 
 use crate::support::served::{Client, Served, launch, wait_until};

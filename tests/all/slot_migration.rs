@@ -1,7 +1,5 @@
 //! Tests for atomic slot migration under a write workload.
 
-use redis_cluster_sim::scenario;
-
 use crate::common;
 
 /// Runs the steps under a workload, asserts that no acknowledged write is lost, and returns the
@@ -14,7 +12,7 @@ fn printed(version: &str, steps: &[&str]) -> String {
          \"expect cluster ok\",\n]\n",
         common::three_masters(3_000, "")
     );
-    let plan = scenario::load("moves", text.as_bytes(), &[]);
+    let plan = sim_scenario::load("moves", text.as_bytes(), &[]);
     common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render()))).0
 }
 
@@ -142,7 +140,7 @@ fn assert_crash_loses_no_write(version: &str, fault: [&str; 2], seeds: std::ops:
         command(version)
     );
     for seed in seeds {
-        let plan = scenario::load("moves", text.as_bytes(), &[format!("seed={seed}")]);
+        let plan = sim_scenario::load("moves", text.as_bytes(), &[format!("seed={seed}")]);
         common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render())));
     }
 }
@@ -272,7 +270,7 @@ fn interrupted_migration_matches_real_servers() {
             common::three_masters(3_000, ""),
             command(version)
         );
-        let plan = scenario::load("moves", text.as_bytes(), &[]);
+        let plan = sim_scenario::load("moves", text.as_bytes(), &[]);
         common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render())));
     }
 }
@@ -297,7 +295,7 @@ fn source_replica_keeps_the_slots_if_both_sides_die() {
                  \"expect output contains '{kept} keys in 5 '\",\n\"expect invariants hold\"]\n",
                 command(version)
             );
-            let plan = scenario::load("moves", text.as_bytes(), &[]);
+            let plan = sim_scenario::load("moves", text.as_bytes(), &[]);
             common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render())));
         }
     }

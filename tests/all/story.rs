@@ -13,17 +13,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
 
-use redis_cluster_sim::node::effect::Notice;
-use redis_cluster_sim::report::timeline::TimelineReport;
-use redis_cluster_sim::report::why::WhyReport;
-use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::{Record, RecordEvent, Silence, Sink};
-use redis_cluster_sim::runner::{self, LiveLogs, Options};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::story::why::{self, Question};
-use redis_cluster_sim::story::{Act, Causes, RecordingOptions, Story, Timeline};
-use redis_cluster_sim::time::{Span, Wall};
-use redis_cluster_sim::workload::Loss;
+use sim_engine::workload::Loss;
+use sim_node::effect::Notice;
+use sim_runner::report::timeline::TimelineReport;
+use sim_runner::report::why::WhyReport;
+use sim_runner::report::width::Width;
+use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
+use sim_runner::runner::{self, LiveLogs, Options};
+use sim_runner::story::why::{self, Question};
+use sim_runner::story::{Act, Causes, RecordingOptions, Story, Timeline};
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Wall};
 
 use crate::common;
 use crate::support::size::{sample, scaled};

@@ -105,7 +105,7 @@ fn json_holds_every_run_in_microseconds() {
     let text = sweep(&args, 0).0;
     for line in text.lines() {
         let value: serde_json::Value = serde_json::from_str(line).unwrap();
-        assert_eq!(value["v"], redis_cluster_sim::report::json::VERSION);
+        assert_eq!(value["v"], sim_runner::report::json::VERSION);
     }
     insta::assert_snapshot!(text);
 }

@@ -11,10 +11,10 @@
 //! A version under `fails` behaves the other way, so an expectation must fail. A file without
 //! these lines runs once, as written, and must pass.
 
-use redis_cluster_sim::node::rules::Version;
-use redis_cluster_sim::runner::record::{Ending, Summary};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::scenario::{self, diagnostic};
+use sim_runner::runner::record::{Ending, Summary};
+use sim_scenario::diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
 
 use crate::common;
 use crate::support::size::sample;
@@ -51,7 +51,7 @@ pub(crate) fn cases() -> Vec<Case> {
         let file = path.file_name().unwrap().to_string_lossy();
         let mut add = |version: Option<&str>, expected| {
             let overrides = Vec::from_iter(version.map(|name| format!("cluster.version={name}")));
-            let plan = scenario::load(&file, text.as_bytes(), &overrides)
+            let plan = sim_scenario::load(&file, text.as_bytes(), &overrides)
                 .unwrap_or_else(|error| panic!("{}", error.render()));
             let version = version.map_or(plan.version(), |name| Version::named(name).unwrap());
             cases.push(Case {

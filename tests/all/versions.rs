@@ -1,10 +1,9 @@
 //! Tests for version rules. Each test enables a single rule on Redis 6.2.3 and checks that the rule
 //! has its documented effect.
 
-use redis_cluster_sim::fuzz::trial;
-use redis_cluster_sim::node::rules::{Rule, Version};
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use sim_fuzz::trial;
+use sim_runner::runner::record::Ending;
+use sim_store::rules::{Rule, Version};
 
 use crate::common;
 use crate::support::size::sample;
@@ -290,7 +289,7 @@ fn each_rule_has_its_documented_effect() {
                  replicas-per-master = {replicas}\nformed = true\nrules = {rules}\n\
                  [script]\nsteps = {steps:?}\n"
             );
-            let plan = scenario::load(rule.name(), text.as_bytes(), &[]);
+            let plan = sim_scenario::load(rule.name(), text.as_bytes(), &[]);
             let plan = plan.unwrap_or_else(|error| panic!("{}", error.render()));
             let (text, summary) = common::try_run(&plan);
             let expected = if enabled { Ending::Done } else { Ending::Unexpected };
@@ -334,7 +333,7 @@ fn each_proposed_fix_prevents_its_violation() {
         let text = std::fs::read(common::path(&format!("scenarios/{name}.toml"))).unwrap();
         let violates = |rules: &str| {
             let rules = format!("cluster.rules=[{rules}]");
-            let plan = scenario::load(name, &text, &[rules]).unwrap();
+            let plan = sim_scenario::load(name, &text, &[rules]).unwrap();
             let expected = trial::expected(&plan);
             let broken = trial::judge_to_the_end(&plan).broken;
             broken.iter().any(|broken| expected.contains(&broken.invariant))
@@ -374,7 +373,7 @@ fn a_replica_redirects_a_script_that_may_write() {
         let text = common::three_masters(2_000, "")
             + &format!("version = \"{version}\"\n[script]\nsteps = {steps:?}\n");
         let (text, summary) =
-            common::try_run(&scenario::load(version, text.as_bytes(), &[]).unwrap());
+            common::try_run(&sim_scenario::load(version, text.as_bytes(), &[]).unwrap());
         assert_eq!(summary.ending, Ending::Done, "{text}");
     }
 }
@@ -384,13 +383,13 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
     let text = common::three_masters(2_000, "")
         + "version = \"redis-7.2\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
            [script]\nsteps = [\"kill 7000\", \"wait 20s\", \"expect 7003 info role = master\"]\n";
-    let plan = scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
     assert_eq!(plan.servers(), "Redis 7.2.6 and Valkey 9.1.2");
     assert_eq!(plan.notes, [""; 0]);
     common::run(&plan);
 
     let newer = ["cluster.version=redis-8.10".to_owned()];
-    let plan = scenario::load("mixed.toml", text.as_bytes(), &newer).unwrap();
+    let plan = sim_scenario::load("mixed.toml", text.as_bytes(), &newer).unwrap();
     assert!(
         plan.notes[0].starts_with("7003 (Valkey 9.1.2) cannot load the RDB of its master 7000")
     );
@@ -422,7 +421,7 @@ fn open_slots_stay_with_their_shard() {
     for version in ["valkey-8.1", "valkey-9.1"] {
         let text = common::three_masters(2_000, "")
             + &format!("version = \"{version}\"\n[script]\nsteps = {steps:?}\n");
-        common::run(&scenario::load("open.toml", text.as_bytes(), &[]).unwrap());
+        common::run(&sim_scenario::load("open.toml", text.as_bytes(), &[]).unwrap());
     }
 }
 
@@ -452,8 +451,11 @@ fn setslot_waits_for_the_replicas() {
     let text = common::three_masters(15_000, "")
         + &format!("version = \"valkey-9.1\"\n[script]\nsteps = {steps:?}\n");
     let ending = |rules: &str| {
-        let plan =
-            scenario::load("waits.toml", text.as_bytes(), &[format!("cluster.rules=[{rules}]")]);
+        let plan = sim_scenario::load(
+            "waits.toml",
+            text.as_bytes(),
+            &[format!("cluster.rules=[{rules}]")],
+        );
         common::try_run(&plan.unwrap()).1.ending
     };
     assert_eq!(ending(""), Ending::Done);
@@ -468,7 +470,7 @@ fn replica_does_not_assign_a_slot_to_a_demoted_master() {
            \"after 5s redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7000.id} --cluster-to {7001.id} --cluster-slots 20 --cluster-yes\",\n\
            \"after 10s redis-cli -p 7004 cluster failover takeover\",\n\"after 10s kill 7005 for 10s\",\n\
            \"wait 30s\",\n\"expect invariant only-masters-own-slots holds\",\n]\n";
-    common::run(&scenario::load("reshard.toml", text.as_bytes(), &[]).unwrap());
+    common::run(&sim_scenario::load("reshard.toml", text.as_bytes(), &[]).unwrap());
 }
 
 #[test]
@@ -480,7 +482,7 @@ fn replicas_start_in_sync() {
                  [script]\nsteps = [\"redis-cli -p {replica} cluster failover\", \"wait 3s\", \
                  \"expect {replica} info role = master\"]\n"
             );
-            common::run(&scenario::load(version, text.as_bytes(), &[]).unwrap());
+            common::run(&sim_scenario::load(version, text.as_bytes(), &[]).unwrap());
         }
     }
 }
@@ -497,7 +499,7 @@ fn setslot_delayed_by_a_pause_is_saved_before_broadcast() {
                  \"redis-cli -p 7001 cluster setslot 0 node {{7001.id}}\",\n\
                  \"wait 2s\",\n\"expect invariant saved-before-said holds\",\n]\n"
             );
-        common::run(&scenario::load("pause.toml", text.as_bytes(), &[]).unwrap());
+        common::run(&sim_scenario::load("pause.toml", text.as_bytes(), &[]).unwrap());
     }
 }
 
@@ -507,7 +509,7 @@ fn shutdown_on_sigterm_can_fail_over() {
          [cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = \"valkey-9.1\"\n\
          [script]\nsteps = [\"wait 3s\", \"redis-cli -p 7000 set b v\", \"stop 7000\", \
          \"wait until 7003 info role = master within 1s\", \"expect on 7003 get b = v\"]\n";
-    common::run(&scenario::load("handover.toml", text.as_bytes(), &[]).unwrap());
+    common::run(&sim_scenario::load("handover.toml", text.as_bytes(), &[]).unwrap());
 }
 
 #[test]
@@ -515,7 +517,7 @@ fn unsupported_command_is_reported_before_the_run() {
     let of = |version: &str, step: &str| {
         let cluster = common::three_masters(2_000, "");
         let text = format!("{cluster}version = \"{version}\"\n[script]\nsteps = [\"{step}\"]\n");
-        scenario::load("words.toml", text.as_bytes(), &[])
+        sim_scenario::load("words.toml", text.as_bytes(), &[])
     };
     let (shards, call) = ("redis-cli -p 7001 cluster shards", "send on 7000 fcall f 0");
     assert_eq!(

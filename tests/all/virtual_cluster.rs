@@ -4,17 +4,17 @@ use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use redis_cluster_sim::id::{Ids, NodeId};
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::Notice;
-use redis_cluster_sim::node::log::Level;
-use redis_cluster_sim::resp::{Reply, args};
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::{Millis, Span, Time};
-use redis_cluster_sim::world::{
+use sim_engine::world::{
     ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, RecordPayload, Setup, Site, Wants,
     World,
 };
+use sim_node::config::Config;
+use sim_node::effect::Notice;
+use sim_store::id::{Ids, NodeId};
+use sim_store::resp::{Reply, args};
+use sim_store::rng::Seed;
+use sim_store::text::log::Level;
+use sim_store::time::{Millis, Span, Time};
 
 #[derive(Debug, Clone)]
 pub struct Line {

@@ -7,15 +7,13 @@ mod planned;
 mod pods;
 mod state;
 
-use redis_cluster_sim::report::whatif::WhatifReport;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::scenario::{self, draft};
-use redis_cluster_sim::sweep::{Measure, Sweep};
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::advice::command_to;
-use redis_cluster_sim::whatif::{
-    Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
-};
+use sim_advice::report::whatif::WhatifReport;
+use sim_advice::whatif::advice::command_to;
+use sim_advice::whatif::{Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion};
+use sim_runner::sweep::{Measure, Sweep};
+use sim_scenario::draft;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
 
 use crate::support::size::{sample, scaled};
 
@@ -80,7 +78,7 @@ fn try_advice(fault: &str, seeds: &str) {
             "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\n  \"wait 5s..7s\",\n  \"{fault}\",\n  \"wait 50s\",\n\
              {steps}  \"wait 5s\",\n  \"wait until cluster ok within 2m\",\n  \"wait 20s\",\n  \"expect cluster ok\",\n  \"expect nodes agree\",\n]\n"
         );
-        let plan = scenario::load("cure.toml", text.as_bytes(), &[]);
+        let plan = sim_scenario::load("cure.toml", text.as_bytes(), &[]);
         let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));
         let sweep = Sweep { plan: &plan, measures: &[], seeds: seeds.parse().unwrap() };
         let results = sweep.run(std::num::NonZeroUsize::new(2).unwrap(), &|| ()).unwrap();
@@ -258,7 +256,7 @@ fn outages_last_as_long_as_a_sweep_measures() {
     let text = format!(
         "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\"wait 5s..7s\", \"{fault}\", \"wait 60s\"]\n"
     );
-    let plan = scenario::load("sweep.toml", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("sweep.toml", text.as_bytes(), &[]).unwrap();
     let measures = [Measure::parse("promotion", &plan).unwrap()];
     let sweep = Sweep { plan: &plan, measures: &measures, seeds: "0..9".parse().unwrap() };
     let results = sweep.run(std::num::NonZeroUsize::new(2).unwrap(), &|| ()).unwrap();

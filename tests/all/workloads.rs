@@ -4,11 +4,11 @@ use std::ops::ControlFlow;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::workload::{Figure, Outage, Summary};
-use redis_cluster_sim::{runner, scenario};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Figure, Outage, Summary};
+use sim_runner::runner;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_store::time::{Span, Time};
 
 use crate::common;
 use crate::support::size::sample;
@@ -43,7 +43,7 @@ impl WorkloadLog {
 /// Runs a scenario and asserts that it passes.
 #[track_caller]
 fn run_passing(text: &str, seed: u64) -> WorkloadLog {
-    let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
+    let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
     let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;
@@ -60,7 +60,7 @@ fn summaries(text: &str, seed: u64) -> Vec<Summary> {
 /// Runs a scenario and returns its ending and the label of its error.
 #[track_caller]
 fn failure(text: &str, seed: u64) -> (Ending, String) {
-    let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
+    let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
     let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;

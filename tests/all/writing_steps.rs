@@ -1,8 +1,8 @@
 //! Tests for sequences of steps, lasting expectations, ambiguous keys and passwords.
 
-use redis_cluster_sim::runner::session::LiveSession;
-use redis_cluster_sim::scenario::diagnostic::Diagnostic;
-use redis_cluster_sim::scenario::{self, plan::Plan};
+use sim_runner::runner::session::LiveSession;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
 
 use crate::common;
 
@@ -12,7 +12,7 @@ pub(crate) fn text(config: &str, steps: &[&str]) -> String {
 }
 
 fn load(text: &str) -> Plan {
-    scenario::load("a.toml", text.as_bytes(), &[]).unwrap()
+    sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap()
 }
 
 fn plan(steps: &[&str]) -> Plan {
@@ -20,7 +20,10 @@ fn plan(steps: &[&str]) -> Plan {
 }
 
 fn error(step: &str) -> Diagnostic {
-    scenario::load("a.toml", text("", &[step]).as_bytes(), &[]).unwrap_err().diagnostics.remove(0)
+    sim_scenario::load("a.toml", text("", &[step]).as_bytes(), &[])
+        .unwrap_err()
+        .diagnostics
+        .remove(0)
 }
 
 fn lines(plan: &Plan) -> String {
@@ -28,8 +31,8 @@ fn lines(plan: &Plan) -> String {
 }
 
 fn with_session(config: &str, test: impl FnOnce(&mut LiveSession<'_>)) {
-    let file = scenario::parse("a.toml", text(config, &["wait 1s"]).as_bytes(), &[]).unwrap();
-    let load = |text: &str| scenario::load("a.toml", text.as_bytes(), &[]);
+    let file = sim_scenario::parse("a.toml", text(config, &["wait 1s"]).as_bytes(), &[]).unwrap();
+    let load = |text: &str| sim_scenario::load("a.toml", text.as_bytes(), &[]);
     let mut session = LiveSession::begin(&file, &load).unwrap();
     test(&mut session);
     let (_, replay) = common::run(&session.replay_plan(None).unwrap());
@@ -58,7 +61,7 @@ fn a_sequence_is_the_same_as_its_steps() {
         assert_eq!(lines(&plan(&[line])), expected);
 
         // Tools such as the fuzzer edit a parsed file, and need one step on each line.
-        let file = scenario::parse("a.toml", text("", &[line]).as_bytes(), &[]).unwrap();
+        let file = sim_scenario::parse("a.toml", text("", &[line]).as_bytes(), &[]).unwrap();
         let written = file.to_toml().unwrap();
         assert!(!written.contains(line), "{written}");
         assert_eq!(lines(&load(&written)), expected);

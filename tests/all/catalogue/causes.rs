@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use rayon::prelude::*;
 use redis_cluster_sim::catalogue::{Finding, Probe};
-use redis_cluster_sim::scenario::{self, file::ScenarioFile};
 use sim_fuzz::cause::{ViolationCause, ViolationOrigin};
 use sim_fuzz::known::Weakness;
 use sim_fuzz::trial;
+use sim_scenario::file::ScenarioFile;
 
 use crate::common;
 use crate::support::project::Project;
@@ -40,7 +40,7 @@ fn extended(finding: &Finding) -> ScenarioFile {
     if NEED_WORKLOAD.contains(&finding.name.as_str()) {
         overrides.push("workload=[{ name = 'w', rate = 100, started = true }]".to_owned());
     }
-    scenario::parse(&finding.name, text.as_bytes(), &overrides).unwrap()
+    sim_scenario::parse(&finding.name, text.as_bytes(), &overrides).unwrap()
 }
 
 /// Returns the IDs of the causes that the fuzzer gives for the violations in a scenario.
@@ -49,7 +49,7 @@ fn named_causes(finding: &Finding) -> BTreeSet<&'static str> {
     let file;
     let violations: BTreeSet<_>;
     if finding.scenario().name().starts_with("found/") {
-        file = scenario::parse(&finding.name, finding.scenario().text(), &[]).unwrap();
+        file = sim_scenario::parse(&finding.name, finding.scenario().text(), &[]).unwrap();
         violations = trial::first_failure(&trial::load(&file).unwrap()).into_iter().collect();
     } else {
         file = extended(finding);

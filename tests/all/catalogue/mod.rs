@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use rayon::prelude::*;
 use redis_cluster_sim::catalogue::{Finding, Measurement, Outcome, Probe};
-use redis_cluster_sim::node::rules::Version;
 use redis_cluster_sim::{Ending, Options, Seed, Silence, load, run};
+use sim_store::rules::Version;
 
 use crate::common;
 use crate::support::project::Project;

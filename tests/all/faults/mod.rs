@@ -11,8 +11,7 @@ mod reboot;
 
 use std::sync::LazyLock;
 
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use sim_runner::runner::record::Ending;
 
 use crate::common;
 
@@ -25,7 +24,7 @@ static CLUSTER: LazyLock<String> = LazyLock::new(|| {
 /// Runs a script and returns its ending, its transcript and its failure message (empty on success).
 fn run(head: &str, steps: &[&str]) -> (Ending, String, String) {
     let text = format!("{head}{steps:?}\n");
-    let plan = scenario::load("faults.toml", text.as_bytes(), &[])
+    let plan = sim_scenario::load("faults.toml", text.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let (printed, summary) = common::try_run(&plan);
     let failure = summary.failure.map(|failure| {

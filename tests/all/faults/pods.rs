@@ -1,7 +1,5 @@
 //! `delete pod`, `drain` and `rolling restart`.
 
-use redis_cluster_sim::scenario;
-
 use crate::faults::{CLUSTER, assert_passes};
 
 /// Returns a scenario header with the given pods, which are spread over three workers. The first
@@ -151,7 +149,7 @@ fn invalid_pod_steps_name_their_cause() {
         (two_sets, "rolling restart", "the name of a StatefulSet: a, b"),
     ] {
         let text = format!("{head}[{step:?}]\n");
-        let error = scenario::load("pods.toml", text.as_bytes(), &[]).unwrap_err().render();
+        let error = sim_scenario::load("pods.toml", text.as_bytes(), &[]).unwrap_err().render();
         assert!(error.contains(message) && error.contains("pods.toml:"), "{step}: {error}");
     }
 }
@@ -161,8 +159,8 @@ fn deleted_pods(head: &str, steps: &[&str]) -> Vec<String> {
     events(&printed, "is deleted").iter().map(|event| event.1.to_owned()).collect()
 }
 
-fn parsed(head: &str, step: &str) -> scenario::step::Step {
-    let plan = scenario::load("pods.toml", format!("{head}[{step:?}]\n").as_bytes(), &[]);
+fn parsed(head: &str, step: &str) -> sim_scenario::step::Step {
+    let plan = sim_scenario::load("pods.toml", format!("{head}[{step:?}]\n").as_bytes(), &[]);
     plan.unwrap_or_else(|error| panic!("{}", error.render())).steps.remove(0).step
 }
 

@@ -1,9 +1,8 @@
 //! Tests of the four end-to-end properties.
 
-use redis_cluster_sim::invariants::{Exemption, Invariant, Report};
-use redis_cluster_sim::runner::record::Silence;
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario;
+use sim_engine::invariants::{Exemption, Invariant, Report};
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
 
 use super::check_invariants;
 
@@ -129,7 +128,7 @@ fn untested_invariant_does_not_hold() {
     ] {
         let expect = format!("expect invariant {invariant} holds");
         let text = three_shards(1, "", &[steps, &["expect invariants hold", &expect]].concat());
-        let plan = scenario::load("test", text.as_bytes(), &[]).unwrap();
+        let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
         let failure = runner::run(&plan, &Options::default(), &mut Silence).summary.failure;
         assert_eq!(failure.is_some(), expected.is_some(), "{steps:?}: {failure:?}");
         if let Some((failure, reason)) = failure.zip(expected) {

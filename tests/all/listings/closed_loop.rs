@@ -1,8 +1,8 @@
 //! Follows the advice of `sim diagnose` on simulated clusters that were broken at random.
 
-use redis_cluster_sim::runner::record::Sink;
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::plan::Plan;
+use sim_runner::runner::record::Sink;
+use sim_runner::runner::{self, Options};
+use sim_scenario::plan::Plan;
 
 use crate::support::operator::{self, Backend};
 

@@ -1,7 +1,7 @@
 //! Tests that `sim diagnose` finds the problems of a cluster and suggests remedies that work.
 
-use redis_cluster_sim::diagnosis::{Diagnosis, Finding, Problem, RemedyKind};
-use redis_cluster_sim::report::diagnosis::DiagnosisReport;
+use sim_advice::diagnosis::{Diagnosis, Finding, Problem, RemedyKind};
+use sim_advice::report::diagnosis::DiagnosisReport;
 
 /// Three masters with a replica each on three hosts.
 const HEALTHY: &str = "\
@@ -352,7 +352,7 @@ fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let troubles = diagnosis(&[&text, &other]).troubles();
     assert!(matches!(&troubles[..], [Problem::CutLink { .. }]), "{troubles:?}");
-    let now = redis_cluster_sim::listing::read_for_analysis(&text).unwrap();
+    let now = sim_scenario::listing::read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
 }

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use redis_cluster_sim::id::NodeId;
-use redis_cluster_sim::listing::{ListedNode, ListedRole, ListingErrorKind, read};
+use sim_scenario::listing::{ListedNode, ListedRole, ListingErrorKind, read};
+use sim_store::id::NodeId;
 
 use super::{cluster, first_error};
 
@@ -134,11 +134,10 @@ fn hosts_can_be_names() {
     let local =
         NAMED.replace("db-1:6379@16379", "localhost:7000@17000").replace("db-2", "localhost");
     assert_eq!(self::cluster(&local).nodes[0].display_name(), "127.0.0.1:7000");
-    let text =
-        redis_cluster_sim::scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
+    let text = sim_scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
     let text = text
         .replace("\"wait 5s\"", "\"wait 5s\", \"kill db-2:6379\", \"expect db-2:6379 stopped\"");
-    let plan = redis_cluster_sim::scenario::load("draft.toml", text.as_bytes(), &[]);
+    let plan = sim_scenario::load("draft.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));
     assert_eq!(plan.roster.names(), ["db-1:6379", "db-2:6379"]);
 }

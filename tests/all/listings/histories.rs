@@ -1,6 +1,6 @@
 //! Tests the advice for listings that fit several histories, and the use of their details.
 
-use redis_cluster_sim::diagnosis::{
+use sim_advice::diagnosis::{
     BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Precondition, Problem, RemedyKind,
 };
 

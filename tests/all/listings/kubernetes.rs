@@ -1,7 +1,7 @@
 //! Tests that pod tables, zones and INFO output are matched to the nodes of a listing.
 
 use crate::support::project::Project;
-use redis_cluster_sim::listing::{
+use sim_scenario::listing::{
     ListedCluster, ListingErrorKind, ManagedService, read, read_files, survey,
 };
 

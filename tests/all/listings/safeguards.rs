@@ -1,9 +1,8 @@
 //! Tests the warnings, checks and values in printed advice.
 
-use redis_cluster_sim::diagnosis::Diagnosis;
-use redis_cluster_sim::report::diagnosis::DiagnosisReport;
-use redis_cluster_sim::scenario::file::{Directive, Directives};
-use sim_advice::diagnosis::Staleness;
+use sim_advice::diagnosis::{Diagnosis, Staleness};
+use sim_advice::report::diagnosis::DiagnosisReport;
+use sim_scenario::file::{Directive, Directives};
 
 use crate::support::project::Project;
 

@@ -10,8 +10,8 @@
 //! | `#` | six random digits, as part of an argument |
 //! | `%5b` | the byte 0x5b, as part of an argument; `%` alone is the empty argument |
 
-use redis_cluster_sim::resp::{Args, args};
-use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
+use sim_store::resp::{Args, args};
+use sim_store::rng::{Purpose, Seed, SmallStream};
 
 use super::undefined::Undefined;
 

@@ -20,11 +20,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use redis_cluster_sim::node::rules::Version;
-use redis_cluster_sim::real::group::ProcessGroup;
-use redis_cluster_sim::real::ports;
-use redis_cluster_sim::real::server::Server;
-use redis_cluster_sim::resp::args;
+use sim_servers::real::group::ProcessGroup;
+use sim_servers::real::ports;
+use sim_servers::real::server::Server;
+use sim_store::resp::args;
+use sim_store::rules::Version;
 
 use crate::support::project::Project;
 use crate::support::real::wait_for;

@@ -1,6 +1,6 @@
 //! Compares redis-cli without `--cluster`: single commands, and commands piped to stdin.
 
-use redis_cluster_sim::admin::Shell;
+use sim_engine::admin::Shell;
 
 use super::{Comparison, assert_same, three_masters};
 use crate::support::real::Binaries;

@@ -1,10 +1,10 @@
 //! Compares `--cluster fix` on open slots, uncovered slots and slots with multiple owners.
 
-use redis_cluster_sim::resp::args;
+use sim_store::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use redis_cluster_sim::real::client::RespClient;
+use sim_servers::real::client::RespClient;
 
 /// The slots that these tests break, each with a key or hash tag that maps to it.
 const OPEN: (u16, &str) = (0, "{06S}");

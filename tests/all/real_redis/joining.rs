@@ -5,7 +5,7 @@ use std::fs;
 use super::{Comparison, comparable, three_masters};
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{run_ours, run_ours_in_second, unix_time};
-use redis_cluster_sim::admin::Shell;
+use sim_engine::admin::Shell;
 
 #[test]
 #[ignore = "wall clock"]

@@ -19,7 +19,7 @@ mod serving;
 use crate::support::masking;
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{CliOutput, run_ours};
-use redis_cluster_sim::admin::Shell;
+use sim_engine::admin::Shell;
 
 /// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
 fn three_masters(binaries: &Binaries, spare: usize) -> Servers {

@@ -4,10 +4,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::sweep::Distribution;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{TrialRunner, WhatifQuestion};
+use sim_advice::whatif::{TrialRunner, WhatifQuestion};
+use sim_runner::sweep::Distribution;
+use sim_scenario::draft;
+use sim_store::time::Span;
 
 use crate::support::real::{Binaries, Servers};
 

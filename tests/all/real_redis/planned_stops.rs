@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::resp::args;
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{Advice, Answer, TrialRunner, WhatifQuestion};
+use sim_advice::whatif::{Advice, Answer, TrialRunner, WhatifQuestion};
+use sim_scenario::draft;
+use sim_store::resp::args;
+use sim_store::time::Span;
 
 use crate::support::real::{Binaries, Servers};
-use redis_cluster_sim::real::client::RespClient;
+use sim_servers::real::client::RespClient;
 
 const NODES: usize = 6;
 /// A node timeout that is longer than any downtime in these tests, so that no automatic failover

@@ -9,8 +9,8 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use redis_cluster_sim::real::server;
-use redis_cluster_sim::resp::Reply;
+use sim_servers::real::server;
+use sim_store::resp::Reply;
 
 use crate::support::real::{Binaries, Servers};
 

@@ -1,7 +1,7 @@
 //! Compares read-only subcommands and command-line errors.
 
 use super::{Comparison, three_masters};
-use redis_cluster_sim::real::ports;
+use sim_servers::real::ports;
 
 use crate::support::real::Binaries;
 

@@ -1,10 +1,10 @@
 //! Compares `reshard` and `rebalance`, including their prompts, key migration and errors.
 
-use redis_cluster_sim::resp::args;
+use sim_store::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use redis_cluster_sim::real::client::RespClient;
+use sim_servers::real::client::RespClient;
 
 /// A hash tag for slot 0.
 const TAG: &str = "{06S}";

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
-use redis_cluster_sim::runner::{self, LiveLogs, Options};
-use redis_cluster_sim::scenario;
-use redis_cluster_sim::scenario::diagnostic::Diagnostic;
-use redis_cluster_sim::time::Time;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_runner::runner::{self, LiveLogs, Options};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_store::rng::Seed;
+use sim_store::time::Time;
 
 /// How the matching log lines are reduced to one value.
 #[derive(Debug, Clone, Copy)]
@@ -95,7 +94,7 @@ pub(crate) fn is_count(measure: &str) -> bool {
 /// with the word given in `fault`.
 #[track_caller]
 pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
-    let plan = scenario::load("recorded.toml", text.as_bytes(), &[])
+    let plan = sim_scenario::load("recorded.toml", text.as_bytes(), &[])
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let options =
         Options { live_logs: LiveLogs::All, seed: Some(Seed(seed)), ..Options::default() };

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use redis_cluster_sim::node::config::Mode;
-use redis_cluster_sim::node::rules::Version;
+use sim_node::config::Mode;
+use sim_store::rules::Version;
 
 use super::{ReplyHarness, client, split};
 

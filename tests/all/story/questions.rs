@@ -1,11 +1,10 @@
 //! Tests that `sim why` understands natural-language questions and gives the right reasons.
 
-use redis_cluster_sim::runner::Options;
-use redis_cluster_sim::runner::record::Silence;
-use redis_cluster_sim::scenario;
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::story::why::{self, Question};
-use redis_cluster_sim::story::{Story, Timeline};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::why::{self, Question};
+use sim_runner::story::{Story, Timeline};
+use sim_scenario::plan::Plan;
 
 use super::{plain, scenario as shipped, sim};
 use crate::common;
@@ -27,7 +26,7 @@ pub(super) fn plan_of(cluster: &str, steps: &[&str]) -> Plan {
 
 pub(super) fn read(head: &str, steps: &[&str]) -> Plan {
     let text = format!("{head}[script]\nsteps = {steps:?}\n");
-    scenario::load("inline", text.as_bytes(), &[])
+    sim_scenario::load("inline", text.as_bytes(), &[])
         .unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
@@ -39,7 +38,7 @@ pub(super) fn ask(plan: &Plan, question: &str) -> String {
     let story = Story::with_options(plan, &options, &asked.recording_options(), &mut Silence);
     match why::answer(&story, &asked, None) {
         Ok(answer) => {
-            let report = redis_cluster_sim::report::why::WhyReport { question, answer: &answer };
+            let report = sim_runner::report::why::WhyReport { question, answer: &answer };
             let json = plain(|out| report.json(out));
             let json: serde_json::Value = serde_json::from_str(&json).unwrap();
             json["answer"].as_str().unwrap().to_owned()
@@ -172,9 +171,9 @@ fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
     let story =
         Story::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
-    let at = why::zero(&story) + redis_cluster_sim::time::Span::secs(seconds);
+    let at = why::zero(&story) + sim_store::time::Span::secs(seconds);
     let answer = why::answer(&story, &asked, Some(at)).unwrap();
-    let report = redis_cluster_sim::report::why::WhyReport { question, answer: &answer };
+    let report = sim_runner::report::why::WhyReport { question, answer: &answer };
     plain(|out| report.text(out)).replace('\n', " ")
 }
 

@@ -10,12 +10,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::tcp_host::CliOutput;
-use redis_cluster_sim::real::client::RespClient;
-use redis_cluster_sim::real::group::ProcessGroup;
-use redis_cluster_sim::real::ports;
-use redis_cluster_sim::real::server::Server;
-use redis_cluster_sim::resp::{Reply, args};
 use rustix::process::Signal;
+use sim_servers::real::client::RespClient;
+use sim_servers::real::group::ProcessGroup;
+use sim_servers::real::ports;
+use sim_servers::real::server::Server;
+use sim_store::resp::{Reply, args};
 
 /// The timeout for every wait in this module.
 const TIMEOUT: Duration = Duration::from_secs(40);

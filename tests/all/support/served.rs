@@ -7,10 +7,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::codec::{Replies, write_command};
-use redis_cluster_sim::resp::{Reply, args};
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use sim_engine::codec::{Replies, write_command};
+use sim_runner::runner::record::Ending;
+use sim_store::resp::{Reply, args};
 
 use crate::common;
 
@@ -97,7 +96,7 @@ pub fn assert_error(reply: &Reply, start: &str) {
 #[track_caller]
 pub fn assert_replays(served: &mut Served, ending: Ending) {
     let text = served.sim("scenario").text().unwrap().to_owned();
-    let summary = common::try_run(&scenario::load("session", text.as_bytes(), &[]).unwrap()).1;
+    let summary = common::try_run(&sim_scenario::load("session", text.as_bytes(), &[]).unwrap()).1;
     assert_eq!(summary.ending, ending, "{text}");
     assert_eq!(served.sim("fingerprint"), Reply::bulk(format!("{:016x}", summary.fingerprint)));
 }

@@ -5,14 +5,14 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use redis_cluster_sim::admin::{
+use sim_engine::admin::{
     Address, Channel, Connection, Echo, ExitCode, Host, Lost, Shell, executor, run,
 };
-use redis_cluster_sim::resp::{Args, Reply};
-use redis_cluster_sim::time::{Span, Wall};
+use sim_store::resp::{Args, Reply};
+use sim_store::time::{Span, Wall};
 
 use super::glibc_rand::GlibcRand;
-use redis_cluster_sim::real::client::RespClient;
+use sim_servers::real::client::RespClient;
 
 /// The output and exit code of a redis-cli run, either ours or the real one.
 #[derive(Debug, Clone, PartialEq, Eq)]

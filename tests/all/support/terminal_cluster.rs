@@ -2,15 +2,15 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use redis_cluster_sim::admin::Shell;
-use redis_cluster_sim::admin::tools::{Invocation, Status, Tools};
-use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::resp::{Args, Reply, args};
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::slot::{SLOTS, Slot, SlotSet};
-use redis_cluster_sim::time::{Millis, Span};
-use redis_cluster_sim::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
+use sim_engine::admin::Shell;
+use sim_engine::admin::tools::{Invocation, Status, Tools};
+use sim_engine::network::NodeNo;
+use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
+use sim_node::config::Config;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::rng::Seed;
+use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_store::time::{Millis, Span};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 

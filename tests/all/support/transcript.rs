@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 
-use redis_cluster_sim::admin::{Shell, split_args};
-use redis_cluster_sim::slot::{Slot, SlotSet};
+use sim_engine::admin::{Shell, split_args};
+use sim_store::slot::{Slot, SlotSet};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 

@@ -1,6 +1,6 @@
 //! Recordings of `--cluster check`.
 
-use redis_cluster_sim::slot::Slot;
+use sim_store::slot::Slot;
 
 use super::{as_described, same_output};
 use crate::support::size::sample;

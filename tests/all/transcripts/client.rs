@@ -1,9 +1,9 @@
 //! Recordings of redis-cli without `--cluster`, replayed against simulated nodes.
 
-use redis_cluster_sim::admin::tools::{Invocation, Status};
-use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::resp::args;
-use redis_cluster_sim::time::Span;
+use sim_engine::admin::tools::{Invocation, Status};
+use sim_engine::network::NodeNo;
+use sim_store::resp::args;
+use sim_store::time::Span;
 
 use super::compare_texts;
 use crate::support::terminal_cluster::TerminalCluster;

@@ -1,6 +1,6 @@
 //! Recordings of `--cluster create`.
 
-use redis_cluster_sim::slot::Slot;
+use sim_store::slot::Slot;
 
 use super::same_creation;
 use crate::support::size::sample;

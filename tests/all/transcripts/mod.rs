@@ -15,7 +15,7 @@ mod wire;
 use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
-use redis_cluster_sim::admin::{ExitCode, executor, run};
+use sim_engine::admin::{ExitCode, executor, run};
 
 /// Runs the recorded command against the mock cluster and returns the exit code.
 fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {

@@ -1,8 +1,8 @@
 //! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
-use redis_cluster_sim::admin::{CliRunError, executor, run};
-use redis_cluster_sim::resp::Reply;
-use redis_cluster_sim::slot::Slot;
+use sim_engine::admin::{CliRunError, executor, run};
+use sim_store::resp::Reply;
+use sim_store::slot::Slot;
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::{ToyCluster, Typed, tag_of};

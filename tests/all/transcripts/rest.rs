@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use redis_cluster_sim::resp::Reply;
+use sim_store::resp::Reply;
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::{ToyCluster, ToyKeys};

@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use redis_cluster_sim::admin::tools::{Invocation, Status, Tools};
-use redis_cluster_sim::admin::{ExitCode, Shell, split_args};
-use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::node::config::{Config, Mode};
-use redis_cluster_sim::node::rules::Version;
-use redis_cluster_sim::node::rules::version::Release;
-use redis_cluster_sim::resp::args;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::{Span, Time, Wall};
-use redis_cluster_sim::world::{NodeSetup, ProcessStatus, Setup, World};
+use sim_engine::admin::tools::{Invocation, Status, Tools};
+use sim_engine::admin::{ExitCode, Shell, split_args};
+use sim_engine::network::NodeNo;
+use sim_engine::world::{NodeSetup, ProcessStatus, Setup, World};
+use sim_node::config::{Config, Mode};
+use sim_store::resp::args;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_store::rules::version::Release;
+use sim_store::time::{Span, Time, Wall};
 
 use crate::common;
 use crate::support::masking::sort_by_address;

@@ -5,14 +5,14 @@ use std::fmt::Write as _;
 use std::ops::ControlFlow;
 
 use rayon::prelude::*;
-use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
-use redis_cluster_sim::runner::record::{Record, RecordEvent, Sink};
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::whatif::{TrialRunner, WhatifQuestion};
-use redis_cluster_sim::workload::Outage;
+use sim_advice::whatif::{TrialRunner, WhatifQuestion};
+use sim_engine::workload::Outage;
+use sim_runner::runner::record::{Record, RecordEvent, Sink};
+use sim_runner::runner::{self, Options};
+use sim_scenario::draft;
+use sim_scenario::plan::Plan;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::time::{Span, Time};
 
 use super::{no_files, pool};
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{Advice, FaultOutcome, Reason, WhatifQuestion};
+use sim_advice::whatif::{Advice, FaultOutcome, Reason, WhatifQuestion};
+use sim_scenario::draft;
+use sim_store::time::Span;
 
 use super::{A_DEAD_PROCESS, THREE_HOSTS, answer, hit, question, render};
 

@@ -4,11 +4,11 @@
 use std::fmt::Write as _;
 use std::process::Command;
 
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{
+use sim_advice::whatif::{
     Advice, Answer, CredentialError, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
 };
+use sim_scenario::draft;
+use sim_store::time::Span;
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};
 use crate::support::size::sample;

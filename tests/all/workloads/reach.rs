@@ -2,13 +2,13 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::stage::Stage;
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::workload::{ClientGroups, Pace, Settings, Summary, Workload};
-use redis_cluster_sim::world::Setup;
+use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
+use sim_engine::workload::{ClientGroups, Pace, Settings, Summary, Workload};
+use sim_engine::world::Setup;
+use sim_node::config::Config;
+use sim_store::rng::Seed;
+use sim_store::time::{Span, Time};
 
 use super::{cluster, summaries};
 use crate::common;

@@ -1,7 +1,7 @@
 //! Closed loops for two histories in which the obvious repair loses keys.
 
-use redis_cluster_sim::slot::Slot;
 use sim_advice::trial::key_in;
+use sim_store::slot::Slot;
 
 use super::cluster::{Backend, TestCluster, cli};
 

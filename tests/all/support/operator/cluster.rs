@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::diagnosis::Diagnosis;
-use redis_cluster_sim::runner::record::{Job, Record, RecordEvent, Sink};
-use redis_cluster_sim::scenario::file::{ScenarioFile, ScriptTable};
-use redis_cluster_sim::scenario::plan::Plan;
-use redis_cluster_sim::slot::Slot;
+use sim_advice::diagnosis::Diagnosis;
 use sim_advice::trial::key_in;
 use sim_fuzz::trial::load;
+use sim_runner::runner::record::{Job, Record, RecordEvent, Sink};
+use sim_scenario::file::{ScenarioFile, ScriptTable};
+use sim_scenario::plan::Plan;
+use sim_store::slot::Slot;
 
 pub const GENERATIONS: u8 = 5;
 /// A reshard starts with a master's first slot, and moves ten keys at a time.

@@ -1,9 +1,9 @@
 //! Follows a report as an operator would, using only its sentences and commands.
 
-use redis_cluster_sim::diagnosis::Diagnosis;
-use redis_cluster_sim::report::diagnosis::DiagnosisReport;
-use redis_cluster_sim::slot::Slot;
 use serde_json::Value;
+use sim_advice::diagnosis::Diagnosis;
+use sim_advice::report::diagnosis::DiagnosisReport;
+use sim_store::slot::Slot;
 
 use super::cluster::{Probe, Snapshot, StoppedNode, TestCluster, Values, cli};
 

@@ -1,13 +1,13 @@
 //! Breaks clusters with the fuzzer's schedules, which are independent of the adviser's histories.
 
-use redis_cluster_sim::diagnosis::Problem;
-use redis_cluster_sim::rng::{Purpose, Seed};
-use redis_cluster_sim::scenario::file::ScriptStep;
-use redis_cluster_sim::time::Span;
+use sim_advice::diagnosis::Problem;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
+use sim_scenario::file::ScriptStep;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::Span;
 
 use super::cluster::{Backend, GENERATIONS, Snapshot, TestCluster};
 
@@ -72,8 +72,7 @@ fn generate<'b>(seed: Seed, version: &'static str, backend: Backend<'b>) -> Test
             faults.push(line.clone());
             break;
         };
-        let delay =
-            redis_cluster_sim::scenario::units::duration(delayed.split(' ').next().unwrap());
+        let delay = sim_scenario::units::duration(delayed.split(' ').next().unwrap());
         last_millis = delay.unwrap().as_micros() / 1_000;
 
         // The fuzzer keeps a quorum and a node of each shard alive, so cancel some restarts.

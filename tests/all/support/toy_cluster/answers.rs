@@ -1,7 +1,7 @@
 //! Command handlers of the mock servers.
 
-use redis_cluster_sim::resp::{Args, Reply};
-use redis_cluster_sim::slot::Slot;
+use sim_store::resp::{Args, Reply};
+use sim_store::slot::Slot;
 
 use super::{ToyCluster, ToyNode};
 

@@ -1,8 +1,8 @@
 //! Implements the `Host` trait for the mock cluster.
 
-use redis_cluster_sim::admin::{Address, Channel, Connection, Echo, Host, Lost};
-use redis_cluster_sim::resp::{Args, Reply};
-use redis_cluster_sim::time::{Span, Wall};
+use sim_engine::admin::{Address, Channel, Connection, Echo, Host, Lost};
+use sim_store::resp::{Args, Reply};
+use sim_store::time::{Span, Wall};
 
 use super::answers::text_of;
 use super::{ToyCluster, Typed};

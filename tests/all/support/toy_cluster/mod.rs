@@ -10,8 +10,8 @@ mod host;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use redis_cluster_sim::resp::{Args, Reply};
-use redis_cluster_sim::slot::{Slot, SlotSet};
+use sim_store::resp::{Args, Reply};
+use sim_store::slot::{Slot, SlotSet};
 
 use super::glibc_rand::GlibcRand;
 
