@@ -51,8 +51,8 @@ fn code_spans(cell: &str) -> Vec<String> {
 }
 
 fn sources() -> Vec<String> {
-    let files = common::sources().into_iter().chain(common::files_below("tests", "rs"));
-    files.map(|(_, code)| code).collect()
+    let files = ["src", "crates", "tests"].map(|folder| common::files_below(folder, "rs"));
+    files.into_iter().flatten().map(|(_, code)| code).collect()
 }
 
 /// Returns the rules and sections cited in `source`, in the notation of [`rows`].

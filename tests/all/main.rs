@@ -1,15 +1,13 @@
-//! The integration tests, built as one binary so that a change to the simulator needs only one link
-//! step.
+//! The root package's integration tests, built as one binary so that they need only one link step.
+//! `crates/runner/tests/all` has more tests of the simulator itself.
 //!
 //! `cargo test --test all scenarios::` runs the tests of one module. CONTRIBUTING.md explains how
 //! to run the ignored tests.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
 // Shared helpers.
-mod bands;
 mod common;
 mod support;
-mod virtual_cluster;
 
 mod aliases;
 mod allowlist;
@@ -17,24 +15,17 @@ mod api;
 mod bad_scenarios;
 mod budgets;
 mod catalogue;
-mod causes;
 mod challenges;
-mod chaos;
 mod cli;
 mod client_audit;
-mod commands;
 mod counterfactual;
 mod data_loss;
 mod databases;
-mod detection_times;
 mod determinism;
 mod differential;
 mod directives;
 mod docs;
 mod exercises;
-mod failover;
-mod failover_recorded;
-mod failover_times;
 mod failure_causes;
 mod faults;
 mod fidelity;
@@ -45,7 +36,6 @@ mod golden_logs;
 mod inquiries;
 mod interrupted;
 mod invariants;
-mod joining_times;
 mod layers;
 mod lessons;
 mod limits;
@@ -54,7 +44,6 @@ mod logs;
 mod notifications;
 mod outcome_views;
 mod outcomes;
-mod packet_rates;
 mod page;
 mod pasted;
 mod playground_server;
@@ -63,9 +52,6 @@ mod real_nodes;
 mod real_redis;
 #[cfg(unix)]
 mod real_story;
-mod reckless;
-mod recorded_faults;
-mod redis_conf;
 mod redis_words;
 mod replies;
 mod resp3;
@@ -78,7 +64,6 @@ mod serve_steps;
 mod serve_tls;
 mod served_replies;
 mod service_probes;
-mod session_logs;
 mod signals;
 mod slot_migration;
 mod snapshot_tests;
@@ -97,8 +82,8 @@ mod versions;
 mod watch;
 mod whatif;
 mod workloads;
+mod writing_steps;
 
 /// The same allocator as the `sim` executable.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-mod writing_steps;

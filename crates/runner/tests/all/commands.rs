@@ -196,7 +196,7 @@ fn disconnected_replica_can_refuse_to_serve_stale_data() {
 /// Returns the recorded commands that operate on keys, in order, skipping commands with quoted
 /// arguments. All of the keys hash to the same slot.
 fn changes() -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/replies");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/replies");
     let mut changes = Vec::new();
     for file in ["strings", "keys", "lists", "sets", "hashes"] {
         let recording = fs::read_to_string(folder.join(file).with_extension("txt")).unwrap();
