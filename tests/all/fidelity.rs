@@ -168,3 +168,22 @@ fn cited_rules_are_listed() {
     }
     assert!(missing.is_empty(), "cited but not listed: {missing:#?}");
 }
+
+#[test]
+fn each_protocol_rule_has_a_conformance_scenario_or_a_reason() {
+    // These sections describe the execution model, data structures, the log and other versions.
+    const OTHER_SECTIONS: [&str; 5] = ["0", "1", "2", "13", "14"];
+
+    let scenarios = common::files_below("scenarios/conformance", "toml");
+    let tested: BTreeSet<String> = scenarios.iter().flat_map(|(_, text)| citations(text)).collect();
+    let reasons = read(&root().join("tests/data/conformance/untested_rules.txt"));
+
+    for Row { rule, .. } in rows() {
+        let section = rule.split('.').next().unwrap();
+        if rule.starts_with("cli:") || OTHER_SECTIONS.contains(&section) {
+            continue;
+        }
+        let has_reason = reasons.lines().any(|line| line.starts_with(&format!("§{rule} ")));
+        assert_ne!(tested.contains(&rule), has_reason, "§{rule} needs a scenario or a reason");
+    }
+}

@@ -90,3 +90,20 @@ fn findings_are_short_and_end_in_a_violation() {
 fn errors_stored_by_a_release_still_match() {
     sim_test(&["tests/data/released_errors".to_owned()]).assert(0, &["6 passed"]);
 }
+
+#[test]
+fn the_conformance_suite_passes_on_every_version_that_it_applies_to() {
+    for (path, text) in sample(8, common::files_below("scenarios/conformance", "toml")) {
+        let name = path.display().to_string();
+        let test = sim_scenario::parse(&name, text.as_bytes(), &[]).unwrap().test.unwrap();
+        for (seed, (version, _)) in (1_000..).zip(sim_store::rules::Version::ALL) {
+            if !test.applies_to(version) {
+                continue;
+            }
+            let overrides = [format!("cluster.version='{version}'"), format!("seed={seed}")];
+            let plan = sim_scenario::load(&name, text.as_bytes(), &overrides).unwrap();
+            let (output, summary) = common::try_run(&plan);
+            assert_eq!(summary.ending, Ending::Done, "{name} with {overrides:?}\n{output}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The conformance suite on unmodified servers.
+
+use std::process::Command;
+
+use crate::common;
+use crate::real_nodes::servers;
+use crate::support::project::Finished;
+
+fn sim(args: &[&str]) -> Finished {
+    Finished::of(Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(common::path("")))
+}
+
+#[test]
+#[ignore = "real servers"]
+fn the_suite_passes() {
+    for server in servers() {
+        sim(&["test", "scenarios/conformance", "--server", server.to_str().unwrap()])
+            .assert(0, &["elections/one_vote_per_epoch.toml ... ok", " 0 failed"])
+            .assert_lacks("ignored, line");
+    }
+}
+
+/// `docs/fidelity.md` lists these bugs.
+#[test]
+#[ignore = "real servers"]
+fn valkey_has_bugs_that_the_model_lacks() {
+    let valkey = std::env::var("REAL_VALKEY").expect("set REAL_VALKEY to Valkey 9.1");
+    for (name, code, symptom) in [
+        ("waitaof_before_fsync", 3, "get b = 2"),
+        ("takeover_during_import", 1, "error: node 7001"),
+        ("restarted_replica_forgets_database", 3, "debug digest same"),
+    ] {
+        let file = format!("tests/data/conformance/valkey_bugs/{name}.toml");
+        sim(&["run", "-q", &file]).assert(0, &[]);
+        sim(&["run", "-q", &file, "--server", &valkey]).assert(code, &[symptom]);
+    }
+}
