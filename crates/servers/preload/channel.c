@@ -100,6 +100,7 @@ void exchange(uint64_t deadline) {
             dry_run(record.socket);
             if (is_dry_run) return;
             break;
+        case QUIT: _exit(0);
         case RESUME:
             node->now = record.a;
             node->turn_ends = node->now + MAX_DRIFT;

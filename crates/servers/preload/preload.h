@@ -50,7 +50,7 @@ enum record_kind {
     NO_DELAY, KEEPALIVE, SYNC, EVENT_LOOP, DRY_REPLIES,
     /* From the driver to the node. */
     START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED, DRAINED, SYNC_TIME, DEBUGGER,
-    DRY_RUN,
+    DRY_RUN, QUIT,
 };
 
 /* SEND, UNSUPPORTED, DRY_REPLIES, DATA and DRY_RUN are followed by `a` bytes. */
@@ -184,6 +184,10 @@ void socket_forget(int fd);
 void socket_event(const struct record *record);
 void sockets_inherit(int process);
 void sockets_release(int process);
+
+/* coverage.c */
+bool prepare_coverage(void);
+void write_coverage(void);
 
 /* dry_run.c */
 /* Set in the copy of the server that executes a dry run. */

@@ -112,6 +112,7 @@ __attribute__((destructor)) static void end_process(void) {
 }
 
 EXPORT void _exit(int status) {
+    write_coverage();
     end_process();
     for (;;) syscall(SYS_exit_group, status);
 }

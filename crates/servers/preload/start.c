@@ -65,11 +65,12 @@ __attribute__((constructor)) static void start(int argc, char **argv) {
         perror("cannot initialise the preloaded library");
         _exit(127);
     }
+    bool has_coverage = prepare_coverage();
     struct task *task = new_task(0);
     task->thread = pthread_self();
     node->processes[0] = (struct process){PROCESS_LIVE, .real_pid = getpid(), .main = task};
     self = task;
-    emit(HELLO, 0, node->processes[0].real_pid, 0);
+    emit(HELLO, 0, node->processes[0].real_pid, has_coverage);
     exchange(0);
 }
 

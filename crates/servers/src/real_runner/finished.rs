@@ -27,6 +27,20 @@ pub enum RunError {
     Lockstep(#[from] crate::real::lockstep::LockstepError),
 }
 
+impl RunError {
+    /// Returns true if the machine caused the error, for example with a full disk. Such an error is
+    /// no evidence about the server or the seed, and its message names the cause.
+    #[must_use]
+    pub fn is_host_problem(&self) -> bool {
+        match self {
+            RunError::Platform => true,
+            RunError::Refused(_) => false,
+            #[cfg(all(feature = "servers", target_os = "linux"))]
+            RunError::Lockstep(error) => error.is_host_problem(),
+        }
+    }
+}
+
 /// A finished run. Its servers stay alive, with their clocks stopped, until it is dropped.
 pub struct RealFinished {
     /// Of the counters, only the time, events (turns), connections and commands are filled in.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::real::RealError;
 use crate::real::allowlist::NotAllowed;
+use crate::real::lockstep::host::is_shortage;
 use sim_engine::world::FaultError;
 use sim_store::time::{Span, Time};
 
@@ -76,4 +77,16 @@ pub enum LockstepError {
     Disconnected(SocketAddr),
     #[error("{address} did not reply within {waited}")]
     NoReply { address: SocketAddr, waited: Span },
+}
+
+impl LockstepError {
+    /// Returns true if the machine caused the error, and not the server or the scenario.
+    #[must_use]
+    pub fn is_host_problem(&self) -> bool {
+        match self {
+            LockstepError::Real(RealError::Refused { .. }) => true,
+            LockstepError::Real(RealError::CannotRun { cause, .. }) => is_shortage(cause),
+            _ => false,
+        }
+    }
 }

@@ -12,6 +12,7 @@ mod dry_run;
 mod error;
 mod faults;
 mod history;
+mod host;
 mod log;
 mod node;
 mod peek;

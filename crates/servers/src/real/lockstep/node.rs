@@ -262,7 +262,7 @@ impl LockstepNode {
                 NodeRecord::Unsupported(feature) => {
                     return Err(self.program.unsupported_error(feature));
                 }
-                NodeRecord::Hello(_) | NodeRecord::DryReplies(_) => {
+                NodeRecord::Hello { .. } | NodeRecord::DryReplies(_) => {
                     return Err(running.process.protocol_error());
                 }
             }

@@ -62,6 +62,8 @@ pub(super) struct PreloadedProcess {
     turn_began: Time,
     watchdog: Watchdog,
     is_debugged: bool,
+    /// True for a gcov build, unless it hangs.
+    can_write_coverage: bool,
 }
 
 impl PreloadedProcess {
@@ -112,6 +114,7 @@ impl PreloadedProcess {
             turn_began: now,
             watchdog: Watchdog::new(),
             is_debugged: false,
+            can_write_coverage: false,
         })
     }
 
@@ -139,11 +142,14 @@ impl PreloadedProcess {
         let mut discarded = Fingerprint::default();
         let first = self.receive(&mut discarded)?;
         let second = self.receive(&mut discarded)?;
-        self.server_pid = match (first, second) {
-            (Some(NodeRecord::Hello(pid)), Some(NodeRecord::Wait { .. })) => pid,
+        match (first, second) {
+            (Some(NodeRecord::Hello { pid, has_coverage }), Some(NodeRecord::Wait { .. })) => {
+                self.server_pid = pid;
+                self.can_write_coverage = has_coverage;
+            }
             (None, _) => return Ok(false),
             _ => return Err(self.protocol_error()),
-        };
+        }
 
         // In another process group, the server could outlive the run.
         let group = Pid::from_raw(self.server_pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
@@ -252,18 +258,25 @@ impl PreloadedProcess {
         if self.is_debugged {
             return Ok(());
         }
-        self.watchdog.check(self.group.id()).map_err(|hang| LockstepError::Hung {
-            program: self.program.clone(),
-            at: self.turn_began,
-            hang,
-        })
+        let Err(hang) = self.watchdog.check(self.group.id()) else { return Ok(()) };
+        self.can_write_coverage = false;
+        Err(LockstepError::Hung { program: self.program.clone(), at: self.turn_began, hang })
+    }
+
+    /// Lets the library write the coverage counters, and waits until the server has exited.
+    fn write_coverage(&mut self) -> Result<(), LockstepError> {
+        let mut record = Vec::new();
+        DriverRecord::Quit.write(&mut record);
+        self.begin_turn(self.turn_began, &record)?;
+        while self.receive(&mut Fingerprint::default())?.is_some() {}
+        Ok(())
     }
 }
 
 /// Removes all variables that are not needed to find the server, because they are hidden inputs.
 fn reset_environment(command: &mut Command) {
     command.env_clear().env("TZ", "UTC");
-    for name in ["PATH", "LD_LIBRARY_PATH"] {
+    for name in ["PATH", "LD_LIBRARY_PATH", "GCOV_PREFIX", "GCOV_PREFIX_STRIP"] {
         if let Some(value) = std::env::var_os(name) {
             command.env(name, value);
         }
@@ -294,6 +307,10 @@ fn read_unsent(file: &File) -> Option<Vec<u8>> {
 
 impl Drop for PreloadedProcess {
     fn drop(&mut self) {
+        if self.can_write_coverage {
+            let _ = self.write_coverage();
+        }
+
         self.group.kill();
         // The program may have left the group.
         let _ = self.child.kill();

@@ -48,6 +48,7 @@ mod kind {
     pub(super) const SYNC_TIME: u32 = 40;
     pub(super) const DEBUGGER: u32 = 41;
     pub(super) const DRY_RUN: u32 = 42;
+    pub(super) const QUIT: u32 = 43;
 }
 
 /// The library's `struct record`. The meaning of the arguments `a` and `b` depends on the kind.
@@ -89,8 +90,11 @@ impl RecordHeader {
 /// A record from a node.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NodeRecord {
-    /// Holds the real process ID of the server.
-    Hello(u32),
+    Hello {
+        /// The real process ID of the server.
+        pid: u32,
+        has_coverage: bool,
+    },
     /// Ends the turn. The node's own clock has advanced to `busy_until`.
     Wait {
         deadline: Option<Time>,
@@ -160,6 +164,8 @@ pub(super) enum DriverRecord<'a> {
     SyncTime(Span),
     /// Allows a debugger to attach.
     Debugger,
+    /// Makes the library write the coverage counters and exit, without resuming the server.
+    Quit,
     /// Passes bytes to a copy of the server, between two turns.
     DryRun {
         socket: u32,
@@ -192,6 +198,7 @@ impl DriverRecord<'_> {
             DriverRecord::Signal(number) => (kind::SIGNAL, 0, number as u64, 0),
             DriverRecord::SyncTime(span) => (kind::SYNC_TIME, 0, span.0, 0),
             DriverRecord::Debugger => (kind::DEBUGGER, 0, 0, 0),
+            DriverRecord::Quit => (kind::QUIT, 0, 0, 0),
 
             DriverRecord::Accepted { socket, peer, listener } => {
                 (kind::ACCEPTED, socket, pack_address(peer), listener.into())
@@ -232,7 +239,7 @@ impl NodeRecord {
     /// depends on the record's kind.
     fn decode(header: &RecordHeader, payload: &[u8]) -> Result<NodeRecord, Malformed> {
         Ok(match header.kind {
-            kind::HELLO => NodeRecord::Hello(header.a as u32),
+            kind::HELLO => NodeRecord::Hello { pid: header.a as u32, has_coverage: header.b != 0 },
             kind::WAIT => {
                 let deadline = if header.a == NO_DEADLINE { None } else { Some(Time(header.a)) };
                 NodeRecord::Wait { deadline, busy_until: Time(header.b) }
