@@ -111,7 +111,7 @@ fn run_real(
         let repetition = recording
             .repeat(&plan, real.servers(), &options)
             .map_err(|error| run_error(&plan, error))?;
-        report_repetition(args, &plan, repetition)?;
+        report_repetition(args, &plan, real, repetition)?;
     }
     Ok(status)
 }
@@ -126,7 +126,12 @@ fn needs_second_run(args: &RunArgs, ending: Ending) -> bool {
 }
 
 /// Reports whether a second run differed from the first. That is only an error with `--twice`.
-fn report_repetition(args: &RunArgs, plan: &Plan, repetition: Repetition) -> CliResult<()> {
+fn report_repetition(
+    args: &RunArgs,
+    plan: &Plan,
+    real: &RealServers,
+    repetition: Repetition,
+) -> CliResult<()> {
     let Repetition::Differs(node, time) = repetition else {
         if args.twice {
             note("a second run was identical");
@@ -136,13 +141,23 @@ fn report_repetition(args: &RunArgs, plan: &Plan, repetition: Repetition) -> Cli
 
     let name = plan.name(node);
     let offset = human(Span(time.0));
+    let (cause, hint) = if real.servers().has_random_addresses() {
+        (
+            "this machine does not allow address randomisation to be disabled",
+            "allow the `personality` system call in the container's seccomp profile",
+        )
+    } else {
+        (
+            "the server is not deterministic",
+            "it may read the CPU's time stamp counter, make system calls without libc or use \
+             uninitialised memory; see `sim help lockstep`",
+        )
+    };
     let message = format!(
-        "the server is not deterministic: in a second run with the same seed, node {name} first \
-         behaves differently at +{offset}"
+        "{cause}: in a second run with the same seed, node {name} first behaves differently at \
+         +{offset}"
     );
     if args.twice {
-        let hint = "it may read the CPU's time stamp counter, make system calls without libc or \
-                    use uninitialised memory; see `sim help lockstep`";
         return Err(CliError::usage(message, hint));
     }
     note(&message);

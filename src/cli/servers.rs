@@ -216,6 +216,7 @@ pub(super) fn program_error(error: RunError) -> CliError {
         RunError::Platform => {
             "use a Linux container or virtual machine, or omit `--server` to run the model"
         }
+        _ if error.is_host_problem() => "",
         _ => {
             "`--server` must be a redis-server or valkey-server, for example /usr/bin/redis-server"
         }

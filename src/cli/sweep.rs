@@ -272,6 +272,7 @@ fn run_sweep(
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
+        SweepError::Run { error, .. } if error.is_host_problem() => run_error(sweep.plan, error),
         SweepError::Run { seed, .. } => CliError::Usage(error.to_string(), replay.hint(seed)),
     })
 }

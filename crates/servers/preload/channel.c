@@ -3,11 +3,10 @@
  * the driver relies on end-of-file to detect that the server has exited. */
 
 #include "preload.h"
-#include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
 
-int channel = -1;
+int from_driver = -1, to_driver = -1;
 struct output *output;
 
 static _Noreturn void driver_is_gone(void) {
@@ -16,7 +15,7 @@ static _Noreturn void driver_is_gone(void) {
 
 void flush_output(void) {
     for (size_t done = 0; done < output->length;) {
-        long count = syscall(SYS_write, channel, output->bytes + done, output->length - done);
+        long count = syscall(SYS_write, to_driver, output->bytes + done, output->length - done);
         if (count > 0) done += count;
         else if (errno != EINTR) driver_is_gone();
     }
@@ -48,9 +47,7 @@ static void receive(void *into, size_t length) {
     static size_t start, end;
     while (length) {
         if (start == end) {
-            /* A blocked read would also be woken when the driver consumes this side's output. */
-            syscall(SYS_ppoll, &(struct pollfd){channel, POLLIN, 0}, 1, NULL, NULL, 0);
-            long count = syscall(SYS_read, channel, input, sizeof input);
+            long count = syscall(SYS_read, from_driver, input, sizeof input);
             if (count < 0 && errno == EINTR) continue;
             if (count <= 0) driver_is_gone();
             start = 0, end = count;
@@ -61,8 +58,20 @@ static void receive(void *into, size_t length) {
     }
 }
 
+/* The driver respects the bounds, but a stray write of the server can corrupt the node's state. */
+static void require_bound(bool is_within) {
+    if (is_within) return;
+    emit(CORRUPTED, 0, 0, 0);
+    flush_output();
+    driver_is_gone();
+}
+
 static void receive_data(uint32_t id, size_t length) {
+    require_bound(id < MAX_SOCKETS);
     struct socket *socket = &node->sockets[id];
+    require_bound((uint64_t)socket->start + socket->length <= WINDOW);
+    require_bound(length <= WINDOW - socket->length);
+
     memmove(node->buffers[id], node->buffers[id] + socket->start, socket->length);
     socket->start = 0;
     receive(node->buffers[id] + socket->length, length);
@@ -95,6 +104,7 @@ void exchange(uint64_t deadline) {
         /* Yama otherwise only lets a process's ancestors attach to it. */
         case DEBUGGER: prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0); break;
         case DRY_RUN:
+            require_bound(record.socket < MAX_SOCKETS && record.a <= DRY_RUN_BYTES);
             node->dry_run.commands_length = record.a;
             receive(node->dry_run.commands, record.a);
             dry_run(record.socket);

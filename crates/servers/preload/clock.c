@@ -21,6 +21,14 @@ void tick(void) {
     if (++node->now >= node->turn_ends) yield();
 }
 
+/* Sends the name of the server's monotonic clock, which it does not log at `loglevel warning`. */
+void report_clock(void) {
+    const char *(*describe)(void) = dlsym(RTLD_DEFAULT, "monotonicInfoString");
+    if (!describe) return;
+    const char *name = describe();
+    emit_bytes(CLOCK_NAME, 0, name, strnlen(name, WINDOW));
+}
+
 static int64_t offset_of(clockid_t clock) {
     bool is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI;
     return is_wall ? node->wall_offset : UPTIME;

@@ -40,6 +40,8 @@ static bool is_random(const char *path) {
  * of the CPU's time stamp counter. Sets errno if the path is hidden. */
 static bool is_hidden(const char *path) {
     if (!self || strncmp(path, working_directory, sizeof working_directory - 1) == 0) return false;
+    /* Sanitizers read the symbols for their stack traces from this file. */
+    if (strcmp(path, "/proc/self/exe") == 0) return false;
     bool hidden = strncmp(path, "/proc/", 6) == 0 || strncmp(path, "/sys/", 5) == 0;
     if (hidden) errno = ENOENT;
     return hidden;
@@ -47,7 +49,9 @@ static bool is_hidden(const char *path) {
 
 EXPORT FILE *fopen(const char *path, const char *mode) {
     if (is_random(path)) return fopencookie(NULL, "r", (cookie_io_functions_t){.read = fill_random});
-    return is_hidden(path) ? NULL : REAL(fopen64)(path, mode);
+    FILE *file = is_hidden(path) ? NULL : REAL(fopen64)(path, mode);
+    if (!file) check_shortage();
+    return file;
 }
 
 EXPORT FILE *fopen64(const char *path, const char *mode) __attribute__((alias("fopen")));
@@ -60,7 +64,8 @@ EXPORT int open(const char *path, int flags, ...) {
     mode_t mode = has_mode ? va_arg(rest, mode_t) : 0;
     va_end(rest);
     if (is_random(path)) unsupported("opening a random device without fopen");
-    return is_hidden(path) ? -1 : openat64(AT_FDCWD, path, flags, mode);
+    if (is_hidden(path)) return open_thread_file(path);
+    return checked(openat64(AT_FDCWD, path, flags, mode));
 }
 
 EXPORT int open64(const char *path, int flags, ...) __attribute__((alias("open")));

@@ -59,7 +59,12 @@ EXPORT ssize_t write(int fd, const void *bytes, size_t length) {
     if (socket_of(fd)) return socket_write(fd, bytes, length, 0);
     if (is_blocking_pipe(fd)) return write_to_pipe(fd, bytes, length);
     wake_io();
-    return syscall(SYS_write, fd, bytes, length);
+    ssize_t count = checked(syscall(SYS_write, fd, bytes, length));
+    if (count <= 0 || (size_t)count == length || !is_blocking(fd)) return count;
+
+    /* A write that fills the disk is short, and only the next one fails. */
+    ssize_t rest = write(fd, (const char *)bytes + count, length - count);
+    return rest < 0 ? count : count + rest;
 }
 
 EXPORT ssize_t send(int fd, const void *bytes, size_t length, int flags) {
@@ -81,7 +86,7 @@ EXPORT ssize_t writev(int fd, const struct iovec *parts, int count) {
 
 EXPORT int close(int fd) {
     if (self) {
-        if (fd == channel) return fail(EBADF);
+        if (fd == from_driver || fd == to_driver) return fail(EBADF);
         socket_forget(fd);
         wake_io();
     }

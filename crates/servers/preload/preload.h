@@ -47,13 +47,13 @@ _Static_assert(sizeof(void *) == 8, "only 64-bit targets are supported");
 enum record_kind {
     /* From the node to the driver. */
     HELLO = 1, WAIT, LISTEN, CONNECT, SEND, CONSUMED, SHUTDOWN, CLOSE, UNSUPPORTED,
-    NO_DELAY, KEEPALIVE, SYNC, EVENT_LOOP, DRY_REPLIES,
+    NO_DELAY, KEEPALIVE, SYNC, EVENT_LOOP, DRY_REPLIES, SHORTAGE, CLOCK_NAME, CORRUPTED,
     /* From the driver to the node. */
     START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED, DRAINED, SYNC_TIME, DEBUGGER,
     DRY_RUN, QUIT,
 };
 
-/* SEND, UNSUPPORTED, DRY_REPLIES, DATA and DRY_RUN are followed by `a` bytes. */
+/* SEND, UNSUPPORTED, DRY_REPLIES, CLOCK_NAME, DATA and DRY_RUN are followed by `a` bytes. */
 struct record {
     uint32_t kind, socket;
     uint64_t a, b;
@@ -139,7 +139,7 @@ static inline int fail(int error) {
 }
 
 /* channel.c */
-extern int channel;
+extern int from_driver, to_driver;
 void emit(enum record_kind kind, uint32_t socket, uint64_t a, uint64_t b);
 void emit_bytes(enum record_kind kind, uint32_t socket, const void *bytes, size_t length);
 void flush_output(void);
@@ -161,6 +161,7 @@ void raise_from(pid_t sender, int signal);
 
 /* clock.c */
 void tick(void);
+void report_clock(void);
 uint64_t deadline_at(clockid_t clock, const struct timespec *time);
 
 /* threads.c */
@@ -188,6 +189,21 @@ void sockets_release(int process);
 /* coverage.c */
 bool prepare_coverage(void);
 void write_coverage(void);
+
+/* sanitizers.c */
+void prepare_sanitizers(void);
+
+/* stack_trace.c */
+/* Set once the calling thread has listed the threads for a crash report. */
+extern __thread bool is_tracing_stack __attribute__((tls_model("initial-exec")));
+int open_thread_file(const char *path);
+pid_t real_thread_id(void);
+
+/* resources.c */
+void prepare_resources(void);
+_Noreturn void report_shortage(int error);
+void check_shortage(void);
+long checked(long result);
 
 /* dry_run.c */
 /* Set in the copy of the server that executes a dry run. */

@@ -17,6 +17,8 @@ EXPORT pid_t getppid(void) {
 
 EXPORT pid_t fork(void) {
     if (!self) return REAL(fork)();
+    /* Valkey forks to symbolise a stack trace, and prints a plain one if that fails. */
+    if (self->process != 0 && is_tracing_stack) return fail(EAGAIN);
     /* The scheduler can only detect the death of its own children. */
     if (self->process != 0) unsupported("fork in a child process");
     is_forking = true;
@@ -31,18 +33,16 @@ EXPORT pid_t fork(void) {
 
     pid_t real_pid = REAL(fork)();
     end_fork(real_pid != 0);
-    if (real_pid < 0) {
-        task->state = TASK_FREE, child->state = PROCESS_FREE;
-        return -1;
-    }
+    if (real_pid < 0) report_shortage(errno);
     if (real_pid > 0) {
         child->real_pid = real_pid;
         task->thread = self->thread, task->is_woken = true;
         sockets_inherit(id);
         return child->pid;
     }
-    syscall(SYS_close, channel);
-    channel = -1;
+    syscall(SYS_close, from_driver);
+    syscall(SYS_close, to_driver);
+    from_driver = to_driver = -1;
     await_turn(task);
     self = task;
     deliver_signals();

@@ -25,7 +25,7 @@ int descriptor_of(const struct socket *socket) {
 uint32_t id_of(const struct socket *socket) { return socket - node->sockets; }
 
 static int attach(int fd, struct socket *socket) {
-    if (fd < 0) return -1;
+    if (fd < 0) return checked(fd);
     if (fd >= MAX_FDS) unsupported("more than 16384 open files");
     if (fd >= fd_limit) fd_limit = fd + 1;
     by_fd[fd] = socket;
@@ -218,6 +218,7 @@ EXPORT int listen(int fd, int backlog) {
     }
     socket->state = LISTENING;
     emit(LISTEN, id_of(socket), port, 0);
+    report_clock(); /* A server has chosen its clock by now. */
     return 0;
 }
 

@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 struct node *node;
 __thread struct task *self;
@@ -54,17 +55,24 @@ __attribute__((constructor)) static void start(int argc, char **argv) {
     __asm__ volatile("movq %0, %%fs:0x28" ::"r"(0x5eedc0ffee5eed00));
 #endif
 
-    /* The driver passes the channel as standard input. */
-    channel = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
+    /* The driver passes one pipe of the channel as standard input, and the other by name. */
+    const char *replies = getenv("SIM_REPLIES");
+    struct stat input;
+    if (!replies || fstat(STDIN_FILENO, &input) < 0 || !S_ISFIFO(input.st_mode)) return;
+    from_driver = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
+    to_driver = open(replies, O_WRONLY | O_CLOEXEC);
     close(STDIN_FILENO);
     int flags = MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE;
     node = mmap(NULL, sizeof *node, PROT_READ | PROT_WRITE, flags, -1, 0);
     output = map_output();
     bool is_mapped = node != MAP_FAILED && output != MAP_FAILED;
-    if (channel < 0 || !is_mapped || open("/dev/null", O_RDONLY) != STDIN_FILENO) {
+    bool is_connected = from_driver >= 0 && to_driver >= 0;
+    if (!is_connected || !is_mapped || open("/dev/null", O_RDONLY) != STDIN_FILENO) {
         perror("cannot initialise the preloaded library");
         _exit(127);
     }
+    prepare_resources();
+    prepare_sanitizers();
     bool has_coverage = prepare_coverage();
     struct task *task = new_task(0);
     task->thread = pthread_self();

@@ -103,7 +103,7 @@ static void schedule(void) {
 __attribute__((noinline)) static void queue_signal(pid_t sender, int signal) {
     siginfo_t info = {.si_signo = signal, .si_code = SI_USER};
     info.si_pid = sender;
-    syscall(SYS_rt_tgsigqueueinfo, syscall(SYS_getpid), syscall(SYS_gettid), signal, &info);
+    syscall(SYS_rt_tgsigqueueinfo, syscall(SYS_getpid), real_thread_id(), signal, &info);
 }
 
 /* Like raise, but keeps the real process ID out of crash reports, which print the sender and the

@@ -59,6 +59,7 @@ EXPORT int pthread_create(pthread_t *thread, const pthread_attr_t *attributes,
     task->is_detached = detach_state == PTHREAD_CREATE_DETACHED;
     starts[task - node->tasks] = (struct start){function, argument};
     int error = REAL(pthread_create)(thread, attributes, run_thread, task);
+    if (error == EAGAIN) report_shortage(error);
     if (error) task->state = TASK_FREE;
     else task->thread = *thread, task->is_woken = true;
     return error;

@@ -6,6 +6,7 @@ mod advice;
 mod catalogue;
 mod data_loss;
 mod debugging;
+mod host;
 mod logs;
 mod measure;
 mod pods;

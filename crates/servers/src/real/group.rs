@@ -86,16 +86,20 @@ pub(super) struct GuardedDirectory {
 #[cfg(target_os = "linux")]
 impl GuardedDirectory {
     pub(super) fn new() -> Result<GuardedDirectory, RealError> {
-        let created = tempfile::Builder::new().prefix("sim-").make(|path| {
-            let guard =
-                GuardedGroup::new(path).map_err(|error| io::Error::other(error.to_string()))?;
-            std::fs::create_dir(path)?;
-            Ok(guard)
-        });
+        let parent = std::env::temp_dir();
+        let action = format!("create a directory in the temporary directory {}", parent.display());
 
-        // `tempfile` only chooses the name. This type removes the directory.
-        let kept = created.and_then(|created| created.keep().map_err(|failure| failure.error));
-        let (guard, path) = kept.map_err(RealError::refused("create a temporary directory"))?;
+        // `tempfile` only chooses a random name. It would hide the error number of a failure.
+        let name = tempfile::Builder::new()
+            .prefix("sim-")
+            .rand_bytes(16)
+            .disable_cleanup(true)
+            .make_in(parent, |_| Ok(()))
+            .map_err(RealError::refused(&action))?;
+        let path = name.path().to_owned();
+
+        let guard = GuardedGroup::new(&path)?;
+        std::fs::create_dir(&path).map_err(RealError::refused(action))?;
         Ok(GuardedDirectory { path, _guard: guard })
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::real::lockstep::ProbedProgram;
+use crate::real::lockstep::{ProbedProgram, has_random_addresses};
 use crate::real::program::{Brand, ServerProgram};
 use crate::real_runner::RunError;
 use sim_scenario::plan::{NodePlan, Plan, ServerChoice};
@@ -61,6 +61,12 @@ impl Servers {
     #[must_use]
     pub fn default_hash(&self) -> u64 {
         self.default.hash()
+    }
+
+    /// Returns true if this machine does not let address randomisation be disabled for the programs.
+    #[must_use]
+    pub fn has_random_addresses(&self) -> bool {
+        has_random_addresses()
     }
 
     /// Returns the distinct versions that a plan's nodes start with, such as

@@ -38,6 +38,10 @@ impl Servers {
         match *self {}
     }
 
+    pub fn has_random_addresses(&self) -> bool {
+        match *self {}
+    }
+
     pub fn title(&self, _: &Plan) -> String {
         match *self {}
     }

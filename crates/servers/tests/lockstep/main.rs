@@ -3,6 +3,8 @@
 #![allow(clippy::disallowed_methods)] // The tests measure wall-clock time.
 
 mod faults;
+mod host;
+mod instrumented;
 mod mock;
 mod peek;
 mod servers;

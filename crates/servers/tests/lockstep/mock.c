@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -176,6 +177,39 @@ void use_everything(void) {
     CHECK(getrandom(&random, sizeof random, 0) == sizeof random);
     printf("%d %d %lx\n", getpid(), child, random);
 }
+
+void print_limits(void) {
+    struct rlimit limit;
+    CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    printf("%lu %lu\n", limit.rlim_cur, limit.rlim_max);
+    CHECK(setrlimit(RLIMIT_NOFILE, &(struct rlimit){10032, 10032}) == 0);
+}
+
+void write_to_full_disk(void) { put("/dev/full", 0, "new", 0); }
+
+void log_to_full_disk_in_child(void) {
+    if (fork()) for (;;) sleep(1);
+    FILE *log = fopen("/dev/full", "a");
+    fputs("line\n", log);
+    fclose(log);
+}
+
+void write_large_file(void) {
+    static char bytes[4 << 20];
+    CHECK(write(open("large", O_WRONLY | O_CREAT, 0600), bytes, sizeof bytes) == sizeof bytes);
+}
+
+void open_many_sockets(void) {
+    for (int i = 0; i < 100; i++) CHECK(socket(AF_INET, SOCK_STREAM, 0) >= 0);
+}
+
+void receive_sigkill(void) { raise(SIGKILL); }
+
+void log_hardware_clock(void) {
+    fputs("1:M 27 May 2021 05:17:36.206 * monotonic clock: X86 TSC\n", fopen("redis.log", "a"));
+}
+
+const char *name_hardware_clock(void) { return "ARM CNTVCT"; }
 
 void behaviour(void);
 

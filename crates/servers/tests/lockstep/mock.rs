@@ -28,13 +28,13 @@ static OBJECT: LazyLock<Vec<u8>> = LazyLock::new(|| {
     fs::read(object).unwrap()
 });
 
-struct Mock {
-    directory: TempDir,
-    program: PathBuf,
+pub(crate) struct Mock {
+    pub(crate) directory: TempDir,
+    pub(crate) program: PathBuf,
 }
 
 impl Mock {
-    fn new(behaviour: &str, flags: &[&str]) -> Mock {
+    pub(crate) fn new(behaviour: &str, flags: &[&str]) -> Mock {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join("mock");
         let object = directory.path().join("mock.o");
@@ -52,7 +52,7 @@ impl Mock {
     }
 
     /// Writes a wrapper script in which MOCK stands for the program.
-    fn wrapper(&self, line: &str) -> PathBuf {
+    pub(crate) fn wrapper(&self, line: &str) -> PathBuf {
         let (text, script) =
             (self.directory.path().join("text"), self.directory.path().join("run"));
         let line = line.replace("MOCK", &format!("'{}'", self.program.display()));
@@ -63,7 +63,7 @@ impl Mock {
     }
 }
 
-fn run(program: &Path, seed: u64) -> Result<Cluster, LockstepError> {
+pub(crate) fn run(program: &Path, seed: u64) -> Result<Cluster, LockstepError> {
     let mut cluster = Cluster::new(&setup(program, 1, "", seed)?)?;
     cluster.start(NodeNo(0))?;
     cluster.run_for(Span::secs(1_000))?;

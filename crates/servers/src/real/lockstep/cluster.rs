@@ -318,7 +318,9 @@ impl Cluster {
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
 
         // Record the turn even if it has failed.
-        node.log.update();
+        if result.is_err() {
+            node.log.update();
+        }
         for text in node.log.take_lines() {
             self.fingerprint.absorb_bytes(text.as_bytes());
             self.log.push(LoggedLine { node: number, at: now, text: text.to_owned() });

@@ -13,8 +13,7 @@ use std::sync::Arc;
 
 use crate::real::RealError;
 use crate::real::lockstep::LockstepError;
-use crate::real::lockstep::process::UNSENT_FILE;
-use crate::real::server::{LOG, OUTPUT_FILE};
+use crate::real::server::LOG;
 use sim_engine::world::FaultError;
 use sim_engine::world::disk::{DiskConfig, first_half};
 use sim_node::persistence::append_only::WRITE_BACK;
@@ -342,11 +341,9 @@ fn list(root: &Path, prefix: &Path, found: &mut Vec<(PathBuf, u64)>) -> io::Resu
         let entry = entry?;
         let name = prefix.join(entry.file_name());
         let kind = entry.file_type()?;
-        let is_driver_file =
-            [LOG, OUTPUT_FILE, UNSENT_FILE].iter().any(|file| name == Path::new(file));
         if kind.is_dir() {
             list(root, &name, found)?;
-        } else if kind.is_file() && !is_driver_file {
+        } else if kind.is_file() && name != Path::new(LOG) {
             // On overlayfs, the directory entry's inode number can differ from that of `fstat`.
             found.push((name, entry.metadata()?.ino()));
         }

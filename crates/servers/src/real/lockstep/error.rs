@@ -3,9 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use rustix::io::Errno;
+
 use crate::real::RealError;
 use crate::real::allowlist::NotAllowed;
-use crate::real::lockstep::host::is_shortage;
+use crate::real::lockstep::HostProblem;
 use sim_engine::world::FaultError;
 use sim_store::time::{Span, Time};
 
@@ -31,7 +33,9 @@ impl Hang {
 #[derive(Debug, thiserror::Error)]
 pub enum LockstepError {
     #[error(transparent)]
-    Real(#[from] RealError),
+    Real(RealError),
+    #[error(transparent)]
+    Host(#[from] HostProblem),
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
     #[error(transparent)]
@@ -65,6 +69,12 @@ pub enum LockstepError {
     Hung { program: PathBuf, at: Time, hang: Hang },
     #[error("{} needs {what}, which is not supported on virtual time", program.display())]
     Unsupported { program: PathBuf, what: String },
+    #[error(
+        "{} uses the hardware clock `{clock}`, which cannot run on virtual time: build it with \
+         CFLAGS=-DNO_PROCESSOR_CLOCK and without USE_PROCESSOR_CLOCK",
+        program.display()
+    )]
+    HardwareClock { program: PathBuf, clock: String },
     #[error("{} corrupted its connection to the simulator", .0.display())]
     Protocol(PathBuf),
     #[error("invalid node address {0}: expected a unique IPv4 address and port")]
@@ -83,10 +93,18 @@ impl LockstepError {
     /// Returns true if the machine caused the error, and not the server or the scenario.
     #[must_use]
     pub fn is_host_problem(&self) -> bool {
-        match self {
-            LockstepError::Real(RealError::Refused { .. }) => true,
-            LockstepError::Real(RealError::CannotRun { cause, .. }) => is_shortage(cause),
-            _ => false,
+        matches!(self, LockstepError::Host(_) | LockstepError::Real(RealError::Refused { .. }))
+    }
+}
+
+impl From<RealError> for LockstepError {
+    /// Names the resource that has run out, instead of the operation that happened to need it.
+    fn from(error: RealError) -> LockstepError {
+        if let RealError::Refused { cause, .. } | RealError::CannotRun { cause, .. } = &error
+            && let Some(problem) = Errno::from_io_error(cause).and_then(HostProblem::of_errno)
+        {
+            return LockstepError::Host(problem);
         }
+        LockstepError::Real(error)
     }
 }

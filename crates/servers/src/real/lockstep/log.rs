@@ -48,7 +48,8 @@ impl Log {
 
     /// Converts a server's output to text that is the same in every run.
     pub(super) fn decode(&self, bytes: &[u8]) -> String {
-        String::from_utf8_lossy(bytes).replace(&self.library, LIBRARY_FILE)
+        let text = String::from_utf8_lossy(bytes).replace(&self.library, LIBRARY_FILE);
+        text.split_inclusive('\n').map(without_real_pid).collect()
     }
 
     /// Reads the new lines. This takes one system call if there are none.
@@ -67,5 +68,13 @@ impl Log {
     pub(super) fn take_lines(&mut self) -> impl Iterator<Item = &str> {
         let start = std::mem::replace(&mut self.taken, self.text.len());
         self.text[start..].lines()
+    }
+}
+
+/// Removes the prefix, such as `==1234==`, with which a sanitizer starts some lines.
+fn without_real_pid(line: &str) -> &str {
+    match line.strip_prefix("==").and_then(|rest| rest.split_once("==")) {
+        Some((pid, message)) if pid.parse::<u32>().is_ok() => message,
+        _ => line,
     }
 }

@@ -4,16 +4,19 @@
 //! sources of nondeterminism. The driver, [`Cluster`], lets one node run at a time, so a run depends
 //! only on the program, the calls made to the driver and the seed. See `docs/lockstep.md`.
 
+mod channel;
 mod clients;
 mod cluster;
 mod debugger;
 mod disk;
 mod dry_run;
+mod environment;
 mod error;
 mod faults;
 mod history;
 mod host;
 mod log;
+mod memory_file;
 mod node;
 mod peek;
 mod process;
@@ -28,6 +31,7 @@ pub use debugger::Breakpoint;
 pub use error::{Hang, LockstepError};
 pub use faults::unsupported;
 pub use history::{DivergentTurn, TurnHistory};
+pub use host::{HostProblem, has_random_addresses};
 pub use log::LoggedLine;
 pub use node::{LockstepNodeSetup, ServerExit};
 pub use program::ProbedProgram;

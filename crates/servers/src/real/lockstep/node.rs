@@ -17,9 +17,9 @@ use crate::real::lockstep::peek::PeekState;
 use crate::real::lockstep::process::PreloadedProcess;
 use crate::real::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::real::lockstep::sockets::{NodeSockets, SocketCallError};
-use crate::real::lockstep::{LockstepError, ProbedProgram};
+use crate::real::lockstep::{HostProblem, LockstepError, ProbedProgram};
 use crate::real::program::Brand;
-use crate::real::server::{LOG, OUTPUT_FILE};
+use crate::real::server::LOG;
 use sim_engine::network::NodeNo;
 use sim_engine::network::streams::Streams;
 use sim_engine::world::fingerprint::Fingerprint;
@@ -157,7 +157,7 @@ impl LockstepNode {
         let directory = self.disk.directory();
         let mut process =
             PreloadedProcess::spawn(program, &self.arguments(), library, directory, now)?;
-        let is_preloaded = process.handshake()?;
+        let is_preloaded = process.handshake(library)?;
         if !is_preloaded {
             return Err(LockstepError::NotPreloaded(program.clone()));
         }
@@ -250,6 +250,7 @@ impl LockstepNode {
                         self.disk.sync(now, inode)?;
                     }
                     running.schedule_next_turn(deadline, busy_until, is_peek);
+                    self.read_log()?;
                     self.check_startup(turn_start)?;
                     return Ok(None);
                 }
@@ -262,6 +263,8 @@ impl LockstepNode {
                 NodeRecord::Unsupported(feature) => {
                     return Err(self.program.unsupported_error(feature));
                 }
+                NodeRecord::Shortage(problem) => return Err(problem.into()),
+                NodeRecord::ClockName(clock) => self.program.check_clock(&clock)?,
                 NodeRecord::Hello { .. } | NodeRecord::DryReplies(_) => {
                     return Err(running.process.protocol_error());
                 }
@@ -270,18 +273,31 @@ impl LockstepNode {
 
         // The process has exited. Close its sockets, and kill any children.
         let status = running.process.exit_status()?;
+        let output = running.process.output()?;
         let log_start = running.log_start;
         fingerprint.absorb(status.into_raw() as u64);
         self.kill(now, net);
-        let log = self.read_final_output(log_start);
+
+        self.read_log()?;
+        let log = format!("{}{}", &self.log.text()[log_start..], self.log.decode(&output));
         Ok(Some(ServerExit { node: self.number, at: now, status, log }))
     }
 
-    /// Returns the log from `log_start`, followed by the standard output and standard error.
-    fn read_final_output(&mut self, log_start: usize) -> String {
+    /// Reads the new lines of the log. Fails if one of them invalidates the run.
+    fn read_log(&mut self) -> Result<(), LockstepError> {
+        let known = self.log.text().len();
         self.log.update();
-        let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
-        format!("{}{output}", &self.log.text()[log_start..])
+
+        for line in self.log.text()[known..].lines() {
+            // Redis 6.2 has no function from which the library could get this name.
+            if let Some((_, clock)) = line.split_once(" * monotonic clock: ") {
+                self.program.check_clock(clock)?;
+            }
+            if let Some(problem) = HostProblem::of_log_line(line) {
+                return Err(problem.into());
+            }
+        }
+        Ok(())
     }
 
     /// Fails if a new process will not listen in time. Call this after each turn.

@@ -1,44 +1,42 @@
 //! Starts a program with the library preloaded, and exchanges records with it.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Read as _, Write as _};
-use std::os::fd::OwnedFd;
+use std::fs::File;
+use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Child, ExitStatus};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sys::personality::{self, Persona};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process_group};
 
 use crate::real::group::GuardedGroup;
-use crate::real::lockstep::LockstepError;
+use crate::real::lockstep::channel::{Channel, Closed};
+use crate::real::lockstep::environment::reset_environment;
+use crate::real::lockstep::host::FixedAddresses;
+use crate::real::lockstep::memory_file::{memory_file, shared_path};
 use crate::real::lockstep::protocol::{DriverRecord, NodeRecord, WINDOW};
-use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
-use crate::real::server::OUTPUT_FILE;
+use crate::real::lockstep::watchdog::{Watchdog, has_live_members};
+use crate::real::lockstep::{HostProblem, LockstepError};
+use crate::real::server::LOG;
 use crate::real::{RealError, command_in};
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
 pub(super) const LIBRARY_FILE: &str = "preload.so";
-/// The file in which the library collects the records that it has not sent yet.
-pub(super) const UNSENT_FILE: &str = "unsent.bin";
 /// How long to wait for killed processes to disappear.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_micros(500);
 
-/// Writes the embedded library to a directory and returns its path.
-pub(super) fn install_library(directory: &Path) -> Result<PathBuf, LockstepError> {
+/// Writes the embedded library to a file.
+pub(super) fn install_library() -> Result<File, LockstepError> {
     if LIBRARY.is_empty() {
         return Err(LockstepError::NoLibrary);
     }
-    let path = directory.join(LIBRARY_FILE);
-    fs::write(&path, LIBRARY).map_err(RealError::refused(format!("write {}", path.display())))?;
-    Ok(path)
+    let mut file = memory_file(LIBRARY_FILE)?;
+    file.write_all(LIBRARY).map_err(RealError::refused("write the preloaded library"))?;
+    Ok(file)
 }
 
 /// A running program. Dropping it kills the program and its descendants.
@@ -51,8 +49,10 @@ pub(super) struct PreloadedProcess {
     child: Child,
     /// The ID of the server, which is not the child if a wrapper script does not use `exec`.
     server_pid: u32,
-    channel: UnixStream,
-    /// `None` once it has been read, after the server's exit.
+    channel: Channel,
+    /// The standard output and standard error.
+    output: File,
+    /// The records that the library has not sent. `None` once it has been read, after the server's exit.
     unsent: Option<File>,
     /// The bytes in `start..end` have been received but not parsed.
     buffer: Vec<u8>,
@@ -77,16 +77,9 @@ impl PreloadedProcess {
     ) -> Result<PreloadedProcess, RealError> {
         let cannot_run = RealError::cannot_run(program);
 
-        // The library exchanges records with the driver over the program's standard input.
-        let (channel, remote_end) = UnixStream::pair().map_err(cannot_run)?;
-        channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot_run)?;
-
-        let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot_run)?;
-        // The records that the library has not sent when the server exits are read from this file.
-        let unsent_path = directory.join(UNSENT_FILE);
-        // A new file is cheaper than a truncated one, which ext4 flushes when it is closed.
-        let _ = fs::remove_file(&unsent_path);
-        let unsent = File::create_new(&unsent_path).map_err(cannot_run)?;
+        let (channel, remote) = Channel::new()?;
+        let output = memory_file("output")?;
+        let unsent = memory_file("unsent")?;
 
         let mut command = command_in(directory, program).map_err(cannot_run)?;
         reset_environment(&mut command);
@@ -94,19 +87,24 @@ impl PreloadedProcess {
             .args(arguments)
             .env("LD_PRELOAD", library)
             .env("SIM_FIRST_ARGUMENT", &arguments[0])
-            .env("SIM_OUTPUT", unsent_path)
-            .stdin(OwnedFd::from(remote_end))
-            .stderr(output.try_clone().map_err(cannot_run)?)
-            .stdout(output);
+            .env("SIM_LOG", LOG)
+            .env("SIM_OUTPUT", shared_path(&unsent)?)
+            .env("SIM_REPLIES", remote.replies)
+            .stdin(remote.requests)
+            .stdout(output.try_clone().map_err(cannot_run)?)
+            .stderr(output.try_clone().map_err(cannot_run)?);
 
         let group = GuardedGroup::without_directory()?;
-        let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot_run)?;
+        // Most runs are repeatable even with random addresses, so a failure is not an error.
+        let _addresses = FixedAddresses::enable();
+        let child = group.spawn(&mut command).map_err(cannot_run)?;
         Ok(PreloadedProcess {
             program: program.to_owned(),
             group,
             server_pid: child.id(),
             child,
             channel,
+            output,
             unsent: Some(unsent),
             buffer: vec![0; 4 * WINDOW],
             start: 0,
@@ -120,6 +118,14 @@ impl PreloadedProcess {
 
     pub(super) fn pid(&self) -> u32 {
         self.server_pid
+    }
+
+    /// Returns the standard output and standard error so far.
+    pub(super) fn output(&self) -> Result<Vec<u8>, RealError> {
+        let failed = |error| RealError::refused("read a server's output")(error);
+        let mut bytes = vec![0; self.output.metadata().map_err(failed)?.len() as usize];
+        self.output.read_exact_at(&mut bytes, 0).map_err(failed)?;
+        Ok(bytes)
     }
 
     /// Limits the size of the files that the program writes, if the kernel allows it.
@@ -138,7 +144,7 @@ impl PreloadedProcess {
 
     /// Waits until the library has connected and is ready for its first turn. Returns false if the
     /// program exits without loading the library.
-    pub(super) fn handshake(&mut self) -> Result<bool, LockstepError> {
+    pub(super) fn handshake(&mut self, library: &Path) -> Result<bool, LockstepError> {
         let mut discarded = Fingerprint::default();
         let first = self.receive(&mut discarded)?;
         let second = self.receive(&mut discarded)?;
@@ -147,7 +153,14 @@ impl PreloadedProcess {
                 self.server_pid = pid;
                 self.can_write_coverage = has_coverage;
             }
-            (None, _) => return Ok(false),
+            (None, _) => {
+                self.exit_status()?;
+                let output = self.output()?;
+                return match HostProblem::of_startup(&String::from_utf8_lossy(&output), library) {
+                    Some(problem) => Err(problem.into()),
+                    None => Ok(false),
+                };
+            }
             _ => return Err(self.protocol_error()),
         }
 
@@ -165,12 +178,11 @@ impl PreloadedProcess {
         self.watchdog = Watchdog::new();
 
         while !batch.is_empty() {
-            match self.channel.write(batch).map_err(|error| error.kind()) {
+            match self.channel.write(batch) {
+                Ok(0) => self.check_progress()?,
                 Ok(count) => batch = &batch[count..],
-                Err(ErrorKind::Interrupted) => {}
-                Err(ErrorKind::WouldBlock) => self.check_progress()?,
-                // The process has died, which `receive` reports.
-                Err(_) => break,
+                // `receive` reports the exit.
+                Err(Closed) => break,
             }
         }
         Ok(())
@@ -213,14 +225,9 @@ impl PreloadedProcess {
         self.end -= self.start;
         self.start = 0;
 
-        let is_readable = self.await_input();
-        if !is_readable {
-            return true;
-        }
-        match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
-            Ok(count @ 1..) => self.end += count,
-            Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
-            Ok(0) | Err(_) => {
+        match self.channel.read(&mut self.buffer[self.end..]) {
+            Ok(count) => self.end += count,
+            Err(Closed) => {
                 // The server has exited. The records that it had not sent yet are in a file.
                 let Some(file) = self.unsent.take() else { return false };
                 let Some(records) = read_unsent(&file) else { return false };
@@ -231,19 +238,15 @@ impl PreloadedProcess {
         true
     }
 
-    /// Waits for at most one sample interval. A blocked `read` would also be woken when the server
-    /// consumes its input, which doubles the number of context switches.
-    fn await_input(&self) -> bool {
-        let timeout = Timespec::try_from(SAMPLE_INTERVAL).unwrap_or_default();
-        poll(&mut [PollFd::new(&self.channel, PollFlags::IN)], Some(&timeout)) == Ok(1)
-    }
-
     /// Waits for the exit status after `receive` has returned `None`.
     pub(super) fn exit_status(&mut self) -> Result<ExitStatus, LockstepError> {
         loop {
             let status = self.child.try_wait().map_err(RealError::refused("wait for a server"))?;
             if let Some(status) = status {
-                return Ok(status);
+                return match HostProblem::of_exit(status) {
+                    Some(problem) => Err(problem.into()),
+                    None => Ok(status),
+                };
             }
             self.check_progress()?;
             thread::sleep(EXIT_POLL_INTERVAL);
@@ -271,29 +274,6 @@ impl PreloadedProcess {
         while self.receive(&mut Fingerprint::default())?.is_some() {}
         Ok(())
     }
-}
-
-/// Removes all variables that are not needed to find the server, because they are hidden inputs.
-fn reset_environment(command: &mut Command) {
-    command.env_clear().env("TZ", "UTC");
-    for name in ["PATH", "LD_LIBRARY_PATH", "GCOV_PREFIX", "GCOV_PREFIX_STRIP"] {
-        if let Some(value) = std::env::var_os(name) {
-            command.env(name, value);
-        }
-    }
-}
-
-/// Disables address randomisation for the processes that `spawn` starts, so that behaviour that
-/// depends on pointer values is repeatable. Some containers forbid this.
-fn with_fixed_addresses<T>(spawn: impl FnOnce() -> T) -> T {
-    // The setting belongs to the calling thread, and children inherit it.
-    let previous =
-        personality::get().and_then(|flags| personality::set(flags | Persona::ADDR_NO_RANDOMIZE));
-    let result = spawn();
-    if let Ok(flags) = previous {
-        let _ = personality::set(flags);
-    }
-    result
 }
 
 /// Reads `struct output`, which is a length followed by records.

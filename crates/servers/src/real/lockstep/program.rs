@@ -1,9 +1,7 @@
 //! A server program that is known to run on virtual time.
 
 use std::fs::File;
-use std::io::Read as _;
 use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,17 +9,18 @@ use std::sync::Arc;
 use crate::real::RealError;
 use crate::real::group::GuardedDirectory;
 use crate::real::lockstep::LockstepError;
+use crate::real::lockstep::host::prepare_limits;
+use crate::real::lockstep::memory_file::shared_path;
 use crate::real::lockstep::process::{PreloadedProcess, install_library};
 use crate::real::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::real::program::ServerProgram;
-use crate::real::server::OUTPUT_FILE;
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
 /// A server prints its version within a few turns. A program that needs more is not a server.
 const MAX_TURNS: u32 = 1_000;
-const MAX_OUTPUT: u64 = 4096;
-/// Keeps a program that prints without end from filling the disk.
+const MAX_OUTPUT: usize = 4096;
+/// Keeps a program that prints without end from filling the memory.
 const MAX_FILE_SIZE: u64 = 16 << 20;
 
 /// A checked program and a copy of the library. Clones are cheap, and can be shared between threads.
@@ -32,24 +31,23 @@ pub struct ProbedProgram(Arc<Installed>);
 struct Installed {
     server: ServerProgram,
     version_line: String,
-    /// The name of the library in `LD_PRELOAD`, which may refer to `_library_file`.
+    /// The name of the library in `LD_PRELOAD`, which refers to `_library_file`.
     library: PathBuf,
     _library_file: File,
-    _directory: GuardedDirectory,
 }
 
 impl ProbedProgram {
     /// Checks that a program is a server and loads the library, by running it with `--version`.
     /// Without the library, a server would open real ports. The path must not come from a scenario.
+    /// This also sets the soft limits on open files and stack size, which servers inherit.
     ///
     /// # Errors
     /// Fails if the program is not a server, or cannot run on virtual time.
     pub fn probe(path: &Path) -> Result<ProbedProgram, LockstepError> {
+        prepare_limits()?;
         let directory = GuardedDirectory::new()?;
-        let installed = install_library(directory.path())?;
-        let library_file =
-            File::open(&installed).map_err(RealError::refused("open the preloaded library"))?;
-        let library = preload_name(installed, &library_file);
+        let library_file = install_library()?;
+        let library = shared_path(&library_file)?;
 
         let (server, version_line) = match identify_server(path, &library, directory.path()) {
             Ok(identified) => identified,
@@ -64,7 +62,6 @@ impl ProbedProgram {
             version_line,
             library,
             _library_file: library_file,
-            _directory: directory,
         })))
     }
 
@@ -93,21 +90,19 @@ impl ProbedProgram {
         &self.0.library
     }
 
+    /// Fails unless `clock` names a monotonic clock that the library replaces.
+    pub(super) fn check_clock(&self, clock: &str) -> Result<(), LockstepError> {
+        if clock.starts_with("POSIX") {
+            return Ok(());
+        }
+        let program = self.server().path.clone();
+        Err(LockstepError::HardwareClock { program, clock: clock.to_owned() })
+    }
+
     /// Returns the error for a feature that the program needs and virtual time lacks.
     pub(super) fn unsupported_error(&self, feature: String) -> LockstepError {
         LockstepError::Unsupported { program: self.server().path.clone(), what: feature }
     }
-}
-
-/// Returns a name for an open file that works in `LD_PRELOAD`. The dynamic loader splits that
-/// variable at spaces and colons, and has no way to escape them.
-fn preload_name(path: PathBuf, file: &File) -> PathBuf {
-    if !path.to_string_lossy().contains([' ', ':']) {
-        return path;
-    }
-    // The size of the environment decides the server's stack addresses, so pad to a fixed length.
-    let name = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
-    format!("{name:/>32}").into()
 }
 
 /// Runs a program with `--version`, and returns the server that it identifies and its version line.
@@ -123,30 +118,25 @@ fn identify_server(
     let arguments = ["--version".to_owned()];
     let mut process = PreloadedProcess::spawn(program, &arguments, library, directory, Time::ZERO)?;
     process.limit_file_size(MAX_FILE_SIZE);
-    let is_preloaded = process.handshake()?;
+    let is_preloaded = process.handshake(library)?;
     // Without the library, the program has already run to its end.
     let has_exited = if is_preloaded { run_to_exit(&mut process)? } else { true };
     if has_exited {
         // Wait for the process to end. Only its output matters, not its status.
         process.exit_status()?;
     }
-    drop(process);
 
     // If the program is not a server at all, report that instead of the missing library.
-    let identified = read_version(program, directory)?;
+    let identified = parse_version(program, &process.output()?)?;
     if !is_preloaded {
         return Err(LockstepError::NotPreloaded(program.to_owned()));
     }
     Ok(identified)
 }
 
-/// Parses the output that `--version` has left in `directory`.
-fn read_version(program: &Path, directory: &Path) -> Result<(ServerProgram, String), RealError> {
-    let mut output = Vec::new();
-    File::open(directory.join(OUTPUT_FILE))
-        .and_then(|file| file.take(MAX_OUTPUT).read_to_end(&mut output))
-        .map_err(RealError::refused("read the output of `--version`"))?;
-    let output = String::from_utf8_lossy(&output);
+/// Parses the output of `--version`.
+fn parse_version(program: &Path, output: &[u8]) -> Result<(ServerProgram, String), RealError> {
+    let output = String::from_utf8_lossy(&output[..output.len().min(MAX_OUTPUT)]);
 
     // Warnings from a wrapper script or the dynamic loader may precede the version.
     let version_line = output
@@ -174,6 +164,7 @@ fn run_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
             Some(NodeRecord::Wait { deadline: Some(deadline), busy_until }) => {
                 now = deadline.max(busy_until);
             }
+            Some(NodeRecord::Shortage(problem)) => return Err(problem.into()),
             Some(_) => break,
         }
     }

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use rustix::io::Errno;
 
+use crate::real::lockstep::HostProblem;
 use crate::real::lockstep::dry_run::EventLoop;
 use sim_engine::network::streams::KeepaliveSettings;
 use sim_store::time::{Span, Time};
@@ -16,6 +17,7 @@ pub(super) const MAX_SOCKETS: u32 = 4096;
 pub(super) const WINDOW: usize = 65536;
 pub(super) const DRY_RUN_BYTES: usize = 512;
 const HEADER: usize = 24;
+const MAX_ERRNO: u64 = 4095;
 const NO_DEADLINE: u64 = u64::MAX;
 
 /// The values of the library's `enum record_kind`.
@@ -35,6 +37,9 @@ mod kind {
     pub(super) const SYNC: u32 = 12;
     pub(super) const EVENT_LOOP: u32 = 13;
     pub(super) const DRY_REPLIES: u32 = 14;
+    pub(super) const SHORTAGE: u32 = 15;
+    pub(super) const CLOCK_NAME: u32 = 16;
+    pub(super) const CORRUPTED: u32 = 17;
 
     // From the driver to the node.
     pub(super) const START: u32 = 32;
@@ -81,7 +86,7 @@ impl RecordHeader {
     /// Returns the number of bytes that follow the header of a record from a node.
     fn payload_length(&self) -> u64 {
         match self.kind {
-            kind::SEND | kind::UNSUPPORTED | kind::DRY_REPLIES => self.a,
+            kind::SEND | kind::UNSUPPORTED | kind::DRY_REPLIES | kind::CLOCK_NAME => self.a,
             _ => 0,
         }
     }
@@ -104,6 +109,10 @@ pub(super) enum NodeRecord {
     /// The server is syncing the file with this inode number, and ends its turn next.
     Sync(u64),
     Unsupported(String),
+    /// A call has failed for lack of a real resource. The server does not continue.
+    Shortage(HostProblem),
+    /// The server's name for its monotonic clock.
+    ClockName(String),
     /// Precedes `Wait`, once the server has entered its event loop.
     EventLoop(EventLoop),
     /// The only reply to `DryRun`. Holds `None` if the dry run failed.
@@ -247,6 +256,14 @@ impl NodeRecord {
             kind::UNSUPPORTED => {
                 NodeRecord::Unsupported(String::from_utf8_lossy(payload).into_owned())
             }
+            kind::SHORTAGE if (1..=MAX_ERRNO).contains(&header.a) => {
+                let errno = Errno::from_raw_os_error(header.a as i32);
+                NodeRecord::Shortage(HostProblem::of_errno(errno).ok_or(Malformed)?)
+            }
+            kind::CLOCK_NAME => {
+                NodeRecord::ClockName(String::from_utf8_lossy(payload).into_owned())
+            }
+            kind::CORRUPTED => return Err(Malformed),
             kind::SYNC => NodeRecord::Sync(header.a),
             kind::EVENT_LOOP => {
                 NodeRecord::EventLoop(EventLoop { is_waiting: header.a != 0, polls: header.b })

@@ -1,11 +1,14 @@
 //! Recognises and describes exits that the scenario did not ask for.
 
+mod sanitizer;
+
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 
 use crate::real::lockstep::ServerExit;
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::run::written_keys::has_word_at;
+use sanitizer::{SanitizerReport, reporting_tool};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_runner::runner::record::Ending;
@@ -60,7 +63,7 @@ impl Requested {
     }
 }
 
-/// An exit that the scenario did not ask for, or the crash of a forked child.
+/// An exit that the scenario did not ask for, the crash of a forked child, or a sanitizer's report.
 pub(super) struct Crash {
     pub(super) node: NodeNo,
     at: Time,
@@ -71,6 +74,9 @@ pub(super) struct Crash {
 impl Crash {
     /// Returns the failed assertion, the panic message or the signal, without times or process IDs.
     pub(super) fn site(&self) -> String {
+        if let CrashEnd::Sanitizer(report) = &self.end {
+            return report.site();
+        }
         let report = self.log.rfind(REPORT_START).map_or("", |start| &self.log[start..]);
 
         if let Some(line) = report.lines().find(|line| line.ends_with(" is not true"))
@@ -93,7 +99,7 @@ impl Crash {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum CrashEnd {
     /// The server is still writing its crash report.
     Pending,
@@ -102,6 +108,8 @@ enum CrashEnd {
     Killed,
     /// Only a child crashed, such as that of BGSAVE.
     Child,
+    /// A sanitizer has reported an error, after which the process may have continued.
+    Sanitizer(SanitizerReport),
 }
 
 /// Returns the role letter of the process if a log line announces its crash.
@@ -128,6 +136,11 @@ impl RealNodes {
     /// Notes a crash as soon as it is logged, because the process may never exit: a crash handler
     /// that crashes itself can deadlock.
     pub(super) fn check_log_line(&mut self, node: NodeNo, line: &str) {
+        if let Some(tool) = reporting_tool(line) {
+            self.add_sanitizer_report(node, tool, line);
+            return;
+        }
+
         let Some(role) = crashing_role(line) else { return };
         let now = self.now();
         let state = &mut self.states[node.index()];
@@ -149,6 +162,18 @@ impl RealNodes {
             state.requested = Requested::Crash;
             self.add_logged_crash(node, CrashEnd::Pending);
         }
+    }
+
+    fn add_sanitizer_report(&mut self, node: NodeNo, tool: &str, first_line: &str) {
+        // DEBUG SEGFAULT and the crash handler access invalid memory on purpose.
+        if self.states[node.index()].requested == Requested::Crash {
+            return;
+        }
+
+        // A sanitizer writes its whole report within one turn.
+        let log = self.with(|cluster| cluster.log(node));
+        let end = CrashEnd::Sanitizer(SanitizerReport::extract(&log, tool, first_line));
+        self.crashes.push(Crash { node, at: self.now(), end, log });
     }
 
     fn add_logged_crash(&mut self, node: NodeNo, end: CrashEnd) {
@@ -196,7 +221,8 @@ impl RealNodes {
 
 /// Describes a crash that began during the step at `span`.
 pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -> Diagnostic {
-    let failure = match crash.end {
+    let failure = match &crash.end {
+        CrashEnd::Sanitizer(report) => format!("reported `{}`", report.site()),
         CrashEnd::Child => "had a child process crash".to_owned(),
         CrashEnd::Killed => "crashed and hung in its crash handler".to_owned(),
         _ if crash.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
@@ -211,7 +237,11 @@ pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -
     let time = human(Span(crash.at.0));
     let message = format!("node {name} {failure} at +{time} (seed {})", seed.0);
     let label = if span.is_empty() { "before the first step" } else { "during this step" };
-    let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{}", excerpt(&crash.log));
+    let excerpt = match &crash.end {
+        CrashEnd::Sanitizer(report) => report.text(),
+        _ => excerpt(&crash.log),
+    };
+    let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{excerpt}");
     Diagnostic::new(message, span, label).hint(hint)
 }
 

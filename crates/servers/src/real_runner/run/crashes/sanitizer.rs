@@ -1,0 +1,72 @@
+//! Parses the reports that sanitizers write to a node's log.
+
+const UNDEFINED_BEHAVIOUR: &str = "UndefinedBehaviorSanitizer";
+/// Parts of the frames that belong to a sanitizer's runtime or to the preloaded library.
+const FOREIGN_FRAMES: [&str; 6] =
+    ["libsanitizer/", "compiler-rt/", "san.so", " in __", "preload.so", "preload/"];
+
+/// Returns the name of the sanitizer if a line starts one of its reports.
+pub(super) fn reporting_tool(line: &str) -> Option<&str> {
+    if let Some(rest) = line.strip_prefix("ERROR: ").or(line.strip_prefix("WARNING: ")) {
+        let (tool, _) = rest.split_once(": ")?;
+        return tool.ends_with("Sanitizer").then_some(tool);
+    }
+
+    // The server's own lines can quote any text, but have a level between spaces before it.
+    let (location, _) = line.split_once(": runtime error: ")?;
+    let is_from_server = [" . ", " - ", " * ", " # "].iter().any(|level| location.contains(level));
+    (!is_from_server).then_some(UNDEFINED_BEHAVIOUR)
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct SanitizerReport {
+    tool: String,
+    /// The lines up to and including the summary, which precedes a dump of the shadow memory.
+    lines: Vec<String>,
+}
+
+impl SanitizerReport {
+    /// Extracts the last report that starts with `first_line`.
+    pub(super) fn extract(log: &str, tool: &str, first_line: &str) -> SanitizerReport {
+        let text = log.rfind(first_line).map_or(first_line, |start| &log[start..]);
+        let mut lines = Vec::new();
+        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            lines.push(line.trim_end().to_owned());
+            if line.starts_with("SUMMARY: ") {
+                break;
+            }
+        }
+        SanitizerReport { tool: tool.to_owned(), lines }
+    }
+
+    pub(super) fn text(&self) -> String {
+        self.lines.join("\n")
+    }
+
+    /// Identifies the error without addresses, values, paths or line numbers, which differ between
+    /// runs or builds.
+    pub(super) fn site(&self) -> String {
+        let kind = self.kind().unwrap_or("error");
+        match self.function() {
+            Some(function) => format!("{}: {kind} in {function}", self.tool),
+            None => format!("{}: {kind}", self.tool),
+        }
+    }
+
+    fn kind(&self) -> Option<&str> {
+        // The summary of leaks starts with their size.
+        if self.tool == "LeakSanitizer" {
+            return Some("leak");
+        }
+        let (_tool, summary) = self.lines.last()?.strip_prefix("SUMMARY: ")?.split_once(": ")?;
+        summary.split(' ').next()
+    }
+
+    /// Returns the server's innermost function, from a line such as `#1 0x4f2 in main a.c:3`.
+    fn function(&self) -> Option<&str> {
+        let mut frames = self.lines.iter().filter(|line| line.trim_start().starts_with('#'));
+        let frame = frames.find(|frame| !FOREIGN_FRAMES.iter().any(|part| frame.contains(part)))?;
+        let (_, symbol) = frame.split_once(" in ")?;
+        symbol.split(' ').next()
+    }
+}
