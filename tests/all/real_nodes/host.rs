@@ -32,7 +32,8 @@ fn sim_after(project: &Project, prelude: &str, args: &str) -> Finished {
 
 /// Returns a project whose server is the driver's mock, with a function of `instrumented.c`.
 fn with_mock(behaviour: &str, flags: &[&str]) -> Project {
-    let project = Project::with(&[("a.toml", "cluster.masters = 1\nscript.steps = ['wait 1s']")]);
+    let scenario = "limit = '5s'\ncluster.masters = 1\nscript.steps = ['start 7000']";
+    let project = Project::with(&[("a.toml", scenario)]);
     let mut gcc = Command::new("gcc");
     gcc.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/crates/servers/tests/lockstep"));
     gcc.args(["mock.c", "instrumented.c", "-g", "-pthread", "-rdynamic"]).args(flags);

@@ -62,7 +62,7 @@ pub(super) struct PreloadedProcess {
     turn_began: Time,
     watchdog: Watchdog,
     is_debugged: bool,
-    /// True for a gcov build, unless it hangs.
+    /// True for a gcov build, until it hangs or exits.
     can_write_coverage: bool,
 }
 
@@ -228,6 +228,7 @@ impl PreloadedProcess {
         match self.channel.read(&mut self.buffer[self.end..]) {
             Ok(count) => self.end += count,
             Err(Closed) => {
+                self.can_write_coverage = false;
                 // The server has exited. The records that it had not sent yet are in a file.
                 let Some(file) = self.unsent.take() else { return false };
                 let Some(records) = read_unsent(&file) else { return false };
