@@ -125,7 +125,7 @@ EXPORT unsigned sleep(unsigned seconds) {
 }
 
 EXPORT int sched_yield(void) {
-    if (!self) return syscall(SYS_sched_yield);
+    if (!self || is_checking_leaks) return syscall(SYS_sched_yield);
     tick();
     yield();
     return 0;

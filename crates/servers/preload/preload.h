@@ -191,6 +191,7 @@ bool prepare_coverage(void);
 void write_coverage(void);
 
 /* sanitizers.c */
+extern bool is_checking_leaks;
 void prepare_sanitizers(void);
 
 /* stack_trace.c */

@@ -27,3 +27,12 @@ EXPORT const char *__ubsan_default_options(void) {
     const char *options = getenv("UBSAN_OPTIONS");
     return options ? options : "";
 }
+
+bool is_checking_leaks;
+
+/* LeakSanitizer calls this before its check at exit. It then calls sched_yield until its tracer has
+ * finished, which must take no virtual time because the number of calls varies. */
+EXPORT int __lsan_is_turned_off(void) {
+    is_checking_leaks = true;
+    return 0;
+}

@@ -43,14 +43,19 @@ impl SanitizerReport {
         self.lines.join("\n")
     }
 
-    /// Identifies the error without addresses, values, paths or line numbers, which differ between
-    /// runs or builds.
+    /// Identifies the error without addresses, values or paths, which differ between runs or builds.
     pub(super) fn site(&self) -> String {
         let kind = self.kind().unwrap_or("error");
-        match self.function() {
-            Some(function) => format!("{}: {kind} in {function}", self.tool),
+        match self.function().or(self.source_line()) {
+            Some(place) => format!("{}: {kind} in {place}", self.tool),
             None => format!("{}: {kind}", self.tool),
         }
+    }
+
+    /// Returns the location of undefined behaviour, for a report that has no stack.
+    fn source_line(&self) -> Option<&str> {
+        let (location, _) = self.lines.first()?.split_once(": runtime error: ")?;
+        location.rsplit('/').next()
     }
 
     fn kind(&self) -> Option<&str> {
@@ -64,8 +69,16 @@ impl SanitizerReport {
 
     /// Returns the server's innermost function, from a line such as `#1 0x4f2 in main a.c:3`.
     fn function(&self) -> Option<&str> {
-        let mut frames = self.lines.iter().filter(|line| line.trim_start().starts_with('#'));
-        let frame = frames.find(|frame| !FOREIGN_FRAMES.iter().any(|part| frame.contains(part)))?;
+        let mut frames = Vec::new();
+        for line in &self.lines {
+            let is_frame = line.trim_start().starts_with('#');
+            if is_frame && !FOREIGN_FRAMES.iter().any(|part| line.contains(part)) {
+                frames.push(line);
+            }
+        }
+
+        // The frames of a static runtime have an offset in parentheses instead of a source line.
+        let frame = frames.iter().find(|frame| !frame.ends_with(')')).or(frames.first())?;
         let (_, symbol) = frame.split_once(" in ")?;
         symbol.split(' ').next()
     }
