@@ -102,3 +102,21 @@ fn received_data_must_fit_the_buffer_of_its_socket() {
     assert!(rejects_data(&mock, 0, &[65_537]));
     assert!(rejects_data(&mock, 4096, &[1]));
 }
+
+fn allowed_cpus(task: &str) -> String {
+    let status = fs::read_to_string(format!("/proc/{task}/status")).unwrap();
+    let list = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
+    list.unwrap().trim().to_owned()
+}
+
+#[test]
+fn a_server_has_one_cpu_and_the_driver_gets_its_own_back() {
+    let before = allowed_cpus("thread-self");
+    let mock = Mock::new("idle_with_child", &[]);
+    let cluster = run(&mock.program, 1).unwrap();
+    let of_server = allowed_cpus(&cluster.pid(NodeNo(0)).unwrap().to_string());
+    assert!(of_server.parse::<usize>().is_ok(), "{of_server}");
+
+    drop(cluster);
+    assert_eq!(allowed_cpus("thread-self"), before);
+}

@@ -4,6 +4,7 @@
 //! sources of nondeterminism. The driver, [`Cluster`], lets one node run at a time, so a run depends
 //! only on the program, the calls made to the driver and the seed. See `docs/lockstep.md`.
 
+pub(crate) mod affinity;
 mod channel;
 mod clients;
 mod cluster;

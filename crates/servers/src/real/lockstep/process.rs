@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process_group};
 
 use crate::real::group::GuardedGroup;
+use crate::real::lockstep::affinity::{ServerCpu, release_thread};
 use crate::real::lockstep::channel::{Channel, Closed};
 use crate::real::lockstep::environment::reset_environment;
 use crate::real::lockstep::host::FixedAddresses;
@@ -49,6 +50,7 @@ pub(super) struct PreloadedProcess {
     child: Child,
     /// The ID of the server, which is not the child if a wrapper script does not use `exec`.
     server_pid: u32,
+    cpu: ServerCpu,
     channel: Channel,
     /// The standard output and standard error.
     output: File,
@@ -97,12 +99,15 @@ impl PreloadedProcess {
         let group = GuardedGroup::without_directory()?;
         // Most runs are repeatable even with random addresses, so a failure is not an error.
         let _addresses = FixedAddresses::enable();
-        let child = group.spawn(&mut command).map_err(cannot_run)?;
+        let cpu = ServerCpu::for_new_server();
+        let child =
+            group.spawn(&mut command).inspect_err(|_| release_thread()).map_err(cannot_run)?;
         Ok(PreloadedProcess {
             program: program.to_owned(),
             group,
             server_pid: child.id(),
             child,
+            cpu,
             channel,
             output,
             unsent: Some(unsent),
@@ -176,6 +181,7 @@ impl PreloadedProcess {
     pub(super) fn begin_turn(&mut self, now: Time, mut batch: &[u8]) -> Result<(), LockstepError> {
         self.turn_began = now;
         self.watchdog = Watchdog::new();
+        self.cpu.follow_driver(self.server_pid);
 
         while !batch.is_empty() {
             match self.channel.write(batch) {
@@ -291,6 +297,7 @@ impl Drop for PreloadedProcess {
         if self.can_write_coverage {
             let _ = self.write_coverage();
         }
+        release_thread();
 
         self.group.kill();
         // The program may have left the group.

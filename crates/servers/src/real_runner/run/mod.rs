@@ -21,7 +21,7 @@ mod yielded_slots;
 
 pub use recording::TurnRecording;
 
-use crate::real::lockstep::{Breakpoint, Cluster, LockstepError};
+use crate::real::lockstep::{Breakpoint, Cluster, LockstepError, affinity};
 use crate::real_runner::allowed::refusal_at;
 use crate::real_runner::{
     DebuggerStop, ExtraClients, RealFinished, RunError, Servers, TraceEvent, preflight,
@@ -157,7 +157,9 @@ fn run_adjusted(
         next_progress: Time::ZERO,
         error: None,
     };
-    run.execute()
+    let result = run.execute();
+    affinity::release_thread();
+    result
 }
 
 struct VirtualRun<'a> {
