@@ -232,7 +232,11 @@ impl PreloadedProcess {
         self.start = 0;
 
         match self.channel.read(&mut self.buffer[self.end..]) {
-            Ok(count) => self.end += count,
+            Ok(0) => {}
+            Ok(count) => {
+                self.end += count;
+                self.watchdog.note_output();
+            }
             Err(Closed) => {
                 self.can_write_coverage = false;
                 // The server has exited. The records that it had not sent yet are in a file.

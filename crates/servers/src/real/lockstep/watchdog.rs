@@ -30,6 +30,11 @@ impl Watchdog {
         Watchdog { sampled: Instant::now(), first_ticks: None, idle_samples: 0 }
     }
 
+    /// Notes that the node has sent records. It may have been idle only because its pipe was full.
+    pub(super) fn note_output(&mut self) {
+        self.idle_samples = 0;
+    }
+
     /// Fails if the processes of `group` have used too much CPU time, or have been idle in too many
     /// samples. Call this at least every `SAMPLE_INTERVAL` during a turn.
     pub(super) fn check(&mut self, group: Pid) -> Result<(), Hang> {
