@@ -7,6 +7,7 @@ mod catalogue;
 mod conformance;
 mod data_loss;
 mod debugging;
+mod host;
 mod logs;
 mod measure;
 mod pods;
