@@ -1,11 +1,12 @@
 //! Measures protocol coverage by counting protocol decisions. This shows which parts of the
 //! protocol a campaign never exercised.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, Suspicion};
@@ -120,23 +121,91 @@ impl RuleHit {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reached(pub BTreeMap<RuleHit, u64>);
 
+impl Reached {
+    pub(crate) fn of(decisions: &[Notice]) -> Reached {
+        let mut reached = Reached::default();
+        for notice in decisions {
+            reached.count(notice);
+        }
+        reached
+    }
+
+    fn count(&mut self, notice: &Notice) {
+        if let Some(hit) = RuleHit::of(notice) {
+            *self.0.entry(hit).or_default() += 1;
+        }
+    }
+}
+
 impl Observer for Reached {
     fn wants(&self) -> Wants {
         Wants { notices: true, ..Wants::default() }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        if let RecordPayload::Notice { notice, .. } = &record.what
-            && let Some(hit) = RuleHit::of(notice)
-        {
-            *self.0.entry(hit).or_default() += 1;
+        if let RecordPayload::Notice { notice, .. } = &record.what {
+            self.count(notice);
         }
+    }
+}
+
+/// The decisions and invariants that test cases may have exercised without leaving evidence.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindSpots {
+    pub paths: BTreeSet<RuleHit>,
+    pub invariants: BTreeSet<Invariant>,
+}
+
+impl BlindSpots {
+    /// A real server may flag a peer between two polls, and limits the rate of the other log lines.
+    const SAMPLED_PATHS: [RuleHit; 4] =
+        [RuleHit::Suspicion, RuleHit::SuspicionOver, RuleHit::DataTooOld, RuleHit::ElectionLost];
+
+    pub(crate) fn of(report: &Report) -> BlindSpots {
+        let mut spots = BlindSpots::default();
+        if !report.is_sampled() {
+            return spots;
+        }
+
+        spots
+            .invariants
+            .extend(Invariant::protocol_rules().filter(|&rule| report.lacks_evidence(rule)));
+        if Invariant::protocol_rules().any(|rule| report.is_unobservable(rule)) {
+            spots.paths.extend(RuleHit::ALL);
+        } else {
+            spots.paths.extend(BlindSpots::SAMPLED_PATHS);
+        }
+        spots
+    }
+
+    pub(crate) fn whole_protocol() -> BlindSpots {
+        BlindSpots { paths: RuleHit::ALL.into(), invariants: Invariant::protocol_rules().collect() }
+    }
+
+    pub(crate) fn union(mut self, other: BlindSpots) -> BlindSpots {
+        self.paths.extend(other.paths);
+        self.invariants.extend(other.invariants);
+        self
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tally::Tally;
+
+    #[test]
+    fn a_stored_campaign_without_decisions_has_not_checked_the_protocol() {
+        let on_server =
+            Tally { plans: 1, examined: [(Invariant::Durability, 1)].into(), ..Tally::default() };
+        let on_model = Tally { reached: [(RuleHit::Elected, 1)].into(), ..on_server.clone() };
+        assert_eq!(on_model.blind_spots(), BlindSpots::default());
+        assert_eq!(on_server.blind_spots(), BlindSpots::whole_protocol());
+
+        let mut resumed = on_server;
+        resumed.merge(&Tally { unobserved: Some(BlindSpots::default()), ..on_model });
+        assert_eq!(resumed.blind_spots(), BlindSpots::whole_protocol());
+    }
 
     #[test]
     fn descriptions_are_unique() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::coverage::RuleHit;
+use crate::coverage::{BlindSpots, RuleHit};
 use crate::harm::{CaseHarm, HarmCount, HarmKind};
 pub use crate::hits::Hits;
 use crate::kind::{FaultKind, Kinds};
@@ -30,6 +30,9 @@ pub struct Tally {
     /// How many times each protocol decision was made.
     #[serde(default)]
     pub reached: BTreeMap<RuleHit, u64>,
+    /// `None` in older campaigns. See [`Tally::blind_spots`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unobserved: Option<BlindSpots>,
     /// How many times each invariant was checked.
     pub examined: BTreeMap<Invariant, u64>,
     /// The number of test cases that exercised each of the four properties.
@@ -78,6 +81,7 @@ impl Tally {
     /// Records the result of one test case.
     pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
         let report = &verdict.report;
+        self.unobserved = Some(self.blind_spots().union(BlindSpots::of(report)));
         self.plans += 1;
 
         // Coverage of faults, protocol decisions and checks.
@@ -129,6 +133,9 @@ impl Tally {
     }
 
     pub fn merge(&mut self, other: &Tally) {
+        if self.unobserved.is_some() || other.unobserved.is_some() {
+            self.unobserved = Some(self.blind_spots().union(other.blind_spots()));
+        }
         self.plans += other.plans;
         self.incomplete.extend(other.incomplete.clone());
 
@@ -151,6 +158,19 @@ impl Tally {
         for (signature, hits) in &other.altered {
             self.altered.entry(signature.clone()).or_default().merge(hits);
         }
+    }
+
+    /// Returns the parts of the protocol for which a count of zero proves nothing.
+    #[must_use]
+    pub fn blind_spots(&self) -> BlindSpots {
+        if let Some(spots) = &self.unobserved {
+            return spots.clone();
+        }
+        // Older campaigns on real servers have results, but no decisions.
+        if self.reached.is_empty() && !self.examined.is_empty() {
+            return BlindSpots::whole_protocol();
+        }
+        BlindSpots::default()
     }
 
     /// Returns the invariants that no test case exercised.

@@ -28,8 +28,7 @@ pub(in crate::cli) struct RunArgs {
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) log: Vec<String>,
 
-    /// Check all invariants and print violations to stderr (see `sim help invariants`). With
-    /// `--server`, only the four properties can be checked.
+    /// Check all invariants and print violations to stderr (see `sim help invariants`).
     #[arg(long)]
     pub(in crate::cli) check: bool,
 

@@ -106,9 +106,7 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     };
 
     let violation = &finding.signature;
-    // A violation that is visible from outside the nodes can be checked directly.
-    let is_observable = violation.invariant.property().is_some() || violation.promise().is_some();
-    if is_observable && let RunBackend::VirtualTime(servers) = backend {
+    if let RunBackend::VirtualTime(servers) = backend {
         let reproductions =
             FuzzedServer::new(servers.clone()).reproductions(&plan, violation, runs);
         return Ok(match reproductions {
@@ -117,7 +115,7 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
         });
     }
 
-    // The exact safety checks need the internal state of the nodes, so compare their symptoms.
+    // Invariants are not checked on the wall clock, so compare their symptoms.
     let experiment = Experiment {
         plan: &plan,
         real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod advice;
+mod bus_packets;
 mod catalogue;
 mod data_loss;
 mod debugging;

@@ -1,4 +1,4 @@
-//! The four properties on real servers.
+//! The four properties and the protocol rules on real servers.
 
 use crate::real_nodes::run::{scenario, with_real_servers};
 
@@ -17,7 +17,7 @@ fn assert_run(steps: &[&str], options: &str, code: i32, texts: &[&str]) {
 
 #[test]
 #[ignore = "real servers"]
-fn a_failover_keeps_all_four_properties() {
+fn a_failover_keeps_the_properties_and_the_protocol_rules() {
     let steps = [
         "wait 1s",
         "kill 7000 for 8s",
@@ -29,8 +29,19 @@ fn a_failover_keeps_all_four_properties() {
         "expect invariant convergence holds",
         "expect invariant single-owner holds",
         "expect invariant shards-get-new-masters holds",
+        "expect invariant one-vote-per-epoch holds",
+        "expect invariant elected-by-majority holds",
+        "expect invariant one-winner-per-epoch holds",
+        "expect invariant winner-has-highest-epoch holds",
+        "expect invariant own-epochs-monotonic holds",
+        "expect invariant peer-epochs-monotonic holds",
+        "expect invariant only-masters-own-slots holds",
+        "expect invariant higher-epoch-wins-slot holds",
+        "expect invariant fail-requires-quorum holds",
+        "expect invariant best-replica-wins holds",
+        "expect invariant persist-before-send holds",
     ];
-    assert_run(&steps, "--check", 0, &["no invariant was violated", "one-vote-per-epoch"]);
+    assert_run(&steps, "--check", 0, &["no invariant was violated", "forget-blacklist"]);
 }
 
 #[test]
@@ -67,4 +78,50 @@ fn a_shard_that_is_not_failed_over_violates_availability() {
 fn an_untested_property_does_not_pass() {
     let steps = ["wait 1s", "expect invariant manual-failovers-lose-nothing holds"];
     assert_run(&steps, "", 1, &["was not tested"]);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_rule_that_needs_the_log_is_not_checked_without_it() {
+    let steps = [
+        "stop workload shop",
+        "kill 7000",
+        "wait 5s",
+        "expect invariant elected-by-majority holds",
+        "expect invariant fail-requires-quorum holds",
+    ];
+    let texts = ["`fail-requires-quorum` was not checked", "not checked, for lack of evidence"];
+    assert_run(&steps, "--check --set config.loglevel=warning", 1, &texts);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn takeovers_in_one_epoch_violate_a_protocol_rule() {
+    let steps = [
+        "stop workload shop",
+        "isolate 7003",
+        "failover 7003 takeover",
+        "failover 7006 takeover",
+        "expect invariant winner-has-highest-epoch holds",
+    ];
+    let texts = ["a TAKEOVER chose an epoch no higher than that of a newer slot owner"];
+    assert_run(&steps, "--set cluster.replicas-per-master=2", 1, &texts);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_key_on_both_ends_of_a_migration_is_found() {
+    for (migrate, code, texts) in [
+        ("on 7000 migrate 127.0.0.1 7001 b 0 1000", 0, &[][..]),
+        ("on 7000 migrate 127.0.0.1 7001 b 0 1000 copy", 1, &["a key exists on both"]),
+    ] {
+        let steps = [
+            "stop workload shop",
+            "on 7000 set b 1",
+            "on 7001 cluster setslot 3300 importing {7000.id}",
+            migrate,
+            "expect invariant no-duplicate-keys holds",
+        ];
+        assert_run(&steps, "", code, texts);
+    }
 }

@@ -59,11 +59,10 @@ fn unsupported_steps_and_keys_are_refused_with_their_lines() {
         "crash 7001 before fsync",
         "upgrade 7002 to valkey-9.1",
         "send on 7000 config set dir /",
-        "expect invariant one-vote-per-epoch holds",
     ];
     let finished = with_fake_server(&scenario(&tables, &steps)).sim("run a.toml --server ./fake");
     finished.assert(2, &["a.toml:4:", "`defects` is not supported", "--server valkey-9.1=PATH"]);
-    finished.assert(2, &["a.toml:7:", "a.toml:8:", "a.toml:9:", "a.toml:10:", "a.toml:11:"]);
+    finished.assert(2, &["a.toml:7:", "a.toml:8:", "a.toml:9:", "a.toml:10:"]);
     finished.assert(2, &["`crash 7001 before fsync` is not supported"]);
     assert_eq!(finished.stdout, "");
 }
@@ -109,9 +108,8 @@ fn a_server_that_does_not_start_is_quoted() {
 
 #[test]
 fn test_skips_an_unsupported_scenario_unless_it_is_named() {
-    let project =
-        with_fake_server(&scenario(FORMED, &["expect invariant one-vote-per-epoch holds"]));
-    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `expect invariant one"]);
+    let project = with_fake_server(&scenario(FORMED, &["hold PING 7000 -> 7001"]));
+    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `hold PING"]);
     project.sim("test a.toml --server ./fake").assert(2, &["a.toml:6:"]);
 }
 

@@ -68,6 +68,10 @@ fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split(
     let search = "fuzz a.toml --profile p.toml --on-server ./broken --seeds 0..1 --full";
     let single = project.sim(&format!("{search} --out all"));
     single.assert(3, &["failover-completes", "the model does not reproduce it"]);
+    let gaps =
+        ["never reached: a replica is elected", "not checked: whether an election times out"];
+    single.assert(3, &gaps);
+    assert!(!single.stdout.contains("a quorum of failure reports turns PFAIL into FAIL"));
     let finding = single.stdout.lines().find(|line| line.ends_with("scenario.toml")).unwrap();
     let path = finding.split(' ').next_back().unwrap();
     project.sim(&format!("run {path} --server ./broken")).assert(1, &["was violated"]);

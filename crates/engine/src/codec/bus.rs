@@ -17,7 +17,8 @@ use sim_node::wire::section::{Gossip, GossipSection};
 use sim_store::id::{Endpoint, Ids, NodeId, NodeIx};
 use sim_store::slot::{SLOTS, SlotSet};
 
-const SIGNATURE: &[u8; 4] = b"RCmb";
+/// The first bytes of every packet.
+pub const SIGNATURE: &[u8; 4] = b"RCmb";
 const VERSION: u16 = 1;
 const NAME_BYTES: usize = 40;
 const IP_BYTES: usize = 46;
@@ -115,13 +116,53 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
     }
     let DecodedHeader { mut packet, gossip_count, extension_count } = input.header(ids)?;
 
+    read_body(&mut input, &mut packet, gossip_count, ids)?;
+    if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
+        packet.gossip.extensions = extensions::read(&mut input, extension_count, ids)?;
+    }
+
+    let has_trailing_bytes = !input.0.is_empty();
+    if has_trailing_bytes {
+        return Err(WireError::Malformed);
+    }
+    Ok(packet)
+}
+
+/// Decodes a packet between real servers, which may be newer than the model. Extensions are
+/// skipped. Returns `None` for an unknown type, which includes all packets with a light header.
+///
+/// # Errors
+/// Fails if the packet has another protocol version, or if a known field is missing or invalid.
+pub fn decode_known_parts(bytes: &[u8], ids: &mut Ids) -> Result<Option<Packet>, WireError> {
+    let mut input = FieldReader(bytes);
+    if !input.take(PREFIX_BYTES)?.starts_with(SIGNATURE) {
+        return Err(WireError::Signature);
+    }
+    if input.u16()? != VERSION {
+        return Err(WireError::Malformed);
+    }
+
+    let DecodedHeader { mut packet, gossip_count, .. } = match input.header(ids) {
+        Err(WireError::UnknownType(_)) => return Ok(None),
+        header => header?,
+    };
+    read_body(&mut input, &mut packet, gossip_count, ids)?;
+    Ok(Some(packet))
+}
+
+/// Reads the part of a packet between its header and its extensions.
+fn read_body(
+    input: &mut FieldReader<'_>,
+    packet: &mut Packet,
+    gossip_count: u16,
+    ids: &mut Ids,
+) -> Result<(), WireError> {
     match packet.kind {
         MessageType::Ping | MessageType::Pong | MessageType::Meet => {
             for _ in 0..gossip_count {
                 let entry = input.gossip(ids)?;
                 packet.gossip.push(entry);
             }
-            packet.gossip.extensions = extensions::read(&mut input, extension_count, ids)?;
         }
         MessageType::Fail => packet.body = Body::Fail(input.required_name(ids)?),
         // The model represents a sharded PUBLISH as `Module`.
@@ -142,12 +183,7 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
         }
         MessageType::AuthRequest | MessageType::AuthAck | MessageType::MfStart => {}
     }
-
-    let has_trailing_bytes = !input.0.is_empty();
-    if has_trailing_bytes {
-        return Err(WireError::Malformed);
-    }
-    Ok(packet)
+    Ok(())
 }
 
 struct DecodedHeader {

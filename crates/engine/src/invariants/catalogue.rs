@@ -152,6 +152,11 @@ impl Invariant {
     /// The four end-to-end properties.
     pub const PROPERTIES: [Invariant; 4] = [Durability, Availability, Convergence, SingleOwner];
 
+    /// Returns the checks of single protocol rules, which are not part of any property.
+    pub fn protocol_rules() -> impl Iterator<Item = Invariant> {
+        Invariant::ALL.into_iter().filter(|invariant| invariant.property().is_none())
+    }
+
     /// Returns the stable name, which transcripts, JSON, CSV and stored campaigns use.
     #[must_use]
     pub const fn name(self) -> &'static str {

@@ -4,8 +4,8 @@
 //!
 //! - The four end-to-end `properties` are durability, availability, convergence and single owner.
 //!   They use only faults, node replies and client histories, so they also work on real servers.
-//! - The `safety` checks cover individual protocol rules, such as one vote per epoch. They need the
-//!   decisions that only a simulated node reports.
+//! - The `safety` checks cover individual protocol rules, such as one vote per epoch. A simulated
+//!   node reports its decisions. Those of a real server are reconstructed for a [`SampledChecker`].
 //!
 //! Both groups read the shared `state` and write to a [`Report`].
 //!
@@ -19,6 +19,7 @@ mod per_node;
 mod properties;
 mod report;
 mod safety;
+mod sampled;
 mod shard_log;
 mod state;
 
@@ -29,6 +30,7 @@ pub use messages::{
 pub use properties::replication::ReplicaState;
 pub use properties::{PropertyChecker, recovery_bound, settling_bound};
 pub use report::{Harm, Report, Violation, WritesDone};
+pub use sampled::SampledChecker;
 
 use crate::invariants::safety::{EventContext, SafetyChecks};
 use crate::network::NodeNo;

@@ -133,6 +133,11 @@ pub struct Report {
     checked: Vec<u64>,
     /// The invariants that are not satisfied yet, but whose deadline has not passed.
     undecided: BTreeSet<Invariant>,
+    /// The invariants that applied to an event for which the evidence was incomplete.
+    skipped: BTreeSet<Invariant>,
+    /// The invariants for which even the events may have gone unnoticed.
+    pub(super) unobservable: BTreeSet<Invariant>,
+    pub(super) is_sampled: bool,
     exemptions: BTreeSet<Exemption>,
     pub(super) writes: WritesDone,
     pub(super) harm: Harm,
@@ -150,6 +155,18 @@ impl Report {
     pub(super) fn checked(&mut self, invariant: Invariant) {
         self.checked.resize(Invariant::ALL.len(), 0);
         self.checked[invariant as usize] += 1;
+    }
+
+    /// Discards the results for an invariant, and notes if there were any.
+    pub(super) fn skip(&mut self, invariant: Invariant) {
+        if self.count(invariant) == 0 {
+            return;
+        }
+        self.skipped.insert(invariant);
+        self.violations.retain(|entry| entry.violation.invariant != invariant);
+        if let Some(count) = self.checked.get_mut(invariant as usize) {
+            *count = 0;
+        }
     }
 
     pub(super) fn exempt(&mut self, exemption: Exemption) {
@@ -236,6 +253,9 @@ impl Report {
         }
 
         self.undecided.append(&mut other.undecided);
+        self.skipped.append(&mut other.skipped);
+        self.unobservable.append(&mut other.unobservable);
+        self.is_sampled |= other.is_sampled;
         self.exemptions.append(&mut other.exemptions);
         self.writes.add(&other.writes);
         self.harm = self.harm.max(other.harm);
@@ -414,6 +434,26 @@ impl Report {
         self.undecided.contains(&invariant) && !self.is_violated(invariant)
     }
 
+    /// Returns true if the nodes were observed from outside, as real servers are.
+    #[must_use]
+    pub fn is_sampled(&self) -> bool {
+        self.is_sampled
+    }
+
+    /// Returns true if the evidence for an invariant, such as the servers' logs, was unavailable.
+    #[must_use]
+    pub fn is_unobservable(&self, invariant: Invariant) -> bool {
+        self.unobservable.contains(&invariant) && !self.is_violated(invariant)
+    }
+
+    /// Returns true if a violation may have been missed for lack of evidence. If the
+    /// [count](Report::count) is not zero, other events were checked.
+    #[must_use]
+    pub fn lacks_evidence(&self, invariant: Invariant) -> bool {
+        let has_gap = self.skipped.contains(&invariant) || self.unobservable.contains(&invariant);
+        has_gap && !self.is_violated(invariant)
+    }
+
     fn is_violated(&self, invariant: Invariant) -> bool {
         self.violations.iter().any(|entry| entry.kind.violates(invariant))
     }
@@ -425,7 +465,7 @@ impl Report {
         if count == 0 && self.is_violated(invariant) {
             return 1;
         }
-        if self.is_undecided(invariant) {
+        if self.is_undecided(invariant) || self.is_unobservable(invariant) {
             return 0;
         }
         count

@@ -1,6 +1,4 @@
 //! Runs a campaign's test cases on a real server, on virtual time, instead of the model.
-//!
-//! Only the four properties, the scenario's promises and crashes can be observed there.
 
 mod findings;
 
@@ -187,10 +185,12 @@ impl FuzzedServer {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
                 _ => undecided_summary(),
             };
-            last_run = Some(run.map(|run| (run.summary, run.report, run.crash_site)));
+            last_run =
+                Some(run.map(|run| (run.summary, run.report, run.crash_site, run.decisions)));
             summary
         });
-        let (summary, report, crash_site) = last_run.expect("the plan runs at least once")?;
+        let (summary, report, crash_site, decisions) =
+            last_run.expect("the plan runs at least once")?;
         let report = report.unwrap_or_default();
 
         if let Some(site) = crash_site {
@@ -200,7 +200,7 @@ impl FuzzedServer {
             check_completed(&summary, &broken)?;
             broken.extend(report.violations().map(Signature::of));
         }
-        Ok(TrialResult { ending: summary.ending, broken, report, reached: Reached::default() })
+        Ok(TrialResult { ending: summary.ending, broken, report, reached: Reached::of(&decisions) })
     }
 
     /// Returns the number of `runs` with consecutive seeds that violate the invariant or the

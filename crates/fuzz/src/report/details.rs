@@ -110,13 +110,18 @@ pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
         lines.push(format!("exemption `{name}` in {cases}: {}", exemption.description()));
     }
 
-    let CoverageGaps { invariants, faults, paths } = CoverageGaps::of(tally);
+    let CoverageGaps { invariants, faults, paths, unchecked_invariants, unchecked_paths } =
+        CoverageGaps::of(tally);
     if !faults.is_empty() {
         lines.push(format!("faults never injected: {}", faults.join(", ")));
     }
     lines.extend(paths.iter().map(|path| format!("never reached: {path}")));
     if !invariants.is_empty() {
         lines.push(format!("invariants never exercised: {}", invariants.join(", ")));
+    }
+    lines.extend(unchecked_paths.iter().map(|path| format!("not checked: whether {path}")));
+    if !unchecked_invariants.is_empty() {
+        lines.push(format!("invariants not checked: {}", unchecked_invariants.join(", ")));
     }
     lines
 }

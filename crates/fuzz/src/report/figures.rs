@@ -72,18 +72,26 @@ pub(super) struct CoverageGaps {
     pub(super) invariants: Vec<&'static str>,
     pub(super) faults: Vec<&'static str>,
     pub(super) paths: Vec<RuleHit>,
+    /// The invariants and paths that were never observed, but may have been exercised.
+    pub(super) unchecked_invariants: Vec<&'static str>,
+    pub(super) unchecked_paths: Vec<RuleHit>,
 }
 
 impl CoverageGaps {
     pub(super) fn of(tally: &Tally) -> CoverageGaps {
-        let mut invariants: Vec<Invariant> = tally.untested().collect();
+        let blind_spots = tally.blind_spots();
+        let (unchecked, mut invariants): (Vec<_>, Vec<_>) =
+            tally.untested().partition(|invariant| blind_spots.invariants.contains(invariant));
         invariants.sort_by_key(|invariant| !Invariant::PROPERTIES.contains(invariant));
         let faults = FaultKind::all().filter(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
         let paths = RuleHit::ALL.into_iter().filter(|hit| !tally.reached.contains_key(hit));
+        let (unchecked_paths, paths) = paths.partition(|hit| blind_spots.paths.contains(hit));
         CoverageGaps {
             invariants: invariants.into_iter().map(Invariant::display_name).collect(),
             faults: faults.map(FaultKind::name).collect(),
-            paths: paths.collect(),
+            paths,
+            unchecked_invariants: unchecked.into_iter().map(Invariant::display_name).collect(),
+            unchecked_paths,
         }
     }
 }

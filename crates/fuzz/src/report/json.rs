@@ -80,8 +80,10 @@ pub fn results(report: &CampaignReport<'_>, is_complete: bool) -> Vec<Value> {
     let mut records: Vec<Value> =
         ranked(report).iter().map(|entry| result(report, entry)).collect();
 
-    let CoverageGaps { invariants, faults, paths } = CoverageGaps::of(tally);
+    let CoverageGaps { invariants, faults, paths, unchecked_invariants, unchecked_paths } =
+        CoverageGaps::of(tally);
     let paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
+    let unchecked_paths: Vec<String> = unchecked_paths.iter().map(ToString::to_string).collect();
     let outcomes: BTreeMap<_, _> =
         tally.harm.iter().map(|(kind, count)| (kind, count.cases)).collect();
     records.push(json!({
@@ -97,6 +99,7 @@ pub fn results(report: &CampaignReport<'_>, is_complete: bool) -> Vec<Value> {
         "tested": tally.tested,
         "exemptions": tally.exemptions,
         "never_tested": { "invariants": invariants, "faults": faults, "paths": paths },
+        "not_checked": { "invariants": unchecked_invariants, "paths": unchecked_paths },
     }));
     records
 }

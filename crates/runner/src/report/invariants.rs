@@ -74,14 +74,39 @@ impl ViolationReport<'_> {
             writeln!(f, "exemption {}: {}", exemption.name(), exemption.description())?;
         }
 
-        let untested: Vec<&str> = Invariant::ALL
-            .into_iter()
-            .filter(|&invariant| self.report.count(invariant) == 0)
-            .map(Invariant::display_name)
-            .collect();
-        if !untested.is_empty() {
-            writeln!(f, "not tested: {}", untested.join(", "))?;
+        for line in coverage_gaps(self.report, &Invariant::ALL, Invariant::display_name) {
+            writeln!(f, "{line}")?;
         }
         Ok(())
     }
+}
+
+/// Returns lines that list the `invariants` that never applied, and those that lack evidence.
+#[must_use]
+pub fn coverage_gaps(
+    report: &Report,
+    invariants: &[Invariant],
+    name: fn(Invariant) -> &'static str,
+) -> Vec<String> {
+    let mut untested = Vec::new();
+    let mut unchecked = Vec::new();
+    let mut partly_checked = Vec::new();
+    for &invariant in invariants {
+        let was_checked = report.count(invariant) > 0;
+        if report.lacks_evidence(invariant) && was_checked {
+            partly_checked.push(name(invariant));
+        } else if report.lacks_evidence(invariant) {
+            unchecked.push(name(invariant));
+        } else if !was_checked {
+            untested.push(name(invariant));
+        }
+    }
+
+    let groups = [
+        ("not tested", untested),
+        ("not checked, for lack of evidence", unchecked),
+        ("not checked at every event", partly_checked),
+    ];
+    let listed = groups.iter().filter(|(_, names)| !names.is_empty());
+    listed.map(|(label, names)| format!("{label}: {}", names.join(", "))).collect()
 }

@@ -7,6 +7,7 @@ use crate::real_runner::view::{NodeSource, RealView};
 use crate::real_runner::{Trace, TurnRecording};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
 use sim_runner::runner::interpreter::ClusterView;
 use sim_runner::runner::record::{Ending, Summary};
 use sim_scenario::diagnostic::Diagnostic;
@@ -40,8 +41,10 @@ pub struct RealFinished {
     pub crashed: Vec<NodeNo>,
     /// Identifies the first crash across runs, for example by the failed assertion.
     pub crash_site: Option<String>,
-    /// The results for the four properties, if the options or the script asked for them.
+    /// The results for the invariants, if the options or the script asked for them.
     pub report: Option<Report>,
+    /// The protocol decisions that were observed, for measuring coverage. Details may be missing.
+    pub decisions: Vec<Notice>,
     /// How the script ended, regardless of any crashes.
     pub script_ending: Ending,
     pub recording: TurnRecording,

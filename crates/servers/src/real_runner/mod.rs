@@ -6,7 +6,8 @@
 //!
 //! *Architecture invariant:* querying a real node is visible to that node, so the queries depend
 //! only on the plan and the seed, never on the options or the sink. Tools read the [`Trace`]
-//! afterwards. One seed therefore gives the same run under every command.
+//! afterwards. One seed therefore gives the same run under every command. Only a run that may end
+//! early also inspects the replicas, once its cluster has settled.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
 #[cfg(all(feature = "servers", unix))]

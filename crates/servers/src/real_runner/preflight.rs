@@ -9,7 +9,6 @@ use crate::real_runner::Servers;
 use crate::real_runner::allowed::{
     Untranslated, in_file_order, not_allowed, refused, too_many_nodes,
 };
-use sim_engine::invariants::Invariant;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
@@ -126,13 +125,6 @@ fn unsupported_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnost
     let span = planned.span.clone();
 
     match &planned.step {
-        Step::ExpectInvariants(invariants)
-            if invariants.iter().all(|invariant| invariant.property().is_none()) =>
-        {
-            let names = Invariant::PROPERTIES.map(Invariant::name).join(", ");
-            let hint = format!("real servers can be checked for {names}, and their views");
-            Some(refused(text, span, "this needs the internal state of simulated nodes").hint(hint))
-        }
         Step::Upgrade(_, version) => match servers.of_version(*version) {
             Some(_) => None,
             None => Some(no_program_of(*version, &span)),

@@ -50,8 +50,12 @@ impl NodeSnapshot {
 
     /// Returns the slots that the node has in the IMPORTING state.
     pub fn importing(&self) -> impl Iterator<Item = Slot> {
-        let entries = self.nodes.split('[').skip(1);
-        entries.filter_map(|entry| Slot::new(entry.split_once("-<-")?.0.parse().ok()?))
+        self.imports().map(|(slot, _)| slot)
+    }
+
+    /// Returns the slots that the node has in the IMPORTING state, each with its source.
+    pub fn imports(&self) -> impl Iterator<Item = (Slot, NodeId)> {
+        self.open_slots("-<-")
     }
 
     /// Returns the node to which a slot is MIGRATING.
@@ -62,9 +66,13 @@ impl NodeSnapshot {
 
     /// Returns the slots that the node has in the MIGRATING state, each with its target.
     pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
-        self.nodes.split('[').skip(1).filter_map(|entry| {
-            let (slot, target) = entry.split_once(']')?.0.split_once("->-")?;
-            Some((Slot::new(slot.parse().ok()?)?, target.parse().ok()?))
+        self.open_slots("->-")
+    }
+
+    fn open_slots(&self, arrow: &'static str) -> impl Iterator<Item = (Slot, NodeId)> {
+        self.nodes.split('[').skip(1).filter_map(move |entry| {
+            let (slot, peer) = entry.split_once(']')?.0.split_once(arrow)?;
+            Some((Slot::new(slot.parse().ok()?)?, peer.parse().ok()?))
         })
     }
 

@@ -13,7 +13,7 @@ use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
 #[derive(Debug, Default)]
-pub(super) struct EpochChecks(PerNode<KnownEpochs>);
+pub(crate) struct EpochChecks(PerNode<KnownEpochs>);
 
 /// The values that a node must not lose in a restart.
 #[derive(Debug, Clone, Copy, Default)]
@@ -92,6 +92,14 @@ impl EpochChecks {
             RecordPayload::Notice { node, notice } => self.handle_notice(ctx, report, node, notice),
             _ => {}
         }
+    }
+
+    /// Notes the epochs that were found in a synced file.
+    pub(crate) fn record_sync(&mut self, node: NodeNo, config: Epoch, last_vote: Epoch) {
+        // A message that is still in flight may stem from an earlier file.
+        let on_disk = &mut self.0.of(node).on_disk;
+        on_disk.config = on_disk.config.max(config);
+        on_disk.last_vote = on_disk.last_vote.max(last_vote);
     }
 
     /// Checks that epochs never decrease, and that they are saved before they are sent.

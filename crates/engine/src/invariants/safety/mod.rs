@@ -69,7 +69,7 @@ impl EventContext<'_> {
 pub(super) struct SafetyChecks {
     votes: votes::VoteChecks,
     candidates: candidates::CandidateChecks,
-    epochs: epochs::EpochChecks,
+    pub(super) epochs: epochs::EpochChecks,
     slots: slots::SlotChecks,
     failure: failure::FailureChecks,
     membership: membership::MembershipChecks,

@@ -16,6 +16,7 @@ use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
+use sim_store::time::Time;
 
 #[derive(Debug, Default)]
 pub(super) struct SlotChecks {
@@ -208,12 +209,25 @@ pub(crate) fn check_key_copies(world: &World, report: &mut Report) {
             let Some(source) = source else { continue };
 
             for key in target.server.keys.keys_in_slot(slot) {
-                report.checked(Invariant::OneCopyOfEachKey);
-                if source.server.keys.get(key).is_some() {
-                    let nodes = vec![source.node, target.node];
-                    report.add_outcome(ViolationKind::KeyOnBothMasters, world.now(), nodes);
-                }
+                let is_on_source = source.server.keys.get(key).is_some();
+                report.check_imported_key(world.now(), source.node, target.node, is_on_source);
             }
+        }
+    }
+}
+
+impl Report {
+    /// Checks a key that `target` has in a slot that it is importing from `source`.
+    pub fn check_imported_key(
+        &mut self,
+        at: Time,
+        source: NodeNo,
+        target: NodeNo,
+        is_on_source: bool,
+    ) {
+        self.checked(Invariant::OneCopyOfEachKey);
+        if is_on_source {
+            self.add_outcome(ViolationKind::KeyOnBothMasters, at, vec![source, target]);
         }
     }
 }

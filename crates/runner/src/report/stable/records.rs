@@ -21,7 +21,7 @@ pub(in crate::report) struct StableRecords<'a> {
 impl StableRecords<'_> {
     /// Returns true for a note that only the model, or only a run on real servers, adds.
     fn is_backend_note(&self, text: &str) -> bool {
-        if !text.starts_with("note: ") && !text.starts_with("not tested: ") {
+        if !["note: ", "not tested: ", "not checked"].iter().any(|start| text.starts_with(start)) {
             return false;
         }
         let mut steps = self.plan.steps.iter();

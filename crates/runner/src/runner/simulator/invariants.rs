@@ -62,6 +62,10 @@ pub fn invariant_failure(
     }
 
     let &[invariant] = expected else { return None };
+    if report.count(invariant) == 0 && report.lacks_evidence(invariant) {
+        let detail = "the servers' packets, files and logs do not show whether it holds";
+        return Some(invariant_error(invariant, "not checked", detail, plan, span));
+    }
     let detail = if report.is_undecided(invariant) {
         "the cluster has not recovered yet, but still has time; wait longer"
     } else if report.count(invariant) == 0 {

@@ -12,7 +12,7 @@ use crate::real::lockstep::node::LockstepNode;
 use crate::real::lockstep::peek::Logins;
 use crate::real::lockstep::{
     Breakpoint, ClientKey, LockstepError, LockstepNodeSetup, LoggedLine, ProbedProgram, ServerExit,
-    TurnHistory,
+    Tapped, TappedEvent, TurnHistory,
 };
 use sim_engine::network::graph::Paths;
 use sim_engine::network::streams::Streams;
@@ -75,6 +75,8 @@ pub struct Cluster {
     pub(super) breakpoint: Option<Breakpoint>,
     exits: Vec<ServerExit>,
     log: Vec<LoggedLine>,
+    /// `None` until [`Cluster::start_tapping`].
+    tapped: Option<Vec<TappedEvent>>,
     fingerprint: Fingerprint,
     history: TurnHistory,
 }
@@ -123,6 +125,7 @@ impl Cluster {
             breakpoint: None,
             exits: Vec::new(),
             log: Vec::new(),
+            tapped: None,
             fingerprint: Fingerprint::default(),
             history: TurnHistory::default(),
         })
@@ -207,6 +210,16 @@ impl Cluster {
     /// Takes the lines that the nodes have logged since the last call, in time order.
     pub fn take_log(&mut self) -> Vec<LoggedLine> {
         std::mem::take(&mut self.log)
+    }
+
+    /// Starts to keep bus packets and syncs of nodes.conf for [`Cluster::take_tapped`].
+    pub(crate) fn start_tapping(&mut self) {
+        self.tapped.get_or_insert_default();
+    }
+
+    /// Takes the events since the last call. Take the log at the same time.
+    pub(crate) fn take_tapped(&mut self) -> Vec<TappedEvent> {
+        self.tapped.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Returns the contents of a file in a node's directory. The name must not come from a scenario.
@@ -318,6 +331,7 @@ impl Cluster {
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
 
         // Record the turn even if it has failed.
+        let log_start = self.log.len();
         node.log.update();
         for text in node.log.take_lines() {
             self.fingerprint.absorb_bytes(text.as_bytes());
@@ -330,10 +344,29 @@ impl Cluster {
         if result.is_err() {
             node.kill(now, &mut self.net);
         }
+        self.tap_turn(number, log_start);
         if let Some(exit) = result? {
             self.exits.push(exit);
         }
         Ok(())
+    }
+
+    /// Places a turn's packets before its log lines, and the `fsync` that ended it after them.
+    fn tap_turn(&mut self, node: NodeNo, log_start: usize) {
+        let LockstepNode { running, disk, .. } = &mut self.nodes[node.index()];
+        let synced = disk.synced_nodes_conf.take().map(Tapped::Synced);
+        let packets = match running {
+            Some(running) => std::mem::take(&mut running.sockets.tapped),
+            None => vec![Tapped::Ended],
+        };
+
+        let Some(tapped) = &mut self.tapped else { return };
+        for what in packets {
+            tapped.push(TappedEvent { node, log_position: log_start, what });
+        }
+        if let Some(what) = synced {
+            tapped.push(TappedEvent { node, log_position: self.log.len(), what });
+        }
     }
 
     fn step_network(&mut self) -> Stepped {

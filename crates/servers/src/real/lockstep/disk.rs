@@ -18,6 +18,7 @@ use crate::real::server::{LOG, OUTPUT_FILE};
 use sim_engine::world::FaultError;
 use sim_engine::world::disk::{DiskConfig, first_half};
 use sim_node::persistence::append_only::WRITE_BACK;
+use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
 /// The interval at which Linux looks for old dirty data.
@@ -107,6 +108,8 @@ pub(super) struct NodeDisk {
     last_turn: Time,
     next_write_back: Time,
     snapshot: Option<Contents>,
+    /// The nodes.conf that the server has synced in the current turn.
+    pub(super) synced_nodes_conf: Option<Vec<u8>>,
 }
 
 fn failed(error: io::Error) -> RealError {
@@ -124,6 +127,7 @@ impl NodeDisk {
             last_turn: Time::ZERO,
             next_write_back: Time::ZERO + WRITE_BACK_INTERVAL,
             snapshot: None,
+            synced_nodes_conf: None,
         };
         disk.sync_all()?;
         Ok(disk)
@@ -185,13 +189,22 @@ impl NodeDisk {
 
     /// Starts an `fsync` of a file or a directory.
     pub(super) fn sync(&mut self, now: Time, inode: u64) -> Result<(), RealError> {
-        if !self.config.syncs {
-            return Ok(());
-        }
         self.complete_syncs(now);
         self.scan().map_err(failed)?;
-        if let Some(entry) = self.entries.values_mut().find(|entry| entry.inode == inode) {
-            entry.syncing = Some((now + self.sync_time, Image::of(&entry.file).map_err(failed)?));
+        let Some((name, entry)) = self.entries.iter_mut().find(|(_, entry)| entry.inode == inode)
+        else {
+            return Ok(());
+        };
+
+        // Later versions sync a temporary file, whose name a patch may change.
+        let image = Image::of(&entry.file).map_err(failed)?;
+        let starts_with_id =
+            matches!(&image, Image::Bytes(bytes) if NodeId::from_argument(bytes).is_some());
+        if starts_with_id || name.to_string_lossy().contains("nodes.conf") {
+            self.synced_nodes_conf = Some(image.clone().into_bytes().map_err(failed)?);
+        }
+        if self.config.syncs {
+            entry.syncing = Some((now + self.sync_time, image));
         }
         Ok(())
     }

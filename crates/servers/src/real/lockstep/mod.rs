@@ -19,6 +19,7 @@ mod process;
 mod program;
 mod protocol;
 mod sockets;
+mod tap;
 mod watchdog;
 
 pub use clients::{ClientId, ClientKey, ClientState, ServerWrites};
@@ -30,3 +31,4 @@ pub use history::{DivergentTurn, TurnHistory};
 pub use log::LoggedLine;
 pub use node::{LockstepNodeSetup, ServerExit};
 pub use program::ProbedProgram;
+pub(crate) use tap::{Tapped, TappedEvent};

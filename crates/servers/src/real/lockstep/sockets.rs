@@ -8,6 +8,7 @@ use rustix::io::Errno;
 
 use crate::real::lockstep::ServerWrites;
 use crate::real::lockstep::protocol::{DriverRecord, MAX_SOCKETS, SocketCall, WINDOW};
+use crate::real::lockstep::tap::{PacketSplitter, Tapped};
 use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
@@ -25,7 +26,7 @@ pub(super) enum SocketCallError {
     AddressInUse(SocketAddr),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct NodeConnection {
     writes: ServerWrites,
     /// `None` after `shutdown`, and for the hidden connection.
@@ -36,12 +37,13 @@ struct NodeConnection {
     buffered: usize,
     /// How the stream has ended, if it has. This is passed on after the inbox.
     end: Option<Result<(), Errno>>,
+    incoming: PacketSplitter,
+    outgoing: PacketSplitter,
 }
 
 impl NodeConnection {
     fn new(link: Option<LinkId>) -> NodeConnection {
-        let writes = ServerWrites::default();
-        NodeConnection { writes, link, inbox: VecDeque::new(), buffered: 0, end: None }
+        NodeConnection { link, ..NodeConnection::default() }
     }
 
     fn has_input(&self) -> bool {
@@ -70,6 +72,8 @@ pub(super) struct NodeSockets {
     /// The connections for which `has_input` is true.
     ready: BTreeSet<u32>,
     hidden: Hidden,
+    /// The bus packets of the current turn.
+    pub(super) tapped: Vec<Tapped>,
 }
 
 impl NodeSockets {
@@ -83,6 +87,7 @@ impl NodeSockets {
             events: Vec::new(),
             ready: BTreeSet::new(),
             hidden: Hidden::default(),
+            tapped: Vec::new(),
         }
     }
 
@@ -103,6 +108,7 @@ impl NodeSockets {
                 let (front, _) = connection.inbox.as_slices();
                 let count = front.len().min(WINDOW - connection.buffered);
                 DriverRecord::Data { socket, bytes: &front[..count] }.write(out);
+                connection.incoming.push(&front[..count]);
                 connection.inbox.drain(..count);
                 connection.buffered += count;
             }
@@ -241,6 +247,10 @@ impl NodeSockets {
                 if let Some(link) = connection.link {
                     connection.writes.count += 1;
                     connection.writes.is_error = bytes.starts_with(b"-");
+                    connection.outgoing.push(&bytes);
+                    connection
+                        .outgoing
+                        .advance(bytes.len(), |packet| self.tapped.push(Tapped::Sent(packet)));
                     net.send(now, link, bytes);
                 } else if self.hidden.socket == Some(socket) {
                     self.hidden.received.extend(bytes);
@@ -259,6 +269,7 @@ impl NodeSockets {
             (SocketCall::Consumed(count), Some(connection)) => {
                 let left = connection.buffered.checked_sub(count);
                 connection.buffered = left.ok_or(SocketCallError::Invalid)?;
+                connection.incoming.advance(count, |packet| self.tapped.push(Tapped::Read(packet)));
                 if let Some(link) = connection.link {
                     net.consume(now, link, count);
                 }

@@ -8,6 +8,8 @@
 mod exit;
 mod log_event;
 mod logged;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub(super) mod protocol;
 mod service;
 mod snapshot;
 

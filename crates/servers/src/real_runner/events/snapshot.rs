@@ -23,32 +23,33 @@ use sim_store::time::{Span, Time};
 const SNAPSHOT_LAG: Span = Span::millis(50);
 
 /// A node's table, as listed by CLUSTER NODES.
-struct ListedTable {
-    myself: NodeIx,
-    entries: BTreeMap<NodeIx, ListedPeer>,
+pub(super) struct ListedTable {
+    pub(super) myself: NodeIx,
+    pub(super) entries: BTreeMap<NodeIx, ListedPeer>,
     /// The temporary IDs of nodes that are not in `entries` yet.
     handshakes: BTreeSet<NodeIx>,
-    slots: Owners<NodeIx>,
+    pub(super) slots: Owners<NodeIx>,
 }
 
-struct ListedPeer {
-    role: NodeRole,
-    flags: Flags,
-    epoch: Epoch,
+pub(super) struct ListedPeer {
+    pub(super) role: NodeRole,
+    pub(super) flags: Flags,
+    pub(super) epoch: Epoch,
 }
 
 impl ListedTable {
-    /// Returns `None` if the snapshot has no line for the node itself.
-    fn of(snapshot: &NodeSnapshot, ids: &mut Ids) -> Option<ListedTable> {
+    /// Returns `None` if there is no line for the node itself.
+    pub(super) fn of(lines: &[NodeLine], ids: &mut Ids) -> Option<ListedTable> {
+        let myself = lines.iter().find(|line| line.flags.any(Flags::MYSELF))?;
         let mut table = ListedTable {
-            myself: ids.intern(snapshot.myself()?.id),
+            myself: ids.intern(myself.id),
             entries: BTreeMap::new(),
             handshakes: BTreeSet::new(),
             slots: Owners::new(),
         };
 
         // Servers list nodes in hash table order, which is of no interest.
-        let mut lines: Vec<&NodeLine> = snapshot.lines.iter().collect();
+        let mut lines: Vec<&NodeLine> = lines.iter().collect();
         lines.sort_by_key(|line| line.port);
         for line in lines {
             table.add_line(line, ids);
@@ -115,7 +116,7 @@ impl ListedTable {
     }
 
     /// Returns the notices that turn `view` into this table.
-    fn changes(&self, view: &NodeView) -> Vec<Notice> {
+    pub(super) fn changes(&self, view: &NodeView) -> Vec<Notice> {
         let mut notices = Vec::new();
         for (&peer, entry) in &self.entries {
             if peer != self.myself && !view.knows(peer) {
@@ -142,7 +143,7 @@ impl ListedTable {
 
     /// Returns the reason for the node's cluster state. Returns `Served` if the state is `ok`, and
     /// also if nothing in this table explains a state of `fail`.
-    fn coverage(&self, is_state_ok: bool, needs_all_slots: bool) -> Coverage {
+    pub(super) fn coverage(&self, is_state_ok: bool, needs_all_slots: bool) -> Coverage {
         // Only masters that own slots count.
         let runs = self.slots.runs();
         let owners = self.entries.iter().filter(|&(&name, peer)| {
@@ -198,7 +199,7 @@ fn push_flag_changes(notices: &mut Vec<Notice>, view: &NodeView, about: NodeIx, 
 impl<S: EventSink> TraceReader<'_, S> {
     /// Reports the differences between a node's snapshot and its previous state.
     pub(super) fn snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
-        let Some(mut table) = ListedTable::of(snapshot, &mut self.ids) else { return };
+        let Some(mut table) = ListedTable::of(&snapshot.lines, &mut self.ids) else { return };
         let Some(process) = self.processes.get_mut(&node) else { return };
         table.apply_recently_logged(at, &process.logged_flags);
 

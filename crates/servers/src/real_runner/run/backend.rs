@@ -103,6 +103,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             // The goal only needs another look if the state of the nodes may have changed.
             let version = Some(self.net.nodes.version());
             if evaluated_version != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
+                self.net.nodes.stop_watching();
                 return Ok(true);
             }
             evaluated_version = version;
@@ -114,6 +115,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         }
 
         // The time is up, but the goal may have been reached since the last poll.
+        self.net.nodes.stop_watching();
         self.net.nodes.refresh();
         let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
         if !is_reached && deadline > run_time_limit {

@@ -127,7 +127,8 @@ impl Connections {
         while let Some(sent) = self.unanswered.get(index) {
             // No reply can arrive on a closed connection.
             let Some(stream) = self.open.get(&sent.client) else {
-                self.unanswered.remove(index);
+                let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
+                self.nodes.monitor().command_ended(node, &command, false);
                 continue;
             };
 
@@ -139,6 +140,7 @@ impl Connections {
             }
 
             let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
+            self.nodes.monitor().command_ended(node, &command, !writes.is_error);
             if !writes.is_error {
                 let event = (self.nodes.now(), TraceEvent::Executed(node, command));
                 self.nodes.trace.events.insert(trace_position, event);
@@ -220,6 +222,7 @@ impl Connections {
                 earlier_writes: writes.count,
             });
         }
+        self.nodes.monitor().command_sent(node, &command);
         self.nodes.record(TraceEvent::Command(node, command));
     }
 

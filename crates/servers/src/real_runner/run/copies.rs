@@ -18,7 +18,7 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Time;
 
 /// The number of keys per query. A longer batch would make the node look blocked.
-const BATCH_SIZE: usize = 64;
+pub(super) const BATCH_SIZE: usize = 64;
 
 pub(super) struct ReplicaCopies {
     nodes: Vec<NodeData>,

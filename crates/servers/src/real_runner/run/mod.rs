@@ -4,9 +4,11 @@ mod backend;
 mod connections;
 mod copies;
 mod crashes;
+mod imported_keys;
 mod logs;
 mod losses;
 mod machines;
+mod monitoring;
 mod nodes;
 mod polling;
 mod properties;
@@ -259,6 +261,7 @@ impl<'a> VirtualRun<'a> {
             crashed: nodes.crashes.iter().map(|crash| crash.node).collect(),
             crash_site: nodes.crashes.first().map(crashes::Crash::site),
             report,
+            decisions: nodes.protocol.take_decisions(),
             script_ending,
             recording,
             nodes,

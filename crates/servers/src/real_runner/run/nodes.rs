@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::real::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
+use crate::real_runner::events::protocol::ProtocolMonitor;
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::run::crashes::{Crash, Requested};
 use crate::real_runner::run::polling::Polling;
@@ -36,6 +37,9 @@ pub(super) struct RealNodes {
     pub(super) states: Vec<NodeState>,
     pub(super) polling: Polling,
     pub(super) trace: Trace,
+    pub(super) protocol: ProtocolMonitor,
+    /// False during the warm-up.
+    pub(super) is_monitored: bool,
     pub(super) crashes: Vec<Crash>,
     exits_seen: usize,
     /// The promotions, restarts and flushes that the workloads have not examined yet.
@@ -116,8 +120,11 @@ impl RealNodes {
             .zip(&plan.nodes)
             .map(|(files, node)| NodeState::new(files, &node.config))
             .collect();
+        let configs = plan.nodes.iter().map(|node| node.config.clone()).collect();
 
         RealNodes {
+            protocol: ProtocolMonitor::new(cluster.paths().clone(), configs),
+            is_monitored: false,
             cluster: RefCell::new(cluster),
             error: RefCell::new(None),
             warm_up,
@@ -211,6 +218,7 @@ impl RealNodes {
     pub(super) fn collect(&mut self) -> bool {
         let lines = self.cluster().take_log();
         let has_logged = !lines.is_empty();
+        self.monitor_turns(&lines);
         for line in lines {
             self.check_log_line(line.node, &line.text);
             self.states[line.node.index()].service.note_log(&line.text);
@@ -241,10 +249,8 @@ impl RealNodes {
             // A paused node cannot be queried, so it is described by its last snapshot.
             self.refresh_node(node);
         }
-        if let Fault::Start(_) = fault {
-            // The previous process may have exited during a query, and its exit must come first.
-            self.collect();
-        }
+        // A process may have acted or exited during a query, and that must precede the fault.
+        self.collect();
 
         match inject(self.cluster()) {
             Ok(()) => {}
@@ -254,6 +260,7 @@ impl RealNodes {
         }
 
         self.record(TraceEvent::Fault(fault.clone()));
+        self.monitor_fault(fault);
         self.note_fault();
         if let Some(node) = fault.nodes().first() {
             self.states[node.index()].apply(fault);

@@ -1,8 +1,8 @@
 //! Decides when to query the nodes, and keeps their snapshots.
 //!
-//! A node's state can only change in one of its turns, but a query costs as much as a turn. A node
-//! is therefore queried after a turn, immediately if it has logged something, and otherwise at a
-//! limited rate. Polling is needed because some changes, such as PFAIL, are not logged.
+//! A node's state can only change in one of its turns, but a query costs as much as many turns. A
+//! node is therefore queried immediately if its log, its packets or its nodes.conf show a change,
+//! and otherwise at a limited rate, because some changes, such as PFAIL, leave no trace at first.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,11 +24,13 @@ use sim_store::time::{Span, Time};
 /// The minimum interval between two queries of a node while changes are likely. This bounds the
 /// error of event times.
 const ACTIVE_INTERVAL: Span = Span::millis(20);
-/// Replaces [`ACTIVE_INTERVAL`] in a scenario that checks properties. Their bounds are seconds, the
-/// important changes are logged, and frequent queries would cost more than the servers' own work.
+/// Replaces [`ACTIVE_INTERVAL`] in a scenario that checks invariants, whose bounds are seconds.
 const RELAXED_INTERVAL: Span = Span::millis(400);
 /// The interval once the cluster is quiescent.
 const QUIET_INTERVAL: Span = Span::secs(1);
+/// The interval for an idle node in a scenario that checks invariants. The changes that matter to
+/// them trigger a query of their own.
+const FALLBACK_INTERVAL: Span = Span::secs(5);
 
 pub(super) struct Polling {
     commands: [Args; 3],
@@ -36,7 +38,7 @@ pub(super) struct Polling {
     /// How long changes remain likely after a fault, an admin command or another change.
     aftermath: Span,
     active_until: Time,
-    active_interval: Span,
+    is_relaxed: bool,
     /// The time until which the script is waiting for a change.
     watched_until: Time,
     /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
@@ -50,6 +52,9 @@ struct NodePolling {
     last_query: Time,
     /// True if the node has had a turn since its last query.
     is_stale: bool,
+    /// True if the node was waiting for input after its last turn, and has answered its last query.
+    is_responsive: bool,
+    /// The last time at which the node replied, or could have.
     last_reply: Time,
 }
 
@@ -63,7 +68,7 @@ impl Polling {
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
             aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
             active_until: Time::ZERO,
-            active_interval: ACTIVE_INTERVAL,
+            is_relaxed: false,
             watched_until: Time::ZERO,
             has_erratic_paths: false,
             version: 0,
@@ -78,8 +83,13 @@ impl Polling {
 
         let interval = if node.last_query < self.watched_until {
             ACTIVE_INTERVAL
+        } else if self.is_relaxed && node.is_responsive {
+            FALLBACK_INTERVAL
+        } else if self.is_relaxed {
+            // Only a query shows that a node is blocked. Most waits, such as an fsync, end at once.
+            return Some(node.last_query.max(node.last_reply) + RELAXED_INTERVAL);
         } else if self.has_erratic_paths || node.last_query < self.active_until {
-            self.active_interval
+            ACTIVE_INTERVAL
         } else {
             QUIET_INTERVAL
         };
@@ -104,13 +114,20 @@ impl RealNodes {
             plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
         let logs_resyncs = plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice);
         if checks_properties && logs_resyncs {
-            self.polling.active_interval = RELAXED_INTERVAL;
+            self.polling.is_relaxed = true;
         }
     }
 
     /// Keeps the queries frequent for the time being, because the script is waiting for a change.
     pub(super) fn watch_closely(&mut self) {
         self.polling.watched_until = self.now() + QUIET_INTERVAL;
+    }
+
+    /// Ends [`Self::watch_closely`] at once, unless the times of unlogged changes matter.
+    pub(super) fn stop_watching(&mut self) {
+        if self.polling.is_relaxed {
+            self.polling.watched_until = Time::ZERO;
+        }
     }
 
     /// Makes the queries frequent until the effects of an event have died down.
@@ -131,10 +148,30 @@ impl RealNodes {
     }
 
     pub(super) fn after_turn(&mut self, node: NodeNo, has_logged: bool) {
-        self.polling.nodes[node.index()].is_stale = true;
-        if has_logged || self.status(node) == ProcessStatus::Starting || self.is_due(node) {
+        let now = self.now();
+        let is_responsive = self.is_idle(node)
+            && self.status(node) == ProcessStatus::Running
+            && !self.states[node.index()].is_loading;
+        let polling = &mut self.polling.nodes[node.index()];
+        polling.is_stale = true;
+        polling.is_responsive = is_responsive;
+        if is_responsive {
+            polling.last_reply = now;
+        }
+
+        let is_starting = self.status(node) == ProcessStatus::Starting;
+        if has_logged || is_starting || self.is_due(node) || self.shows_change(node) {
             self.refresh_node(node);
         }
+    }
+
+    /// Returns true if a node's packets or files show a change, and it has finished handling that.
+    fn shows_change(&self, node: NodeNo) -> bool {
+        self.protocol.needs_poll(node) && self.is_idle(node)
+    }
+
+    fn is_idle(&self, node: NodeNo) -> bool {
+        self.with(|cluster| cluster.event_loop(node)).is_some_and(|state| state.is_waiting)
     }
 
     fn is_due(&self, node: NodeNo) -> bool {
@@ -159,11 +196,18 @@ impl RealNodes {
 
     /// Queries a node if it has had a turn since its last query.
     pub(super) fn refresh_node(&mut self, node: NodeNo) {
+        if self.polling.nodes[node.index()].is_stale || self.shows_change(node) {
+            self.query(node);
+        }
+        // A query also lets the node do its pending work, which the replies may not include.
+        if self.shows_change(node) {
+            self.query(node);
+        }
+    }
+
+    fn query(&mut self, node: NodeNo) {
         use ProcessStatus::{Blocked, Running, Starting};
 
-        if !self.polling.nodes[node.index()].is_stale {
-            return;
-        }
         self.polling.nodes[node.index()].is_stale = false;
         let status = self.status(node);
         if !matches!(status, Starting | Running | Blocked) {
@@ -172,6 +216,7 @@ impl RealNodes {
 
         self.polling.nodes[node.index()].last_query = self.now();
         self.polling.version += 1;
+        let revision = self.protocol.revision(node);
         let replies = self.call(node, &self.polling.commands);
         if let Some([info, nodes, role]) = replies.as_deref() {
             self.mark_responsive(node, status);
@@ -183,7 +228,24 @@ impl RealNodes {
 
         // The query has given the node turns, in which it may have logged something or exited.
         self.collect();
+        self.monitor_query(node, revision, replies.as_deref());
         self.observe_service(node);
+    }
+
+    /// Passes a query that began at `revision` to the monitor, if it is still current.
+    fn monitor_query(&mut self, node: NodeNo, revision: u64, replies: Option<&[Reply]>) {
+        // An idle node that does not reply, as under CLIENT PAUSE, must not be queried forever.
+        if replies.is_some() || self.is_idle(node) {
+            self.protocol.acknowledge(node, revision);
+        }
+
+        let Some([info, nodes, _role]) = replies else { return };
+        if info.error().is_some() || nodes.error().is_some() || self.protocol.needs_poll(node) {
+            return;
+        }
+        let Some(snapshot) = self.snapshot(node) else { return };
+        let has_master_link = self.states[node.index()].master_link.is_some();
+        self.monitor().polled(node, &snapshot, has_master_link);
     }
 
     fn mark_responsive(&mut self, node: NodeNo, previous_status: ProcessStatus) {

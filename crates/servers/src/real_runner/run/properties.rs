@@ -1,14 +1,16 @@
-//! Checks the four properties, which need only what can be observed from outside the servers.
+//! Checks the four properties, and combines their results with those of the protocol rules.
 
 use crate::real_runner::events::TraceReader;
 use crate::real_runner::replay::ObserverRecords;
 use crate::real_runner::run::VirtualRun;
+use crate::real_runner::run::connections::Connections;
 use crate::real_runner::{Trace, TraceEvent};
 use sim_engine::invariants::{Invariant, PropertyChecker, Report};
 use sim_engine::network::graph::Paths;
 use sim_engine::stage::NEVER;
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::Notice;
+use sim_runner::report::invariants::coverage_gaps;
 use sim_runner::runner::interpreter::Backend as _;
 use sim_runner::runner::record::{Ending, RecordEvent};
 use sim_runner::runner::{Halt, Options, RunResult, invariant_failure};
@@ -117,6 +119,12 @@ fn is_instant_expectation(planned: &PlannedStep) -> bool {
     planned.step.is_assertion() && planned.at.is_none() && planned.lasts.is_none()
 }
 
+fn check_replicas(plan: &Plan, net: &Connections, checker: &PropertyChecker, report: &mut Report) {
+    let databases = net.written.databases();
+    let inspect = |replica, master| net.nodes.replica_state(plan, &databases, replica, master);
+    checker.check_replication(net.nodes.now(), &inspect, report);
+}
+
 impl VirtualRun<'_> {
     pub(super) fn property_report(&mut self) -> Option<Report> {
         let checks = self.properties.as_mut()?;
@@ -124,11 +132,11 @@ impl VirtualRun<'_> {
         let audits = self.workloads.audit_all(nodes);
         let checker = checks.catch_up(&nodes.trace);
         let mut report = checker.report(nodes.now(), &audits);
+        check_replicas(self.plan, &self.net, checker, &mut report);
 
-        let databases = self.net.written.databases();
-        let inspect = |replica, master| nodes.replica_state(self.plan, &databases, replica, master);
-        checker.check_replication(nodes.now(), &inspect, &mut report);
-        Some(report)
+        let nodes = &self.net.nodes;
+        nodes.check_imported_keys(&mut report);
+        Some(nodes.protocol.report_with(report))
     }
 
     /// Executes `expect invariants`.
@@ -146,13 +154,8 @@ impl VirtualRun<'_> {
         }
         self.emit(RecordEvent::Met(step_text.to_owned()))?;
 
-        let untested: Vec<&str> = invariants
-            .iter()
-            .filter(|&&invariant| report.count(invariant) == 0)
-            .map(|invariant| invariant.name())
-            .collect();
-        if !untested.is_empty() {
-            self.emit(RecordEvent::Note(format!("not tested: {}", untested.join(", "))))?;
+        for line in coverage_gaps(&report, invariants, Invariant::name) {
+            self.emit(RecordEvent::Note(line))?;
         }
         Ok(())
     }
@@ -177,6 +180,14 @@ impl VirtualRun<'_> {
 
         let quiet_time = checks.quiet_time;
         let checker = checks.catch_up(&self.net.nodes.trace);
-        checker.last_activity() + quiet_time <= now && checker.is_settled(now)
+        if now < checker.last_activity() + quiet_time || !checker.is_settled(now) {
+            return false;
+        }
+
+        // A replica with other data or without a link leaves no trace in the nodes' views.
+        let mut report = Report::default();
+        check_replicas(self.plan, &self.net, checker, &mut report);
+        checks.next_settle_check = now + quiet_time;
+        !report.is_undecided(Invariant::Convergence)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use crate::real_runner::run::copies::BATCH_SIZE;
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::invariants::ReplicaState;
@@ -79,14 +80,19 @@ impl RealNodes {
         let on_master = self.list_keys(master, databases)?;
         let on_replica = self.list_keys(replica, databases)?;
 
-        for key in on_master.union(&on_replica).filter(|key| slots.contains(key.slot)) {
-            if on_master.contains(key) && on_replica.contains(key) {
-                if self.value(master, key)? != self.value(replica, key)? {
+        let common: Vec<&KeyName> =
+            on_master.intersection(&on_replica).filter(|key| slots.contains(key.slot)).collect();
+        for in_database in common.chunk_by(|a, b| a.database == b.database) {
+            for keys in in_database.chunks(BATCH_SIZE) {
+                if self.values(master, keys)? != self.values(replica, keys)? {
                     return Some(false);
                 }
-                continue;
             }
+        }
 
+        for key in
+            on_master.symmetric_difference(&on_replica).filter(|key| slots.contains(key.slot))
+        {
             // Each node hides the keys that have expired on its own clock, so a missing key only
             // counts if it has no TTL.
             let holder = if on_master.contains(key) { master } else { replica };
@@ -98,12 +104,24 @@ impl RealNodes {
         Some(true)
     }
 
-    /// Returns the elements of a value, in an order that does not depend on its encoding.
-    fn value(&self, node: NodeNo, key: &KeyName) -> Option<Vec<Reply>> {
-        if let Some(string) = self.read_key(node, key, "GET", &[]) {
-            return Some(vec![string]);
-        }
+    /// Returns the values of keys in one database. Strings take a single query.
+    fn values(&self, node: NodeNo, keys: &[&KeyName]) -> Option<Vec<Vec<Reply>>> {
+        let mut batch =
+            vec![args(["READONLY"]), args(["SELECT", &keys.first()?.database.to_string()])];
+        batch.extend(keys.iter().map(|key| args(["GET".as_bytes(), &key.bytes])));
+        batch.push(args(["SELECT", "0"]));
+        let replies = self.read_last(node, &batch, keys.len() + 1)?;
 
+        let mut values = Vec::new();
+        for (key, reply) in keys.iter().zip(replies) {
+            let is_string = reply.error().is_none();
+            values.push(if is_string { vec![reply] } else { self.elements(node, key)? });
+        }
+        Some(values)
+    }
+
+    /// Returns the elements of a collection, in an order that does not depend on its encoding.
+    fn elements(&self, node: NodeNo, key: &KeyName) -> Option<Vec<Reply>> {
         let kind = self.read_key(node, key, "TYPE", &[])?;
         let reply = match kind.text()? {
             "list" => self.read_key(node, key, "LRANGE", &["0", "-1"]),
@@ -159,14 +177,30 @@ fn replicates_from(info: &str, master: SocketAddr) -> bool {
         && info_field(info, "master_port") == Some(&master.port().to_string())
 }
 
-/// Returns a node's replication ID and offset.
+/// Returns a node's replication ID and offset. A replica executes commands as soon as it has read
+/// them, so its read offset counts. Otherwise one that discards them would only seem to lag.
 fn stream_position(info: &str) -> [Option<&str>; 2] {
-    ["master_replid", "master_repl_offset"].map(|name| info_field(info, name))
+    let offset =
+        info_field(info, "slave_read_repl_offset").or(info_field(info, "master_repl_offset"));
+    [info_field(info, "master_replid"), offset]
 }
 
 fn bytes(reply: &Reply) -> &[u8] {
     match reply {
         Reply::Bulk(bytes) => bytes,
         _ => &[],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_has_read_the_whole_stream_is_comparable() {
+        let master = "master_replid:a\r\nmaster_repl_offset:1562\r\n";
+        let stuck = "slave_read_repl_offset:1562\r\nmaster_replid:a\r\nmaster_repl_offset:105\r\n";
+        assert_eq!(stream_position(stuck), stream_position(master));
+        assert_ne!(stream_position(&stuck.replace("1562", "105")), stream_position(master));
     }
 }

@@ -68,7 +68,12 @@ pub(super) fn prepare(
     for (node, planned) in plan.roster.all().zip(&plan.nodes) {
         cluster.jump_clock(node, planned.clock_offset);
     }
-    Ok(RealNodes::new(cluster, plan, files, warm_up))
+
+    let mut nodes = RealNodes::new(cluster, plan, files, warm_up);
+    if warm_up == Span::ZERO {
+        nodes.start_monitoring();
+    }
+    Ok(nodes)
 }
 
 /// Returns how long before the scenario's time zero the cluster starts. A simulated cluster can be
@@ -179,6 +184,7 @@ impl VirtualRun<'_> {
         // Drop the startup logs, and take the first snapshots.
         let nodes = &mut self.net.nodes;
         nodes.trace.events.retain(|(_, event)| !matches!(event, TraceEvent::Log(..)));
+        nodes.start_monitoring();
         for node in nodes.all() {
             nodes.after_turn(node, true);
         }
