@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod advice;
+mod bus_packets;
 mod catalogue;
 mod conformance;
 mod data_loss;

@@ -24,6 +24,7 @@ mod process;
 mod program;
 mod protocol;
 mod sockets;
+mod tap;
 mod watchdog;
 
 pub use clients::{ClientId, ClientKey, ClientState, ServerWrites};
@@ -36,3 +37,4 @@ pub use host::{HostProblem, has_random_addresses};
 pub use log::LoggedLine;
 pub use node::{LockstepNodeSetup, ServerExit};
 pub use program::ProbedProgram;
+pub(crate) use tap::{Tapped, TappedEvent};
