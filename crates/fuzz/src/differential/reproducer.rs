@@ -9,7 +9,7 @@ use crate::differential::compare::{
 use crate::differential::outcome::{Fact, Moment};
 use crate::differential::sides::{Abort, Reference, Sides};
 use crate::differential::{expectation, probes};
-use crate::shrink::shrink_while;
+use crate::shrink::{ShrinkScope, shrink_while};
 use sim_runner::runner::record::{Ending, Silence};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
@@ -143,8 +143,9 @@ fn shrink(
             shrink_disagreement(case, differences.first()?, reference)
         }
         Verdict::Crash(seed, _) => {
-            let shrunk =
-                shrink_while(case, &|case| reproduce_crash(case, *seed, reference).is_some());
+            let (shrunk, _) = shrink_while(case, ShrinkScope::Script, usize::MAX, &|case| {
+                reproduce_crash(case, *seed, reference).is_some()
+            });
             let verdict = reproduce_crash(&shrunk, *seed, reference)?;
             Some((shrunk, verdict))
         }
@@ -174,7 +175,7 @@ fn shrink_disagreement(
     // The quick test sometimes accepts a difference that is due to chance. In that case, start
     // again with the full test.
     for test in [&QUICK_TEST, &FULL_TEST] {
-        let shrunk = shrink_while(case, &|case| {
+        let (shrunk, _) = shrink_while(case, ShrinkScope::Script, usize::MAX, &|case| {
             reproduce_disagreement(case, fact, test, reference).is_some()
         });
         if let Some(verdict) = reproduce_disagreement(&shrunk, fact, &FULL_TEST, reference) {

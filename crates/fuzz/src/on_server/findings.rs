@@ -3,7 +3,6 @@
 //! A real run costs about a hundred simulated ones, so only a few test cases per signature are
 //! shrunk, each with a fixed number of runs.
 
-use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::cause::{ViolationCause, ViolationOrigin};
 use crate::harm;
 use crate::kind::Kinds;
 use crate::on_server::{FuzzedServer, ServerEvidence};
-use crate::shrink::{Shrunk, shrink_violation_while};
+use crate::shrink::{ShrinkScope, Shrunk, focused_on, shrink_while};
 use crate::signature::Signature;
 use crate::tally::{Hits, Tally};
 use crate::trial::{self, TrialResult};
@@ -31,7 +30,7 @@ use sim_store::rng::Seed;
 /// The maximum number of test cases to shrink per signature.
 const CASES_PER_SIGNATURE: usize = 3;
 /// The maximum number of candidates to run for one test case.
-const CANDIDATES_MAX: u64 = 60;
+const CANDIDATES_MAX: usize = 60;
 /// The numbers of seeds with which the server and the model are compared on a shrunk test case.
 const SERVER_SEEDS: usize = 4;
 const MODEL_SEEDS: usize = 64;
@@ -86,21 +85,18 @@ impl FuzzedServer {
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Option<Shrunk> {
         let oracle = ServerOracle { server: self, target, is_cancelled };
-        let proposals = Cell::new(0);
-        let mut shrunk = shrink_violation_while(file, target, &|candidate| {
-            if proposals.get() >= CANDIDATES_MAX {
-                return false;
-            }
-            proposals.set(proposals.get() + 1);
-            oracle.violates(candidate)
-        });
+        let (shrunk, proposals) =
+            shrink_while(file, ShrinkScope::of(target), CANDIDATES_MAX, &|file| {
+                oracle.violates(file)
+            });
+        let mut shrunk = focused_on(&shrunk, target);
 
         // The candidates ended early, so confirm the result with a complete run. Failing that, fall
-        // back to the whole test case by rejecting every candidate.
+        // back to the whole test case.
         let result = match oracle.confirm(&shrunk) {
             Some(result) => result,
             None => {
-                shrunk = shrink_violation_while(file, target, &|_| false);
+                shrunk = focused_on(file, target);
                 oracle.confirm(&shrunk)?
             }
         };
@@ -109,7 +105,7 @@ impl FuzzedServer {
         let evidence = self.evidence(&shrunk)?;
         Some(Shrunk {
             file: shrunk,
-            proposals: proposals.get(),
+            proposals,
             cause: origin.cause,
             versions: origin.versions,
             harm: harm::of_failure(&result.report, target),

@@ -4,18 +4,40 @@
 //! to something that looks new, or a lost shard to one lost write.
 
 use crate::cause::ViolationCause;
+use crate::kind::FaultKind;
 use crate::known::{Weakness, with_fixes};
+use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
 use crate::signature::Signature;
 use crate::triage::FailureClass;
 use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Invariant;
+use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
 use sim_store::time::{Span, Time};
 
 /// How long a candidate may run past the time of the violation. Most candidates pass, so stopping
 /// them early saves a lot of time.
 const DEADLINE_SLACK: Span = Span::secs(3);
+
+/// The condition that a search preserves.
+pub(super) trait Goal: Sync {
+    type Failure: Send + Sync;
+
+    /// Returns false if `candidate` can be rejected without running it.
+    fn allows(&self, _candidate: &ParsedCase, _current: &ParsedCase) -> bool {
+        true
+    }
+
+    /// Returns the failure of a candidate if it may replace the test case with the `current` one.
+    fn check(
+        &self,
+        candidate: &ParsedCase,
+        plan: &Plan,
+        current: &Self::Failure,
+    ) -> Option<Self::Failure>;
+}
 
 /// The way in which a test case fails.
 #[derive(Clone)]
@@ -90,25 +112,6 @@ impl<'a> ShrinkGoal<'a> {
         };
     }
 
-    /// Returns the failure of `plan` if it may replace the test case that has the `current` one.
-    pub(super) fn check(&self, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
-        if self.guard.as_ref().is_some_and(|guard| !guard.accepts(plan)) {
-            return None;
-        }
-
-        let until = if self.runs_to_the_end { None } else { current.deadline };
-        let failure = CaseFailure::of(plan, self.target, until)?;
-        if !self.original.admits(&failure.class) || !self.has_cause(plan, &failure, current) {
-            return None;
-        }
-
-        let must_replay = self.runs_to_the_end && self.guard.is_none();
-        if must_replay && !trial::judge_to_the_end(plan).broken.contains(self.target) {
-            return None;
-        }
-        Some(failure)
-    }
-
     /// Returns true if the `failure` of the candidate `plan` has the required cause.
     fn has_cause(&self, plan: &Plan, failure: &CaseFailure, current: &CaseFailure) -> bool {
         let weaknesses = match &self.cause {
@@ -131,6 +134,28 @@ impl<'a> ShrinkGoal<'a> {
     }
 }
 
+impl Goal for ShrinkGoal<'_> {
+    type Failure = CaseFailure;
+
+    fn check(&self, _: &ParsedCase, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
+        if self.guard.as_ref().is_some_and(|guard| !guard.accepts(plan)) {
+            return None;
+        }
+
+        let until = if self.runs_to_the_end { None } else { current.deadline };
+        let failure = CaseFailure::of(plan, self.target, until)?;
+        if !self.original.admits(&failure.class) || !self.has_cause(plan, &failure, current) {
+            return None;
+        }
+
+        let must_replay = self.runs_to_the_end && self.guard.is_none();
+        if must_replay && !trial::judge_to_the_end(plan).broken.contains(self.target) {
+            return None;
+        }
+        Some(failure)
+    }
+}
+
 /// Returns true if the violation survives the fixes for all weaknesses that may have caused it,
 /// and no other weakness takes their place.
 fn is_unexplained(plan: &Plan, target: &Signature, failure: &CaseFailure) -> bool {
@@ -145,4 +170,51 @@ fn is_unexplained(plan: &Plan, target: &Signature, failure: &CaseFailure) -> boo
     let fixed = with_fixes(plan, &suspects);
     CaseFailure::of(&fixed, target, failure.deadline)
         .is_some_and(|left| left.class.triggers.is_subset(&failure.class.triggers))
+}
+
+/// The parts of a scenario that may change under a predicate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ShrinkScope {
+    /// The steps before the ending, the nodes and the settings.
+    #[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
+    Script,
+    /// The same for a generated schedule of delayed faults, and also its idle time. Its waits stay,
+    /// because the clients and the checks depend on them.
+    Schedule,
+    /// Only faults are removed.
+    Faults,
+}
+
+impl ShrinkScope {
+    pub(crate) fn of(target: &Signature) -> ShrinkScope {
+        // An `expect` step can fail trivially if anything but a fault is removed.
+        if target.promise().is_some() && !target.is_crash() {
+            return ShrinkScope::Faults;
+        }
+        ShrinkScope::Schedule
+    }
+}
+
+/// A condition that the caller decides, for example by running real servers.
+pub(super) struct PredicateGoal<'a> {
+    pub(super) scope: ShrinkScope,
+    pub(super) accepts: &'a (dyn Fn(&ScenarioFile) -> bool + Sync),
+}
+
+impl Goal for PredicateGoal<'_> {
+    type Failure = ();
+
+    fn allows(&self, candidate: &ParsedCase, current: &ParsedCase) -> bool {
+        let is_required = |step: &&ParsedStep| match self.scope {
+            ShrinkScope::Script => false,
+            ShrinkScope::Schedule => matches!(step.step(), Some(Step::Wait(_))),
+            ShrinkScope::Faults => FaultKind::of(step.text()).is_none(),
+        };
+        candidate.steps.iter().filter(is_required).count()
+            == current.steps.iter().filter(is_required).count()
+    }
+
+    fn check(&self, candidate: &ParsedCase, _: &Plan, (): &()) -> Option<()> {
+        (self.accepts)(&candidate.file()).then_some(())
+    }
 }

@@ -22,21 +22,18 @@ mod ending;
 mod goal;
 mod idle;
 mod nodes;
-mod predicate;
 mod promise;
 mod renumber;
 mod search;
 mod settings;
 mod times;
 
-pub(crate) use predicate::shrink_violation_while;
-#[cfg(all(feature = "servers", unix))]
-pub(crate) use predicate::shrink_while;
+pub(crate) use goal::ShrinkScope;
 
 use crate::cause::{self, ViolationCause, ViolationOrigin};
 use crate::server_evidence::ServerEvidence;
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{CaseFailure, ShrinkGoal};
+use crate::shrink::goal::{CaseFailure, PredicateGoal, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
 use crate::signature::{Signature, property};
 use crate::triage::HarmClass;
@@ -117,7 +114,11 @@ pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> 
 
 /// Isolates the violation, names its cause, and simplifies the test case while that cause holds.
 /// Returns `None` if `sim run` would not show the violation in the result.
-fn run_phases(mut search: ShrinkSearch<'_>, target: &Signature, effort: Effort) -> Option<Shrunk> {
+fn run_phases(
+    mut search: ShrinkSearch<ShrinkGoal<'_>>,
+    target: &Signature,
+    effort: Effort,
+) -> Option<Shrunk> {
     search.isolate();
     let cause = cause::name(&search.case.plan()?, target);
     search.goal.keep_cause(&cause);
@@ -139,6 +140,31 @@ fn run_phases(mut search: ShrinkSearch<'_>, target: &Signature, effort: Effort) 
         harm,
         on_server: None,
     })
+}
+
+/// Shrinks `file` while an expensive predicate holds, and decides at most `budget` candidates.
+/// Returns the result and the number of proposals.
+pub(crate) fn shrink_while(
+    file: &ScenarioFile,
+    scope: ShrinkScope,
+    budget: usize,
+    accepts: &(dyn Fn(&ScenarioFile) -> bool + Sync),
+) -> (ScenarioFile, u64) {
+    let Some(case) = ParsedCase::new(file) else { return (file.clone(), 0) };
+    let mut search = ShrinkSearch::new(case, (), PredicateGoal { scope, accepts });
+    search.simplify_within(budget);
+    (search.case.file(), search.proposals)
+}
+
+/// Returns a copy of `file` that is named after `target`, and expects only its invariant to hold.
+pub(crate) fn focused_on(file: &ScenarioFile, target: &Signature) -> ScenarioFile {
+    let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
+    if target.promise().is_some() {
+        case.settings.title = Some(Located::new(target.to_string()));
+    } else {
+        name_the_invariant(&mut case, target);
+    }
+    case.file()
 }
 
 /// Returns true if `file` triggers `target` with its own seed or one of a few others.
@@ -194,6 +220,25 @@ mod tests {
         let step = plan.steps[0].clone();
         assert!(step.entry.is_some(), "{line}");
         (plan, step)
+    }
+
+    #[test]
+    fn a_predicate_is_preserved_within_its_scope_and_budget() {
+        let steps = [
+            "after 1s kill 7000 for 1s",
+            "after 2s kill 7001 for 1s",
+            "after 3s pause 7002 for 1s",
+            "wait 4s",
+            "wait 9s",
+        ];
+        let file = script(&steps).file();
+        let has_pause = |file: &ScenarioFile| trial::text(file).contains("pause");
+
+        for (budget, removed) in [(0, 0), (1, 1), (60, 2)] {
+            let (shrunk, _) = shrink_while(&file, ShrinkScope::Faults, budget, &has_pause);
+            assert_eq!(lines(&ParsedCase::new(&shrunk).unwrap()), steps[removed..]);
+            assert_eq!(shrunk.workload, file.workload);
+        }
     }
 
     #[test]

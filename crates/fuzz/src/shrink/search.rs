@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::find_first::find_first;
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{CaseFailure, ShrinkGoal};
+use crate::shrink::goal::{Goal, PredicateGoal, ShrinkGoal, ShrinkScope};
 use crate::shrink::{added, ending, idle, nodes, settings, times};
 use crate::trial;
 
@@ -15,22 +15,19 @@ use crate::trial;
 /// only shift the timing.
 const SHORT: usize = 3;
 
-pub(super) struct ShrinkSearch<'a> {
+pub(super) struct ShrinkSearch<G: Goal> {
     pub(super) case: ParsedCase,
-    failure: CaseFailure,
-    pub(super) goal: ShrinkGoal<'a>,
+    failure: G::Failure,
+    pub(super) goal: G,
     pub(super) proposals: u64,
     with_other_seeds: bool,
     /// The texts of the candidates so far. Later passes propose many of them again.
     tried: BTreeSet<String>,
+    /// The number of candidates that may still be checked.
+    budget: usize,
 }
 
-impl<'a> ShrinkSearch<'a> {
-    pub(super) fn new(case: ParsedCase, failure: CaseFailure, goal: ShrinkGoal<'a>) -> Self {
-        let tried = BTreeSet::from([trial::text(&case.file())]);
-        ShrinkSearch { case, failure, goal, proposals: 0, with_other_seeds: false, tried }
-    }
-
+impl ShrinkSearch<ShrinkGoal<'_>> {
     /// Removes the clients, steps and idle time that the violation does not need.
     pub(super) fn isolate(&mut self) {
         self.shorten_recovery();
@@ -112,6 +109,45 @@ impl<'a> ShrinkSearch<'a> {
             self.accept_first(idle::truncated(&self.case, offset));
         }
     }
+}
+
+impl ShrinkSearch<PredicateGoal<'_>> {
+    /// Runs each pass once, starting with those that make later candidates cheaper, and checks at
+    /// most `budget` candidates. The result may not be minimal.
+    pub(super) fn simplify_within(&mut self, budget: usize) {
+        self.budget = budget;
+        if self.goal.scope == ShrinkScope::Faults {
+            self.drop_steps(1);
+            return;
+        }
+
+        self.accept_first(settings::without_clients(&self.case));
+        self.drop_steps(ending::start(&self.case).div_ceil(2));
+        if self.goal.scope == ShrinkScope::Schedule {
+            self.remove_idle_time();
+        }
+
+        for propose in [settings::simpler, added::fewer, nodes::smaller] {
+            self.accept_repeatedly(propose);
+        }
+        // Each removal can make more steps redundant.
+        while self.drop_steps(1) {}
+    }
+}
+
+impl<G: Goal> ShrinkSearch<G> {
+    pub(super) fn new(case: ParsedCase, failure: G::Failure, goal: G) -> Self {
+        let tried = BTreeSet::from([trial::text(&case.file())]);
+        ShrinkSearch {
+            case,
+            failure,
+            goal,
+            proposals: 0,
+            with_other_seeds: false,
+            tried,
+            budget: usize::MAX,
+        }
+    }
 
     fn remove_idle_time(&mut self) {
         for index in 0..ending::start(&self.case) {
@@ -169,21 +205,27 @@ impl<'a> ShrinkSearch<'a> {
         if self.with_other_seeds {
             candidates = candidates.iter().flat_map(ParsedCase::with_few_seeds).collect();
         }
-        let texts: Vec<(usize, String)> =
-            candidates.iter().map(|case| trial::text(&case.file())).enumerate().collect();
+        candidates.retain(|candidate| self.goal.allows(candidate, &self.case));
+        let texts: Vec<(usize, String)> = candidates
+            .iter()
+            .map(|case| trial::text(&case.file()))
+            .enumerate()
+            .filter(|(_, text)| !self.tried.contains(text))
+            .take(self.budget)
+            .collect();
 
         let found = find_first(&texts, |(index, text)| {
-            if self.tried.contains(text) {
-                return None;
-            }
             // Skip a candidate that is not a valid scenario.
             let plan = trial::read(text).ok()?;
-            Some((*index, self.goal.check(&plan, &self.failure)?))
+            Some((*index, self.goal.check(&candidates[*index], &plan, &self.failure)?))
         });
 
         // Other threads may have run later candidates, but the result must not depend on that.
-        let examined = found.as_ref().map_or(texts.len(), |(index, _)| index + 1);
-        self.tried.extend(texts.into_iter().take(examined).map(|(_, text)| text));
+        let last_examined = found.as_ref().map_or(usize::MAX, |(index, _)| *index);
+        for (_, text) in texts.into_iter().take_while(|(index, _)| *index <= last_examined) {
+            self.tried.insert(text);
+            self.budget -= 1;
+        }
 
         let Some((index, failure)) = found else { return false };
         self.case = candidates.swap_remove(index);
