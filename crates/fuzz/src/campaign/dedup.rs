@@ -13,6 +13,7 @@ use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
 use crate::cause::{RuleChange, ViolationCause};
 use crate::kind::Kinds;
 use crate::known::Weakness;
+use crate::shrink::Shrunk;
 use crate::signature::{Signature, property};
 use crate::tally::Tally;
 use crate::triage::{self, FailureClass, HarmClass};
@@ -27,39 +28,52 @@ const TRIES_IF_KNOWN: u32 = 2;
 /// The most unexplained test cases to shrink for one signature and class of harm.
 const TRIES_IF_UNEXPLAINED: u32 = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Analysis {
-    NameOnly,
-    /// Also finds the affected versions, and the rule that ends a new finding.
-    Complete,
+/// The system on which the test cases ran.
+#[derive(Clone, Copy)]
+pub(crate) enum FailureSource<'a> {
+    /// The failures are classified by their triggers, and are cheap to rerun.
+    Model(&'a Campaign),
+    Server,
 }
+
+/// An attempt to shrink that has no result. It is not cached, so a later pass repeats it.
+pub(crate) struct Postponed;
+
+/// The shrunk test case, or `None` if the violation could not be reproduced.
+pub(crate) type ShrinkAttempt = Result<Option<Shrunk>, Postponed>;
 
 /// Triages and shrinks the failures in `tally`. `should_continue` is called before each step whose
 /// result is not in `cache`.
-pub(super) fn findings(
-    campaign: &Campaign,
+pub(crate) fn findings(
+    source: FailureSource<'_>,
     tally: &Tally,
     cache: &mut ShrinkCache,
-    analysis: Analysis,
+    mut shrink: impl FnMut(Seed, &Signature) -> ShrinkAttempt,
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
 ) -> Vec<Finding> {
     let mut found = FindingSet::restore(cache);
-    let queue = queue(tally, &found);
+    let queue = match source {
+        FailureSource::Model(_) => queue(tally, &found),
+        FailureSource::Server => unclassified_queue(tally),
+    };
     for (index, case) in queue.iter().enumerate() {
         let progress = ShrinkProgress { number: index + 1, of: queue.len() };
         let cache_key = case.hit();
 
         // Triage: find the known weakness that probably caused the failure.
-        if !case.class.triggers.is_empty() && !cache.likely.contains_key(&cache_key) {
-            if !should_continue(progress) {
-                break;
+        let mut likely_cause = None;
+        if let FailureSource::Model(campaign) = source {
+            if !case.class.triggers.is_empty() && !cache.likely.contains_key(&cache_key) {
+                if !should_continue(progress) {
+                    break;
+                }
+                triage_batch(campaign, &queue[index..], cache);
             }
-            triage_batch(campaign, &queue[index..], cache);
+            let likely_fix = cache.likely.get(&cache_key).copied().flatten();
+            let Ok(plan) = campaign.case(case.seed).plan() else { continue };
+            let suspects = Weakness::suspects(&plan, case.signature, &case.class.triggers);
+            likely_cause = suspects.into_iter().find(|weakness| weakness.ends == likely_fix);
         }
-        let likely_fix = cache.likely.get(&cache_key).copied().flatten();
-        let Ok(plan) = campaign.case(case.seed).plan() else { continue };
-        let suspects = Weakness::suspects(&plan, case.signature, &case.class.triggers);
-        let likely_cause = suspects.into_iter().find(|weakness| weakness.ends == likely_fix);
 
         // Shrinking is expensive, so skip the failures that are unlikely to add a finding.
         if let Some(finding) = found.explanation_of(case, likely_cause) {
@@ -76,9 +90,12 @@ pub(super) fn findings(
             if !should_continue(progress) {
                 break;
             }
-            let shrunk = match analysis {
-                Analysis::NameOnly => campaign.shrink_and_name(case.seed, case.signature),
-                Analysis::Complete => campaign.shrink(case.seed, case.signature),
+            let Ok(shrunk) = shrink(case.seed, case.signature) else {
+                // The work is still pending, which the caller learns by being asked again.
+                if !should_continue(progress) {
+                    break;
+                }
+                continue;
             };
             cache.shrunk.insert(cache_key.clone(), shrunk);
         }
@@ -166,6 +183,34 @@ fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
         }
     }
     queue.sort_by_cached_key(QueuedFailure::sort_key);
+    queue
+}
+
+/// Returns the most harmful test case of each signature, and then the simplest ones. If time runs
+/// out, each signature should have a finding.
+fn unclassified_queue(tally: &Tally) -> Vec<QueuedFailure<'_>> {
+    let mut queue = Vec::new();
+    for (signature, hits) in &tally.broken {
+        let mut cases = hits.in_order();
+        if let Some(worst) = hits.worst {
+            cases.retain(|(_, seed)| seed.0 != worst.seed);
+            cases.insert(0, (Kinds::default(), Seed(worst.seed)));
+        }
+        for (rank, (kinds, seed)) in cases.into_iter().enumerate() {
+            queue.push(QueuedFailure {
+                signature,
+                class: FailureClass::default(),
+                rank,
+                kinds,
+                seed,
+            });
+        }
+    }
+
+    queue.sort_by_key(|case| {
+        let harm = tally.broken[case.signature].worst.map(|worst| worst.harm);
+        (case.rank, case.signature.promise().is_none(), Reverse(harm))
+    });
     queue
 }
 
@@ -288,7 +333,9 @@ fn may_merge(one: &Signature, other: &Signature) -> bool {
 
 /// Returns true if the shrunk scenario of `finding` also has the violation `other`.
 fn also_violates(finding: &Finding, other: &Signature) -> bool {
-    may_merge(&finding.signature, other)
+    // The model is no evidence for a finding on a real server.
+    finding.shrunk.on_server.is_none()
+        && may_merge(&finding.signature, other)
         && trial::load(&finding.shrunk.file).is_ok_and(|plan| trial::violates(&plan, other))
 }
 

@@ -3,7 +3,7 @@
 //! Shrinking is expensive and most violations share a few causes, so a failing test case is shrunk
 //! only if no earlier finding explains it (`dedup`).
 
-mod dedup;
+pub(crate) mod dedup;
 mod upgrades;
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::dedup::Analysis;
+use crate::campaign::dedup::FailureSource;
 use crate::cause::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
 use crate::generate::{self, TestCase};
@@ -240,7 +240,8 @@ impl Campaign {
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        dedup::findings(self, tally, cache, Analysis::Complete, &should_continue)
+        let shrink = |seed, target: &Signature| Ok(self.shrink(seed, target));
+        dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
     }
 
     /// Returns the same findings as [`Campaign::findings_with_progress`], but without the affected
@@ -251,6 +252,7 @@ impl Campaign {
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        dedup::findings(self, tally, cache, Analysis::NameOnly, &should_continue)
+        let shrink = |seed, target: &Signature| Ok(self.shrink_and_name(seed, target));
+        dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
     }
 }

@@ -3,19 +3,14 @@
 //! A real run costs about a hundred simulated ones, so only a few test cases per signature are
 //! shrunk, each with a fixed number of runs.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use rayon::prelude::*;
-
-use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
+use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{ViolationCause, ViolationOrigin};
 use crate::harm;
-use crate::kind::Kinds;
 use crate::on_server::{FuzzedServer, ServerEvidence};
 use crate::shrink::{ShrinkScope, Shrunk, focused_on, shrink_while};
 use crate::signature::Signature;
-use crate::tally::{Hits, Tally};
+use crate::tally::Tally;
 use crate::trial::{self, TrialResult};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::Options;
@@ -25,10 +20,7 @@ use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_servers::real_runner::{self, RealFinished};
-use sim_store::rng::Seed;
 
-/// The maximum number of test cases to shrink per signature.
-const CASES_PER_SIGNATURE: usize = 3;
 /// The maximum number of candidates to run for one test case.
 const CANDIDATES_MAX: usize = 60;
 /// The numbers of seeds with which the server and the model are compared on a shrunk test case.
@@ -37,8 +29,7 @@ const MODEL_SEEDS: usize = 64;
 
 impl FuzzedServer {
     /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
-    /// is called before each batch. `is_cancelled` is called between runs, and abandons the test
-    /// cases that are being shrunk.
+    /// is called before each test case. `is_cancelled` abandons the one that is being shrunk.
     pub fn findings(
         &self,
         campaign: &Campaign,
@@ -47,34 +38,25 @@ impl FuzzedServer {
         should_continue: impl Fn(ShrinkProgress) -> bool,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Vec<Finding> {
-        loop {
-            let (findings, mut queue) = select(tally, cache);
-            let done = cache.shrunk.len();
-            let progress = ShrinkProgress { number: done + 1, of: done + queue.len() };
-            if queue.is_empty() || !should_continue(progress) || is_cancelled() {
-                return findings;
-            }
-
-            // Shrink one batch in parallel. Its results decide which test cases come next.
-            queue.truncate(2 * rayon::current_num_threads());
-            let results: Vec<_> = queue
-                .into_par_iter()
-                .with_max_len(1)
-                .filter_map(|(signature, seed)| {
-                    let shrunk = self.shrink(&campaign.plan(Seed(seed)), &signature, is_cancelled);
-                    // An abandoned attempt must not be cached.
-                    if is_cancelled() { None } else { Some(((signature, seed), shrunk)) }
-                })
-                .collect();
-            cache.shrunk.extend(results);
-        }
+        let shrink = |seed, target: &Signature| {
+            let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
+            if is_cancelled() { Err(Postponed) } else { Ok(shrunk) }
+        };
+        dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
+            should_continue(next) && !is_cancelled()
+        })
     }
 
     /// Returns the findings that have already been shrunk, and whether they are all. This needs
     /// no server.
     pub fn stored_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-        let (findings, queue) = select(tally, cache);
-        (findings, queue.is_empty())
+        let mut is_complete = true;
+        let postpone = |_, _: &Signature| {
+            is_complete = false;
+            Err(Postponed)
+        };
+        let findings = dedup::findings(FailureSource::Server, tally, cache, postpone, &|_| true);
+        (findings, is_complete)
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.
@@ -213,102 +195,4 @@ fn with_next_seeds(file: &ScenarioFile, count: usize) -> impl Iterator<Item = Sc
         seed: Some(Located::new(seed.wrapping_add(offset))),
         ..file.clone()
     })
-}
-
-/// Returns the findings so far, and the next test case to shrink for each signature. Signatures are
-/// independent, so the outcome does not depend on the order of the work. The test cases chosen so
-/// far are stored in `cache.found`.
-fn select(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, Vec<Hit>) {
-    let mut findings = Vec::new();
-    let mut queue = Vec::new();
-    let mut chosen = Vec::new();
-    for (signature, hits) in &tally.broken {
-        // Continue the earlier choice of test cases up to the first that has not been shrunk.
-        let mut seeds = chosen_seeds(cache, signature);
-        let mut signature_findings: Vec<_> =
-            seeds.iter().filter_map(|&seed| cached_finding(cache, signature, seed)).collect();
-        while let Some(seed) = next_case(hits, &seeds, &signature_findings) {
-            let hit = (signature.clone(), seed);
-            if !cache.shrunk.contains_key(&hit) {
-                queue.push(hit);
-                break;
-            }
-            seeds.push(seed);
-            signature_findings.extend(cached_finding(cache, signature, seed));
-        }
-
-        findings.extend(signature_findings);
-        chosen.extend(seeds.into_iter().map(|seed| (signature.clone(), seed)));
-    }
-    cache.found = chosen.into_iter().map(|hit| (hit, Vec::new())).collect();
-
-    // If time runs out, each signature should have a finding, starting with the most harmful.
-    queue.sort_by_key(|(signature, _)| {
-        let harm = tally.broken[signature].worst.map(|case| case.harm);
-        let has_finding = findings.iter().any(|finding| finding.covers(signature));
-        (has_finding, signature.promise().is_none(), Reverse(harm))
-    });
-    (deduplicated(findings), queue)
-}
-
-/// Returns the seeds that an earlier pass has chosen for `signature`.
-fn chosen_seeds(cache: &ShrinkCache, signature: &Signature) -> Vec<u64> {
-    let hits = cache.found.iter().map(|(hit, _)| hit);
-    hits.filter(|(chosen, _)| chosen == signature).map(|&(_, seed)| seed).collect()
-}
-
-fn cached_finding(cache: &ShrinkCache, signature: &Signature, seed: u64) -> Option<Finding> {
-    let shrunk = cache.shrunk.get(&(signature.clone(), seed))?.as_ref()?;
-    Some(Finding::new(signature, Seed(seed), shrunk))
-}
-
-/// Returns the most harmful test case, and after that the simplest one whose faults do not include
-/// those of an earlier finding.
-fn next_case(hits: &Hits, chosen: &[u64], found: &[Finding]) -> Option<u64> {
-    if chosen.len() >= CASES_PER_SIGNATURE {
-        return None;
-    }
-    if chosen.is_empty()
-        && let Some(worst) = hits.worst
-    {
-        return Some(worst.seed);
-    }
-
-    for (kinds, Seed(seed)) in hits.in_order() {
-        let is_explained = found.iter().any(|finding| kinds.resemble(finding.kinds));
-        if !chosen.contains(&seed) && !is_explained {
-            return Some(seed);
-        }
-    }
-    None
-}
-
-/// Findings with equal keys are merged.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum MergeKey {
-    Weakness(&'static str),
-    Symptom(Signature, Kinds),
-}
-
-/// Merges the findings that have the same known cause, or the same signature and faults. The most
-/// harmful one represents the others.
-fn deduplicated(mut findings: Vec<Finding>) -> Vec<Finding> {
-    findings.sort_by_key(|finding| Reverse(finding.shrunk.harm));
-
-    let mut distinct = BTreeMap::new();
-    for finding in findings {
-        let signature = finding.signature.clone();
-        let key = match finding.cause {
-            ViolationCause::Known(weakness) if signature.promise().is_none() => {
-                MergeKey::Weakness(&weakness.id)
-            }
-            _ => MergeKey::Symptom(signature.clone(), finding.kinds),
-        };
-
-        let most_harmful = distinct.entry(key).or_insert(finding);
-        if !most_harmful.covers(&signature) {
-            most_harmful.also.push(signature);
-        }
-    }
-    distinct.into_values().collect()
 }
