@@ -53,10 +53,16 @@ impl BuiltIn {
         LESSONS.files().filter(is_lesson).map(|file| BuiltIn { file, prefix: "lessons/" })
     }
 
+    /// Returns the conformance suite, which has a directory for each topic.
+    pub(crate) fn conformance() -> impl Iterator<Item = BuiltIn> {
+        let topics = SCENARIOS.get_dir("conformance").into_iter().flat_map(Dir::dirs);
+        topics.flat_map(Dir::files).map(|file| BuiltIn { file, prefix: "" })
+    }
+
     /// Looks up a scenario by its name, without the `@`.
     #[must_use]
     pub fn named(name: &str) -> Option<BuiltIn> {
-        BuiltIn::all().find(|shipped| shipped.name() == name)
+        BuiltIn::all().chain(BuiltIn::conformance()).find(|shipped| shipped.name() == name)
     }
 
     /// Returns the scenario's name: its relative path without the extension.

@@ -51,6 +51,7 @@ const GUIDES: &[Page] = pages![
     "guides/test-application",
     "guides/fuzz-cluster",
     "guides/real-servers",
+    "guides/test-patch",
     "guides/verify-model",
     "guides/teach-class",
 ];

@@ -153,7 +153,6 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Checks that a directory for results is empty or does not exist.
-#[cfg(unix)]
 pub(super) fn check_unused(directory: &Path) -> CliResult<()> {
     let name = directory.display().to_string();
     match fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {

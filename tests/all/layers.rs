@@ -60,6 +60,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["shrink"],
             &["campaign"],
             &["differential", "effects", "on_server", "remedy", "search"],
+            &["comparison"],
             &["report"],
         ],
     ),

@@ -21,6 +21,7 @@ pub mod campaign;
 pub mod catalogue;
 pub mod cause;
 mod change;
+pub mod comparison;
 mod compat;
 pub mod coverage;
 mod cut;

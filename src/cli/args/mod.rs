@@ -27,8 +27,8 @@ pub(super) use scenario::{
     TimelineFormat, WatchArgs, WhyArgs, WhyFormat, version_key,
 };
 pub(super) use seeds::{
-    ExhaustiveArgs, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs, SearchArgs,
-    ShrinkArgs, SweepArgs, SweepFormat,
+    ComparisonStage, ExhaustiveArgs, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs,
+    SearchArgs, ShrinkArgs, SweepArgs, SweepFormat,
 };
 pub(super) use tradeoff::{TradeoffArgs, TradeoffFormat};
 

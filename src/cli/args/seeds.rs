@@ -66,6 +66,8 @@ Examples:
   sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
   sim fuzz SCENARIO --exhaustive 1        every single partition of your cluster
   sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
+  sim fuzz --on-server NEW --baseline OLD --for 2m
+                                          failures that only the new build has
 
 See `sim help fuzzing` for details.";
 
@@ -168,6 +170,44 @@ pub(in crate::cli) struct SearchArgs {
 
     #[command(flatten)]
     pub(in crate::cli) schedules: ExhaustiveArgs,
+
+    #[command(flatten)]
+    pub(in crate::cli) comparison: ComparisonArgs,
+}
+
+// clap waives a required option that conflicts with a given one, so the group has the conflicts.
+#[derive(Debug, clap::Args)]
+#[group(conflicts_with_all = ["show", "shard", "exhaustive", "version", "without", "with_each"])]
+pub(in crate::cli) struct ComparisonArgs {
+    /// Report the failures of `--on-server` that this other build, or `model`, does not have. Runs
+    /// the conformance suite and then a search, by default of 100 test cases. Cannot be resumed.
+    #[arg(long, value_name = "PROGRAM", requires = "on_server")]
+    #[cfg_attr(unix, arg(conflicts_with = "server"))]
+    pub(in crate::cli) baseline: Option<PathBuf>,
+
+    /// Run only one stage of the comparison.
+    #[arg(long, value_enum, value_name = "STAGE", requires = "baseline")]
+    pub(in crate::cli) only: Option<ComparisonStage>,
+
+    /// Compare on this scenario file or directory instead of the conformance suite. Can be repeated.
+    #[arg(long, value_name = "PATH", requires = "baseline")]
+    pub(in crate::cli) suite: Vec<PathBuf>,
+
+    /// Run only the scenarios of the suite whose path contains this text. Can be repeated.
+    #[arg(long, short = 'k', value_name = "TEXT", requires = "baseline")]
+    pub(in crate::cli) filter: Vec<String>,
+
+    /// Write the results of the comparison to this file as JUnit XML.
+    #[arg(long, value_name = "FILE", requires = "baseline")]
+    pub(in crate::cli) junit: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum ComparisonStage {
+    /// The scenarios of the suite.
+    Suite,
+    /// Generated test cases.
+    Search,
 }
 
 #[derive(Debug, clap::Args)]

@@ -2,6 +2,7 @@
 
 mod base;
 mod budget;
+mod comparison;
 mod directory;
 mod earlier;
 mod exhaustive;
@@ -86,6 +87,12 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if let Some(id) = &args.show {
         return show::run(id, args, out, err);
     }
+    if let Some(new) = &args.on_server
+        && let Some(baseline) = &args.comparison.baseline
+    {
+        return comparison::run(args, new, baseline, out);
+    }
+
     let server = on_server::probe(args.on_server.as_ref())?;
     let campaign = campaign(args, server.as_ref())?;
     if args.with_each {

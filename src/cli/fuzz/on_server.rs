@@ -55,7 +55,19 @@ impl ServerRecord {
 }
 
 pub(super) fn probe(path: Option<&PathBuf>) -> CliResult<Option<FuzzedServer>> {
-    path.map(|path| FuzzedServer::probe(path).map_err(program_error)).transpose()
+    path.map(|path| probe_program(path)).transpose()
+}
+
+pub(super) fn probe_program(path: &Path) -> CliResult<FuzzedServer> {
+    FuzzedServer::probe(path).map_err(program_error)
+}
+
+/// Ends the command after a problem of the host, which must not count against a build.
+pub(super) fn check_host(problem: Option<&str>) -> CliResult<()> {
+    match problem {
+        Some(problem) => Err(CliError::usage(problem, "")),
+        None => Ok(()),
+    }
 }
 
 /// Adapts a profile to the server.

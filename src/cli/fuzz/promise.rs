@@ -54,7 +54,9 @@ impl CampaignRun {
         let Some((signature, seed)) = self.first_broken_promise() else { return Ok(()) };
         // Set this first, so that a failed attempt to shrink is not repeated.
         self.answer.is_examined = true;
-        let Some(shrunk) = self.shrink_one(&signature, Seed(seed), limit) else { return Ok(()) };
+        let shrunk = self.shrink_one(&signature, Seed(seed), limit);
+        self.check_host()?;
+        let Some(shrunk) = shrunk else { return Ok(()) };
 
         let finding = Finding::new(&signature, Seed(seed), &shrunk);
         printer.counterexample(&finding, &self.replays)?;

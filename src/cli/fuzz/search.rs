@@ -10,9 +10,9 @@ use std::time::Duration;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::budget::TimeBudget;
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
-use crate::cli::fuzz::earlier;
 use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::promise::PromiseAnswer;
+use crate::cli::fuzz::{earlier, on_server};
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkProgress};
@@ -231,14 +231,16 @@ impl CampaignRun {
 
     /// Runs the test cases of `seeds` without recording them.
     pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CliResult<Tally> {
-        self.jobs
-            .install(|| match &self.server {
-                Some(server) => {
-                    server.run(&self.campaign, seeds, &|| self.signals.caught().is_some())
-                }
-                None => self.campaign.run(seeds),
-            })
-            .map_err(CliError::Rejected)
+        let tally = self.jobs.install(|| match &self.server {
+            Some(server) => server.run(&self.campaign, seeds, &|| self.signals.caught().is_some()),
+            None => self.campaign.run(seeds),
+        });
+        self.check_host()?;
+        tally.map_err(CliError::Rejected)
+    }
+
+    pub(super) fn check_host(&self) -> CliResult<()> {
+        on_server::check_host(self.server.as_ref().and_then(FuzzedServer::host_problem))
     }
 
     /// Starts the progress line. Also returns the counter of distinct violations that it displays.
@@ -330,6 +332,7 @@ impl CampaignRun {
             let gate = Arc::new(PassGate::new(Arc::clone(&phase), self.pass_length(left)));
             let worker_gate = Arc::clone(&gate);
             let findings = self.shrink_pass(left, move |next| worker_gate.admit(next));
+            self.check_host()?;
 
             self.save()?;
             // Write new findings immediately. They are rewritten at the end with the final counts.

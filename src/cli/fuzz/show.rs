@@ -55,6 +55,7 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     let mut text = saved(&cache, id);
     if text.is_none() && can_rebuild {
         text = jobs::pool(&args.jobs)?.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
+        super::on_server::check_host(server.as_ref().and_then(FuzzedServer::host_problem))?;
     }
     text.ok_or_else(|| {
         let hint =
@@ -163,7 +164,7 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Returns the arguments that determine which test case a seed stands for.
-fn campaign_args(args: &SearchArgs) -> Vec<String> {
+pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
     let mut options = vec![
         ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
         ("--as", args.version.clone()),

@@ -12,14 +12,14 @@ use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
 
 /// The scenario files found under the paths given on the command line.
 #[derive(Debug, Default)]
-pub(super) struct Discovered {
+pub(in crate::cli) struct Discovered {
     /// The files in argument order, sorted by name within each directory.
-    pub(super) files: Vec<PathBuf>,
+    pub(in crate::cli) files: Vec<PathBuf>,
     /// Every directory that was searched.
-    pub(super) directories: Vec<PathBuf>,
+    pub(in crate::cli) directories: Vec<PathBuf>,
 }
 
-pub(super) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
+pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
     const HINT: &str =
         "name scenario files or directories; `sim new first.toml` creates a scenario";
     let default = [PathBuf::from(SCENARIOS)];
@@ -102,13 +102,16 @@ fn may_be_scenario(path: &Path) -> bool {
 }
 
 /// Returns the name under which a scenario is reported: its path, with `/` on every platform.
-pub(super) fn display_name(path: &Path) -> String {
+pub(in crate::cli) fn display_name(path: &Path) -> String {
     let path = path.strip_prefix(".").unwrap_or(path);
     path.to_string_lossy().replace(std::path::MAIN_SEPARATOR, "/")
 }
 
 /// Returns the scenarios whose name contains one of the filters, or all if there is no filter.
-pub(super) fn filter<'f>(found: &'f Discovered, filters: &[String]) -> CliResult<Vec<&'f Path>> {
+pub(in crate::cli) fn filter<'f>(
+    found: &'f Discovered,
+    filters: &[String],
+) -> CliResult<Vec<&'f Path>> {
     let mut paths: Vec<&Path> = found.files.iter().map(PathBuf::as_path).collect();
     if filters.is_empty() {
         return Ok(paths);

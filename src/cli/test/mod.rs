@@ -2,7 +2,7 @@
 
 mod case;
 mod diff;
-mod discover;
+pub(super) mod discover;
 mod failure;
 pub(super) mod junit;
 mod layout;
@@ -65,7 +65,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(most_severe_status(&results))
 }
 
-fn junit_file(path: &Path) -> CliResult<OutputFile> {
+pub(super) fn junit_file(path: &Path) -> CliResult<OutputFile> {
     if path.to_string_lossy().trim_end_matches(".new").ends_with(".snap") {
         let message = format!("`--junit {}` could overwrite a snapshot", path.display());
         return Err(CliError::usage(message, "choose a name such as report.xml"));

@@ -4,6 +4,7 @@
 
 mod advice;
 mod catalogue;
+mod comparison;
 mod data_loss;
 mod debugging;
 mod logs;

@@ -3,7 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::real_nodes::run::{with_fake_server, with_real_servers};
+use crate::real_nodes::run::with_fake_server;
+use crate::real_nodes::servers;
 use crate::support::project::Project;
 
 const SMALL: &str = "\
@@ -13,15 +14,50 @@ const SMALL: &str = "\
 
 /// Writes the profile `p.toml`, whose test cases have `steps` faults of the given kinds.
 fn write_profile(project: &Project, steps: u32, kinds: &[&str]) {
+    project.write("p.toml", &format!("steps = {steps}\nrest = '20s'\n{}", weights(kinds)));
+}
+
+/// Returns the table of a profile that has only these kinds of faults.
+fn weights(kinds: &[&str]) -> String {
     let all = sim_fuzz::kind::FaultKind::all().map(|kind| kind.name());
     let weights: String =
         all.map(|name| format!("{name} = {}\n", u32::from(kinds.contains(&name)))).collect();
-    project.write("p.toml", &format!("steps = {steps}\nrest = '20s'\n[weights]\n{weights}"));
+    format!("[weights]\n{weights}")
 }
 
-fn write_wrapper(project: &Project, name: &str, command: &str) {
+pub fn write_wrapper(project: &Project, name: &str, command: &str) {
     project.write(name, &format!("#!/bin/sh\n{command}\n"));
     fs::set_permissions(project.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+/// Writes a program that runs a real server with `options`, which override the scenario's settings.
+pub fn write_mutant(project: &Project, name: &str, options: &str) {
+    let server = fs::canonicalize(servers().last().unwrap()).unwrap();
+    let exec = format!("exec '{}' \"$@\"", server.display());
+    write_wrapper(project, name, &format!("[ \"$1\" = --version ] && {exec}\n{exec} {options}"));
+}
+
+/// Creates `./no-aof`, which ignores `appendonly`, and a profile `p.toml` that relies on the AOF.
+pub fn with_aof_mutant() -> Project {
+    let project = Project::with(&[]);
+    write_mutant(&project, "no-aof", "--appendonly no");
+    let profile = "\
+        masters = 1\nreplicas-per-master = 1\nsteps = 1\nnode-timeouts = ['1s']\n\
+        permanent-cuts = 0\nsettings = { appendonly = ['yes'], appendfsync = ['always'] }\n";
+    project.write("p.toml", &format!("{profile}{}", weights(&["kill"])));
+    project
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_new_bug_is_not_shrunk_to_a_known_weakness() {
+    let project = with_aof_mutant();
+    let search = "fuzz --on-server ./no-aof --profile p.toml --seeds 3..3 -j1 --full";
+    project.sim(search).assert(1, &["1 new, 0 known", "appendonly = ", "appendfsync = "]);
+
+    // Without the settings, the model loses the same writes.
+    project.write("p.toml", &project.read("p.toml").replace("['yes']", "['no']"));
+    project.sim(search).assert(0, &["0 new, 1 known"]);
 }
 
 #[test]
@@ -57,13 +93,10 @@ fn options_that_change_the_model_are_refused() {
 #[test]
 #[ignore = "real servers"]
 fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split() {
-    let (project, servers) = with_real_servers(SMALL);
+    let project = Project::with(&[("a.toml", SMALL)]);
     write_profile(&project, 1, &["kill-for-good"]);
     // The model does not know that this server never fails over.
-    let server = project.path(servers.last().unwrap());
-    let command = format!("exec '{}' \"$@\" --cluster-replica-no-failover yes", server.display());
-    let version = format!("[ \"$1\" = --version ] && exec '{}' --version", server.display());
-    write_wrapper(&project, "broken", &format!("{version}\n{command}"));
+    write_mutant(&project, "broken", "--cluster-replica-no-failover yes");
 
     let search = "fuzz a.toml --profile p.toml --on-server ./broken --seeds 0..1 --full";
     let single = project.sim(&format!("{search} --out all"));

@@ -1,14 +1,15 @@
 //! Shrinks the failures of a search on a real server, and compares them with the model.
 //!
 //! A real run costs about a hundred simulated ones, so only a few test cases per signature are
-//! shrunk, each with a fixed number of runs.
+//! shrunk, each with a fixed number of runs. The model is the baseline: a violation that it lacks
+//! must not shrink to one that it has, and a violation that it shares is shrunk on the model.
 
 use crate::campaign::dedup::{self, FailureSource, Postponed};
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{ViolationCause, ViolationOrigin};
 use crate::harm;
 use crate::on_server::{FuzzedServer, ServerEvidence};
-use crate::shrink::{ShrinkScope, Shrunk, focused_on, shrink_while};
+use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
 use crate::signature::Signature;
 use crate::tally::Tally;
 use crate::trial::{self, TrialResult};
@@ -23,9 +24,11 @@ use sim_servers::real_runner::{self, RealFinished};
 
 /// The maximum number of candidates to run for one test case.
 const CANDIDATES_MAX: usize = 60;
-/// The numbers of seeds with which the server and the model are compared on a shrunk test case.
+/// The numbers of seeds with which the server and the model are compared on a test case.
 const SERVER_SEEDS: usize = 4;
 const MODEL_SEEDS: usize = 64;
+/// The number of failing seeds from which a violation is common in the model.
+const COMMON: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
     /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
@@ -38,6 +41,7 @@ impl FuzzedServer {
         should_continue: impl Fn(ShrinkProgress) -> bool,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Vec<Finding> {
+        let is_cancelled = &|| is_cancelled() || self.host_problem().is_some();
         let shrink = |seed, target: &Signature| {
             let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
             if is_cancelled() { Err(Postponed) } else { Ok(shrunk) }
@@ -67,32 +71,33 @@ impl FuzzedServer {
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Option<Shrunk> {
         let oracle = ServerOracle { server: self, target, is_cancelled };
-        let (shrunk, proposals) =
-            shrink_while(file, ShrinkScope::of(target), CANDIDATES_MAX, &|file| {
-                oracle.violates(file)
-            });
-        let mut shrunk = focused_on(&shrunk, target);
+        let scope = ShrinkScope::of(target);
+        if target.is_crash() {
+            return oracle.shrink(file, scope, &|_| true);
+        }
 
-        // The candidates ended early, so confirm the result with a complete run. Failing that, fall
-        // back to the whole test case.
-        let result = match oracle.confirm(&shrunk) {
-            Some(result) => result,
-            None => {
-                shrunk = focused_on(file, target);
-                oracle.confirm(&shrunk)?
-            }
-        };
+        let in_model: Vec<_> = model_failures(file, target).take(COMMON).collect();
+        let recurs = |file: ScenarioFile| oracle.violates(&file);
+        if in_model.is_empty() && with_next_seeds(file, SERVER_SEEDS).any(recurs) {
+            return oracle
+                .shrink(file, scope, &|file| model_failures(file, target).next().is_none());
+        }
 
-        let origin = self.origin(&shrunk, target, |file| oracle.violates(file));
-        let evidence = self.evidence(&shrunk)?;
-        Some(Shrunk {
-            file: shrunk,
-            proposals,
-            cause: origin.cause,
-            versions: origin.versions,
-            harm: harm::of_failure(&result.report, target),
-            on_server: Some(evidence),
-        })
+        if target.promise().is_none()
+            && let Some(failing) = in_model.first()
+            && (in_model.len() == COMMON || !with_next_seeds(file, SERVER_SEEDS).all(recurs))
+            && !is_cancelled()
+            && let Some(on_model) = shrink::named(failing, target, Effort::Campaign)
+        {
+            return oracle.adopt(on_model.analysed(target), file);
+        }
+
+        // This leaves promises, and races that are too rare in the model for a comparison. Keeping
+        // the cluster and its settings keeps out the weaknesses that those prevent.
+        let shrunk = oracle.shrink(file, ShrinkScope::Faults, &|_| true)?;
+        let ViolationOrigin { cause, versions } =
+            self.origin(&shrunk.file, target, |file| oracle.violates(file));
+        Some(Shrunk { cause, versions, ..shrunk })
     }
 
     /// Runs a scenario on the real servers, and returns its failure message and its timeline.
@@ -101,7 +106,9 @@ impl FuzzedServer {
         let mut sink = Silence;
         let mut script = ScriptLog::new(&mut sink);
         let RealFinished { summary, began, ended, trace, .. } =
-            real_runner::run(&plan, &self.servers, &Options::default(), &mut script).ok()?;
+            real_runner::run(&plan, &self.servers, &Options::default(), &mut script)
+                .inspect_err(|error| self.note_error(error))
+                .ok()?;
         let failure = match &summary.failure {
             Some(failure) => format!("{}: {}", failure.message, failure.label),
             None => String::new(),
@@ -133,23 +140,13 @@ impl FuzzedServer {
         server_violates: impl Fn(&ScenarioFile) -> bool,
     ) -> ViolationOrigin {
         let unknown = ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
-        if target.is_crash() {
-            return unknown;
-        }
-
-        // Counting stops at an eighth of the seeds, which is enough to call the violation common.
-        let common_threshold = MODEL_SEEDS / 8;
-        let model_failures = with_next_seeds(file, MODEL_SEEDS)
-            .filter_map(|file| trial::load(&file).ok())
-            .filter(|plan| trial::violates(plan, target))
-            .take(common_threshold)
-            .count();
+        let model_failures = model_failures(file, target).take(COMMON).count();
         if model_failures == 0 {
             return unknown;
         }
 
         // A rare race in the model does not explain a violation that the server always has.
-        if model_failures < common_threshold
+        if model_failures < COMMON
             && with_next_seeds(file, SERVER_SEEDS).all(|file| server_violates(&file))
         {
             return ViolationOrigin { versions: vec![self.servers.version()], ..unknown };
@@ -171,6 +168,47 @@ struct ServerOracle<'a> {
 }
 
 impl ServerOracle<'_> {
+    /// Shrinks `file` while it has the violation and `guard` holds. The cause is left unknown.
+    fn shrink(
+        &self,
+        file: &ScenarioFile,
+        scope: ShrinkScope,
+        guard: &(dyn Fn(&ScenarioFile) -> bool + Sync),
+    ) -> Option<Shrunk> {
+        let accepts = |file: &ScenarioFile| self.violates(file) && guard(file);
+        let (smaller, proposals) = shrink_while(file, scope, CANDIDATES_MAX, &accepts);
+
+        // The candidates ended early, so a complete run may lack the violation.
+        let shrunk = self.reproducer(&smaller).or_else(|| self.reproducer(file))?;
+        Some(Shrunk { proposals, ..shrunk })
+    }
+
+    /// Takes over the model's analysis of `original`, and its scenario if the server fails that too.
+    fn adopt(&self, on_model: Shrunk, original: &ScenarioFile) -> Option<Shrunk> {
+        let Shrunk { file, proposals, cause, mut versions, .. } = on_model;
+        if versions.is_empty() {
+            versions.push(self.server.servers.version());
+        }
+
+        let failing = with_next_seeds(&file, SERVER_SEEDS).find(|file| self.violates(file));
+        let shrunk = failing.iter().chain([original]).find_map(|file| self.reproducer(file))?;
+        Some(Shrunk { proposals, cause, versions, ..shrunk })
+    }
+
+    /// Records a complete run of `file`. Returns `None` if it lacks the violation.
+    fn reproducer(&self, file: &ScenarioFile) -> Option<Shrunk> {
+        let file = focused_on(file, self.target);
+        let result = self.confirm(&file)?;
+        Some(Shrunk {
+            proposals: 0,
+            cause: ViolationCause::Unknown,
+            versions: Vec::new(),
+            harm: harm::of_failure(&result.report, self.target),
+            on_server: Some(self.server.evidence(&file)?),
+            file,
+        })
+    }
+
     /// Runs `file` only until the cluster has settled.
     fn violates(&self, file: &ScenarioFile) -> bool {
         self.failing_run(file, true).is_some()
@@ -186,6 +224,12 @@ impl ServerOracle<'_> {
         let result = self.server.judge(&plan, ends_at_rest, self.is_cancelled).ok()?;
         result.broken.contains(self.target).then_some(result)
     }
+}
+
+/// Yields `file` with each seed for which the model violates `target`.
+fn model_failures(file: &ScenarioFile, target: &Signature) -> impl Iterator<Item = ScenarioFile> {
+    with_next_seeds(file, MODEL_SEEDS)
+        .filter(|file| trial::load(file).is_ok_and(|plan| trial::violates(&plan, target)))
 }
 
 /// Yields copies of `file` with the `count` seeds that follow its own.

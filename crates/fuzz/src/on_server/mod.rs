@@ -9,6 +9,7 @@ pub use crate::server_evidence::ServerEvidence;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,7 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Record, Sink, Summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{self, RunError, Servers};
+use sim_servers::real_runner::{self, RealFinished, RunError, Servers};
 use sim_store::rng::Seed;
 
 /// A server program on which test cases are run.
@@ -34,6 +35,7 @@ use sim_store::rng::Seed;
 pub struct FuzzedServer {
     servers: Servers,
     identity: ServerIdentity,
+    host_problem: Arc<OnceLock<String>>,
 }
 
 /// Identifies a build of a server, regardless of its path.
@@ -98,7 +100,8 @@ impl FuzzedServer {
     #[must_use]
     pub fn new(servers: Servers) -> FuzzedServer {
         let hash = format!("{:016x}", servers.default_hash());
-        FuzzedServer { identity: ServerIdentity { title: servers.default_title(), hash }, servers }
+        let identity = ServerIdentity { title: servers.default_title(), hash };
+        FuzzedServer { servers, identity, host_problem: Arc::default() }
     }
 
     #[must_use]
@@ -109,6 +112,34 @@ impl FuzzedServer {
     #[must_use]
     pub fn servers(&self) -> &Servers {
         &self.servers
+    }
+
+    /// Returns the first error that the host has caused, such as a full disk. The results since the
+    /// previous call are then no evidence about the server, and must be discarded.
+    #[must_use]
+    pub fn host_problem(&self) -> Option<&str> {
+        self.host_problem.get().map(String::as_str)
+    }
+
+    fn note_error(&self, error: &RunError) {
+        if error.is_host_problem() {
+            self.host_problem.get_or_init(|| error.to_string());
+        }
+    }
+
+    /// Runs a scenario as `sim run --check` does.
+    pub(crate) fn run_as_written(
+        &self,
+        plan: &Plan,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<RealFinished, IncompleteRun> {
+        let options = Options { judged: true, ..Options::default() };
+        let run = real_runner::run(plan, &self.servers, &options, &mut Cancellation(is_cancelled))
+            .inspect_err(|error| self.note_error(error))?;
+        if run.summary.ending == Ending::CANCELLED {
+            return Err(IncompleteRun::Cancelled);
+        }
+        Ok(run)
     }
 
     /// Selects the server's version and disables the unsupported faults.
@@ -182,7 +213,8 @@ impl FuzzedServer {
         let mut last_run = None;
         let mut broken = trial::broken_promises(plan, |variant| {
             let mut sink = Cancellation(is_cancelled);
-            let run = real_runner::run_variant(variant, plan, &self.servers, &options, &mut sink);
+            let run = real_runner::run_variant(variant, plan, &self.servers, &options, &mut sink)
+                .inspect_err(|error| self.note_error(error));
             let summary = match &run {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
                 _ => undecided_summary(),

@@ -18,7 +18,7 @@ use crate::report::{
 };
 use sim_engine::invariants::Harm;
 
-const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = 1;
 
 /// Returns the record for the first counterexample to a promise.
 #[must_use]

@@ -1,6 +1,7 @@
 //! Formats the results of a fuzzing campaign.
 
 mod command;
+pub mod comparison;
 pub mod counterexample;
 mod details;
 #[cfg(all(feature = "servers", unix))]

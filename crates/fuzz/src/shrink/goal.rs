@@ -205,6 +205,15 @@ impl Goal for PredicateGoal<'_> {
     type Failure = ();
 
     fn allows(&self, candidate: &ParsedCase, current: &ParsedCase) -> bool {
+        // The default policy may lose writes, so a loss would no longer look like a bug.
+        let sets = |case: &ParsedCase, name| {
+            case.settings.config.0.iter().any(|directive| directive.is(name))
+        };
+        let drops_fsync_policy = sets(current, "appendfsync") && !sets(candidate, "appendfsync");
+        if drops_fsync_policy && sets(candidate, "appendonly") {
+            return false;
+        }
+
         let is_required = |step: &&ParsedStep| match self.scope {
             ShrinkScope::Script => false,
             ShrinkScope::Schedule => matches!(step.step(), Some(Step::Wait(_))),

@@ -27,6 +27,15 @@ pub enum RunError {
     Lockstep(#[from] crate::real::lockstep::LockstepError),
 }
 
+impl RunError {
+    /// Returns true if the machine caused the error, for example with a full disk. Such an error is
+    /// no evidence about the server or the seed, and its message names the cause.
+    #[must_use]
+    pub fn is_host_problem(&self) -> bool {
+        matches!(self, RunError::Platform)
+    }
+}
+
 /// A finished run. Its servers stay alive, with their clocks stopped, until it is dropped.
 pub struct RealFinished {
     /// Of the counters, only the time, events (turns), connections and commands are filled in.
@@ -79,5 +88,27 @@ impl RealFinished {
 impl fmt::Debug for RealFinished {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RealFinished").field("summary", &self.summary).finish_non_exhaustive()
+    }
+}
+
+impl RunError {
+    /// Returns true if a server hung, or did not serve its clients.
+    #[must_use]
+    pub fn is_unresponsive_server(&self) -> bool {
+        #[cfg(all(feature = "servers", target_os = "linux"))]
+        if let RunError::Lockstep(error) = self {
+            use crate::real::lockstep::LockstepError::{
+                Disconnected, Hung, InvalidReply, NoReply, NotListening,
+            };
+            return matches!(
+                error,
+                Hung { .. }
+                    | NotListening { .. }
+                    | NoReply { .. }
+                    | InvalidReply(_)
+                    | Disconnected(_)
+            );
+        }
+        false
     }
 }

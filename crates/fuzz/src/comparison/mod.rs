@@ -1,0 +1,23 @@
+//! Compares two builds of a server, and finds the scenarios that fail only on the new one.
+//!
+//! Each case runs on the new build, and on the baseline only if it fails. One differing run means
+//! little: unmodified servers have races, and any patch can shift their random numbers. A
+//! [`FailedCase`] is therefore rerun with fresh seeds until a sequential test decides it. Only a
+//! confirmed one is shrunk, and becomes a [`Regression`].
+
+mod build;
+mod case;
+mod failed_case;
+mod regression;
+mod results;
+mod sequential;
+mod symptom;
+
+pub use build::{Build, BuildPair, Cancelled, IsCancelled};
+pub use case::{CaseId, ComparedCase};
+pub use failed_case::{FailedCase, SeedCounts, Standing};
+pub use regression::Regression;
+pub use results::{
+    CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, EvidenceGap,
+};
+pub use sequential::Patience;

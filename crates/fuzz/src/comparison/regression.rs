@@ -1,0 +1,126 @@
+//! Turns a confirmed difference into a short scenario that `sim run` replays.
+
+use crate::comparison::build::{BuildPair, Cancelled, IsCancelled, RunMode, RunOutcome};
+use crate::comparison::case::ComparedCase;
+use crate::comparison::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
+use crate::comparison::sequential::{self, Patience};
+use crate::comparison::symptom::Symptom;
+use crate::shrink::{ShrinkScope, focused_on, shrink_while};
+use crate::trial;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+
+const CANDIDATES_MAX: usize = 40;
+
+/// A scenario that fails on the new build, and does not fail that way on the baseline.
+#[derive(Debug)]
+pub struct Regression {
+    pub(crate) plan: Plan,
+    /// The source of `plan`, unless it belongs to the suite.
+    pub file: Option<ScenarioFile>,
+    pub(crate) is_shrunk: bool,
+    pub(crate) symptom: Symptom,
+    /// The runs of this scenario, which do not include those before shrinking.
+    pub(crate) counts: SeedCounts,
+    /// The error that the replay prints. A hang has none, and neither has a violation that the
+    /// script does not check.
+    pub(crate) failure: Option<Diagnostic>,
+}
+
+impl FailedCase {
+    /// Returns a confirmed case as it is. Returns `None` if a complete run does not fail.
+    #[must_use]
+    pub fn unshrunk(
+        &self,
+        builds: &BuildPair,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Option<Regression> {
+        replay(&self.case, self.leading_test(), builds, is_cancelled)
+    }
+
+    /// Shrinks a confirmed test case until `stops_shrinking`, and rechecks the result with fresh
+    /// seeds. Returns `None` if that yields no smaller regression.
+    #[must_use]
+    pub fn shrunk(
+        &self,
+        builds: &BuildPair,
+        stops_shrinking: IsCancelled<'_>,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Option<Regression> {
+        let original = self.case.file.as_ref()?;
+        let confirmed = self.leading_test();
+        let scope = confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of);
+        let (file, _) = shrink_while(original, scope, CANDIDATES_MAX, &|candidate| {
+            still_differs(candidate, confirmed, builds, stops_shrinking).unwrap_or(false)
+        });
+        if file == *original {
+            return None;
+        }
+
+        // Shrinking selects for a difference with its own seeds, so it can end at a shared race.
+        let mut case = ComparedCase::generated(file, builds).ok()?;
+        let mut recheck = SymptomTest {
+            required_evidence: sequential::SUGGESTIVE,
+            is_novel_crash: confirmed.is_novel_crash,
+            skipped_seeds: confirmed.counts.new_runs.max(confirmed.counts.baseline_runs),
+            ..SymptomTest::new(confirmed.symptom.clone())
+        };
+        recheck.resume(&mut case, builds, Patience::Thorough, is_cancelled).ok()?;
+        if recheck.standing != Standing::Confirmed {
+            return None;
+        }
+        Some(Regression { is_shrunk: true, ..replay(&case, &recheck, builds, is_cancelled)? })
+    }
+}
+
+fn still_differs(
+    candidate: &ScenarioFile,
+    test: &SymptomTest,
+    builds: &BuildPair,
+    is_cancelled: IsCancelled<'_>,
+) -> Result<bool, Cancelled> {
+    let Ok(case) = ComparedCase::generated(candidate.clone(), builds) else { return Ok(false) };
+
+    // A second seed keeps a reliable failure from shrinking to a race.
+    let seeds = if test.counts.new_failures == test.counts.new_runs { 2 } else { 1 };
+    for offset in 0..seeds {
+        if !case.new.run(&builds.new, offset, is_cancelled)?.shows(&test.symptom) {
+            return Ok(false);
+        }
+    }
+
+    let baseline = case.baseline.run(&builds.baseline, 0, is_cancelled)?;
+    Ok(!baseline.shares(&test.symptom) && baseline.obstacle().is_none())
+}
+
+/// Runs the scenario as the replay command will. The runs of a search may have ended early.
+fn replay(
+    case: &ComparedCase,
+    test: &SymptomTest,
+    builds: &BuildPair,
+    is_cancelled: IsCancelled<'_>,
+) -> Option<Regression> {
+    let mut file = case.file.clone();
+    let mut plan = case.new.plan_at(0)?;
+    if let Some(file) = &mut file
+        && let Some(target) = test.symptom.signature()
+    {
+        *file = focused_on(file, target);
+        plan = trial::load(file).ok()?;
+    }
+
+    let RunOutcome { symptoms, failure, .. } =
+        builds.new.run(&plan, RunMode::AsWritten, is_cancelled).ok()?;
+    if symptoms.is_empty() {
+        return None;
+    }
+    Some(Regression {
+        plan,
+        file,
+        is_shrunk: false,
+        symptom: test.symptom.clone(),
+        counts: test.counts,
+        failure,
+    })
+}

@@ -1,0 +1,89 @@
+//! `sim fuzz --baseline`: decides whether a build fails where another one does not.
+
+mod output;
+mod schedule;
+mod suite;
+
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use crate::cli::args::{ComparisonStage, SearchArgs};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::fuzz::comparison::output::ComparisonOutput;
+use crate::cli::fuzz::comparison::schedule::{ComparisonClock, ComparisonRun};
+use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
+use crate::cli::jobs;
+use sim_fuzz::comparison::{Build, BuildPair, ComparisonResults, ComparisonVerdict, EvidenceGap};
+
+/// The number of generated test cases if neither `--seeds` nor `--for` is given.
+const DEFAULT_CASES: u64 = 100;
+/// The value of `--baseline` that selects the model.
+const MODEL: &str = "model";
+
+pub(super) fn run(
+    args: &SearchArgs,
+    new_path: &Path,
+    baseline_path: &Path,
+    out: &mut dyn io::Write,
+) -> CliResult {
+    let limit = args.time.as_deref().map(parse_time_limit).transpose()?;
+    let builds = probe(new_path, baseline_path)?;
+    let campaign = super::campaign(args, builds.new.server())?;
+    let suite = suite::load(args, &builds)?;
+    show::note_unsaved_input(args);
+
+    let mut run = ComparisonRun {
+        builds: &builds,
+        jobs: jobs::pool(&args.jobs)?,
+        clock: ComparisonClock::start(limit),
+        output: ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?,
+        results: ComparisonResults::default(),
+    };
+    run.run_suite(suite)?;
+    if args.comparison.only != Some(ComparisonStage::Suite) {
+        run.search(&campaign, seeds(args))?;
+    }
+
+    let signal = run.clock.signal();
+    run.results.is_interrupted = signal.is_some();
+    run.output.finish(&run.results, run.clock.elapsed())?;
+    if let Some(signal) = signal {
+        let message = format!("comparison stopped by {}", signal.name());
+        return Err(CliError::Partial(message, String::new(), signal.exit_code()));
+    }
+    exit_status(run.results.verdict())
+}
+
+fn probe(new_path: &Path, baseline_path: &Path) -> CliResult<BuildPair> {
+    let new = Build::Server(on_server::probe_program(new_path)?);
+    let baseline = if baseline_path.as_os_str() == MODEL {
+        Build::Model(new.version())
+    } else {
+        Build::Server(on_server::probe_program(baseline_path)?)
+    };
+    Ok(BuildPair { new, baseline })
+}
+
+fn seeds(args: &SearchArgs) -> RangeInclusive<u64> {
+    match args.seeds {
+        Some(seeds) => seeds.first().0..=seeds.last().0,
+        None if args.time.is_some() => 0..=u64::MAX,
+        None => 0..=DEFAULT_CASES - 1,
+    }
+}
+
+fn exit_status(verdict: ComparisonVerdict) -> CliResult {
+    let gap = match verdict {
+        ComparisonVerdict::Regression => return Ok(ExitStatus::Failure),
+        ComparisonVerdict::Unconfirmed | ComparisonVerdict::NoneFound => {
+            return Ok(ExitStatus::Success);
+        }
+        ComparisonVerdict::Inconclusive(gap) => gap,
+    };
+    let hint = match gap {
+        EvidenceGap::Interrupted | EvidenceGap::UnfinishedSuite => "allow more time with `--for`",
+        _ => "replay any failures that the report lists, or allow more time with `--for`",
+    };
+    Err(CliError::Partial(gap.to_string(), hint.to_owned(), INCOMPLETE))
+}

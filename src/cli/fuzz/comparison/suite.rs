@@ -1,0 +1,98 @@
+//! Selects the scenarios that a comparison runs before its search, and loads them for both builds.
+
+use std::path::{Path, PathBuf};
+
+use crate::cli::args::{ComparisonStage, SearchArgs, version_key};
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::load;
+use crate::cli::test::discover::{self, Discovered};
+use crate::shipped::BuiltIn;
+use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase};
+use sim_scenario::plan::Plan;
+use sim_servers::real_runner::preflight;
+
+#[derive(Default)]
+pub(super) struct Suite {
+    pub(super) cases: Vec<(CaseId, ComparedCase)>,
+    /// The scenarios that do not apply to the builds, each with the reason.
+    pub(super) skipped: Vec<(CaseId, String)>,
+}
+
+pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
+    let options = &args.comparison;
+    let has_selection = !options.suite.is_empty() || !options.filter.is_empty();
+    let is_wanted = match options.only {
+        Some(ComparisonStage::Search) if has_selection => {
+            let message = "`--only search` cannot be used with `--suite` or `--filter`";
+            return Err(CliError::usage(message, "remove one of the options"));
+        }
+        Some(stage) => stage == ComparisonStage::Suite,
+        // A base scenario asks about one cluster, which the built-in suite does not test.
+        None => has_selection || args.scenario.is_none(),
+    };
+    let mut suite = Suite::default();
+    if !is_wanted {
+        return Ok(suite);
+    }
+
+    let found = if options.suite.is_empty() {
+        conformance_suite()
+    } else {
+        discover::scenarios(&options.suite)?
+    };
+    for path in discover::filter(&found, &options.filter)? {
+        suite.add(path, builds)?;
+    }
+    Ok(suite)
+}
+
+/// Returns the scenarios of all topics in turn, so that a bug that breaks a whole topic shows early.
+fn conformance_suite() -> Discovered {
+    let mut ranked: Vec<(usize, PathBuf)> = Vec::new();
+    for scenario in BuiltIn::conformance() {
+        let path = PathBuf::from(format!("@{}", scenario.name()));
+        let rank = ranked.iter().filter(|(_, other)| other.parent() == path.parent()).count();
+        ranked.push((rank, path));
+    }
+
+    ranked.sort();
+    let files = ranked.into_iter().map(|(_, path)| path).collect();
+    Discovered { files, ..Discovered::default() }
+}
+
+impl Suite {
+    fn add(&mut self, path: &Path, builds: &BuildPair) -> CliResult<()> {
+        let id = CaseId::Suite(discover::display_name(path));
+        let text = load::text(path)?;
+        if let Some(reason) = declared_skip(&text, builds) {
+            self.skipped.push((id, reason));
+            return Ok(());
+        }
+
+        let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
+        let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
+        match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
+            Some(reason) => self.skipped.push((id, reason)),
+            None => self.cases.push((id, ComparedCase::written(new, baseline))),
+        }
+        Ok(())
+    }
+}
+
+/// Returns the reason why the scenario's `test` table excludes one of the builds.
+fn declared_skip(text: &[u8], builds: &BuildPair) -> Option<String> {
+    // Syntax errors are reported when the scenario is loaded.
+    let test = sim_scenario::parse("", text, &[]).ok()?.test?;
+    [&builds.new, &builds.baseline]
+        .into_iter()
+        .find_map(|build| test.reason_to_skip(build.version()))
+}
+
+/// Returns the reason why `sim test` would not run `plan` on the build.
+fn refusal(plan: &Plan, build: &Build) -> Option<String> {
+    if let Some(reason) = &plan.test.ignore {
+        return Some(reason.clone());
+    }
+    let refusals = preflight(plan, build.server()?.servers()).err()?;
+    Some(refusals.first()?.message.clone())
+}
