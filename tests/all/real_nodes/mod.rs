@@ -5,6 +5,7 @@
 mod advice;
 mod bus_packets;
 mod catalogue;
+mod comparison;
 mod conformance;
 mod data_loss;
 mod debugging;

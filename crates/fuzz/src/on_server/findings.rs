@@ -1,22 +1,17 @@
 //! Shrinks the failures of a search on a real server, and compares them with the model.
 //!
 //! A real run costs about a hundred simulated ones, so only a few test cases per signature are
-//! shrunk, each with a fixed number of runs.
+//! shrunk, each with a fixed number of runs. The model is the baseline: a violation that it lacks
+//! must not shrink to one that it has, and a violation that it shares is shrunk on the model.
 
-use std::cell::Cell;
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use rayon::prelude::*;
-
-use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
+use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{ViolationCause, ViolationOrigin};
 use crate::harm;
-use crate::kind::Kinds;
 use crate::on_server::{FuzzedServer, ServerEvidence};
-use crate::shrink::{Shrunk, shrink_violation_while};
+use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
 use crate::signature::Signature;
-use crate::tally::{Hits, Tally};
+use crate::tally::Tally;
 use crate::trial::{self, TrialResult};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::Options;
@@ -26,20 +21,18 @@ use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_servers::real_runner::{self, RealFinished};
-use sim_store::rng::Seed;
 
-/// The maximum number of test cases to shrink per signature.
-const CASES_PER_SIGNATURE: usize = 3;
 /// The maximum number of candidates to run for one test case.
-const CANDIDATES_MAX: u64 = 60;
-/// The numbers of seeds with which the server and the model are compared on a shrunk test case.
+const CANDIDATES_MAX: usize = 60;
+/// The numbers of seeds with which the server and the model are compared on a test case.
 const SERVER_SEEDS: usize = 4;
 const MODEL_SEEDS: usize = 64;
+/// The number of failing seeds from which a violation is common in the model.
+const COMMON: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
     /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
-    /// is called before each batch. `is_cancelled` is called between runs, and abandons the test
-    /// cases that are being shrunk.
+    /// is called before each test case. `is_cancelled` abandons the one that is being shrunk.
     pub fn findings(
         &self,
         campaign: &Campaign,
@@ -48,34 +41,26 @@ impl FuzzedServer {
         should_continue: impl Fn(ShrinkProgress) -> bool,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Vec<Finding> {
-        loop {
-            let (findings, mut queue) = select(tally, cache);
-            let done = cache.shrunk.len();
-            let progress = ShrinkProgress { number: done + 1, of: done + queue.len() };
-            if queue.is_empty() || !should_continue(progress) || is_cancelled() {
-                return findings;
-            }
-
-            // Shrink one batch in parallel. Its results decide which test cases come next.
-            queue.truncate(2 * rayon::current_num_threads());
-            let results: Vec<_> = queue
-                .into_par_iter()
-                .with_max_len(1)
-                .filter_map(|(signature, seed)| {
-                    let shrunk = self.shrink(&campaign.plan(Seed(seed)), &signature, is_cancelled);
-                    // An abandoned attempt must not be cached.
-                    if is_cancelled() { None } else { Some(((signature, seed), shrunk)) }
-                })
-                .collect();
-            cache.shrunk.extend(results);
-        }
+        let is_cancelled = &|| is_cancelled() || self.host_problem().is_some();
+        let shrink = |seed, target: &Signature| {
+            let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
+            if is_cancelled() { Err(Postponed) } else { Ok(shrunk) }
+        };
+        dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
+            should_continue(next) && !is_cancelled()
+        })
     }
 
     /// Returns the findings that have already been shrunk, and whether they are all. This needs
     /// no server.
     pub fn stored_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-        let (findings, queue) = select(tally, cache);
-        (findings, queue.is_empty())
+        let mut is_complete = true;
+        let postpone = |_, _: &Signature| {
+            is_complete = false;
+            Err(Postponed)
+        };
+        let findings = dedup::findings(FailureSource::Server, tally, cache, postpone, &|_| true);
+        (findings, is_complete)
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.
@@ -86,35 +71,33 @@ impl FuzzedServer {
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Option<Shrunk> {
         let oracle = ServerOracle { server: self, target, is_cancelled };
-        let proposals = Cell::new(0);
-        let mut shrunk = shrink_violation_while(file, target, &|candidate| {
-            if proposals.get() >= CANDIDATES_MAX {
-                return false;
-            }
-            proposals.set(proposals.get() + 1);
-            oracle.violates(candidate)
-        });
+        let scope = ShrinkScope::of(target);
+        if target.is_crash() {
+            return oracle.shrink(file, scope, &|_| true);
+        }
 
-        // The candidates ended early, so confirm the result with a complete run. Failing that, fall
-        // back to the whole test case by rejecting every candidate.
-        let result = match oracle.confirm(&shrunk) {
-            Some(result) => result,
-            None => {
-                shrunk = shrink_violation_while(file, target, &|_| false);
-                oracle.confirm(&shrunk)?
-            }
-        };
+        let in_model: Vec<_> = model_failures(file, target).take(COMMON).collect();
+        let recurs = |file: ScenarioFile| oracle.violates(&file);
+        if in_model.is_empty() && with_next_seeds(file, SERVER_SEEDS).any(recurs) {
+            return oracle
+                .shrink(file, scope, &|file| model_failures(file, target).next().is_none());
+        }
 
-        let origin = self.origin(&shrunk, target, |file| oracle.violates(file));
-        let evidence = self.evidence(&shrunk)?;
-        Some(Shrunk {
-            file: shrunk,
-            proposals: proposals.get(),
-            cause: origin.cause,
-            versions: origin.versions,
-            harm: harm::of_failure(&result.report, target),
-            on_server: Some(evidence),
-        })
+        if target.promise().is_none()
+            && let Some(failing) = in_model.first()
+            && (in_model.len() == COMMON || !with_next_seeds(file, SERVER_SEEDS).all(recurs))
+            && !is_cancelled()
+            && let Some(on_model) = shrink::named(failing, target, Effort::Campaign)
+        {
+            return oracle.adopt(on_model.analysed(target), file);
+        }
+
+        // This leaves promises, and races that are too rare in the model for a comparison. Keeping
+        // the cluster and its settings keeps out the weaknesses that those prevent.
+        let shrunk = oracle.shrink(file, ShrinkScope::Faults, &|_| true)?;
+        let ViolationOrigin { cause, versions } =
+            self.origin(&shrunk.file, target, |file| oracle.violates(file));
+        Some(Shrunk { cause, versions, ..shrunk })
     }
 
     /// Runs a scenario on the real servers, and returns its failure message and its timeline.
@@ -123,7 +106,9 @@ impl FuzzedServer {
         let mut sink = Silence;
         let mut script = ScriptLog::new(&mut sink);
         let RealFinished { summary, began, ended, trace, .. } =
-            real_runner::run(&plan, &self.servers, &Options::default(), &mut script).ok()?;
+            real_runner::run(&plan, &self.servers, &Options::default(), &mut script)
+                .inspect_err(|error| self.note_error(error))
+                .ok()?;
         let failure = match &summary.failure {
             Some(failure) => format!("{}: {}", failure.message, failure.label),
             None => String::new(),
@@ -155,23 +140,13 @@ impl FuzzedServer {
         server_violates: impl Fn(&ScenarioFile) -> bool,
     ) -> ViolationOrigin {
         let unknown = ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
-        if target.is_crash() {
-            return unknown;
-        }
-
-        // Counting stops at an eighth of the seeds, which is enough to call the violation common.
-        let common_threshold = MODEL_SEEDS / 8;
-        let model_failures = with_next_seeds(file, MODEL_SEEDS)
-            .filter_map(|file| trial::load(&file).ok())
-            .filter(|plan| trial::violates(plan, target))
-            .take(common_threshold)
-            .count();
+        let model_failures = model_failures(file, target).take(COMMON).count();
         if model_failures == 0 {
             return unknown;
         }
 
         // A rare race in the model does not explain a violation that the server always has.
-        if model_failures < common_threshold
+        if model_failures < COMMON
             && with_next_seeds(file, SERVER_SEEDS).all(|file| server_violates(&file))
         {
             return ViolationOrigin { versions: vec![self.servers.version()], ..unknown };
@@ -193,6 +168,47 @@ struct ServerOracle<'a> {
 }
 
 impl ServerOracle<'_> {
+    /// Shrinks `file` while it has the violation and `guard` holds. The cause is left unknown.
+    fn shrink(
+        &self,
+        file: &ScenarioFile,
+        scope: ShrinkScope,
+        guard: &(dyn Fn(&ScenarioFile) -> bool + Sync),
+    ) -> Option<Shrunk> {
+        let accepts = |file: &ScenarioFile| self.violates(file) && guard(file);
+        let (smaller, proposals) = shrink_while(file, scope, CANDIDATES_MAX, &accepts);
+
+        // The candidates ended early, so a complete run may lack the violation.
+        let shrunk = self.reproducer(&smaller).or_else(|| self.reproducer(file))?;
+        Some(Shrunk { proposals, ..shrunk })
+    }
+
+    /// Takes over the model's analysis of `original`, and its scenario if the server fails that too.
+    fn adopt(&self, on_model: Shrunk, original: &ScenarioFile) -> Option<Shrunk> {
+        let Shrunk { file, proposals, cause, mut versions, .. } = on_model;
+        if versions.is_empty() {
+            versions.push(self.server.servers.version());
+        }
+
+        let failing = with_next_seeds(&file, SERVER_SEEDS).find(|file| self.violates(file));
+        let shrunk = failing.iter().chain([original]).find_map(|file| self.reproducer(file))?;
+        Some(Shrunk { proposals, cause, versions, ..shrunk })
+    }
+
+    /// Records a complete run of `file`. Returns `None` if it lacks the violation.
+    fn reproducer(&self, file: &ScenarioFile) -> Option<Shrunk> {
+        let file = focused_on(file, self.target);
+        let result = self.confirm(&file)?;
+        Some(Shrunk {
+            proposals: 0,
+            cause: ViolationCause::Unknown,
+            versions: Vec::new(),
+            harm: harm::of_failure(&result.report, self.target),
+            on_server: Some(self.server.evidence(&file)?),
+            file,
+        })
+    }
+
     /// Runs `file` only until the cluster has settled.
     fn violates(&self, file: &ScenarioFile) -> bool {
         self.failing_run(file, true).is_some()
@@ -210,6 +226,12 @@ impl ServerOracle<'_> {
     }
 }
 
+/// Yields `file` with each seed for which the model violates `target`.
+fn model_failures(file: &ScenarioFile, target: &Signature) -> impl Iterator<Item = ScenarioFile> {
+    with_next_seeds(file, MODEL_SEEDS)
+        .filter(|file| trial::load(file).is_ok_and(|plan| trial::violates(&plan, target)))
+}
+
 /// Yields copies of `file` with the `count` seeds that follow its own.
 fn with_next_seeds(file: &ScenarioFile, count: usize) -> impl Iterator<Item = ScenarioFile> {
     let seed = file.seed.as_ref().map_or(1, |seed| seed.value);
@@ -217,102 +239,4 @@ fn with_next_seeds(file: &ScenarioFile, count: usize) -> impl Iterator<Item = Sc
         seed: Some(Located::new(seed.wrapping_add(offset))),
         ..file.clone()
     })
-}
-
-/// Returns the findings so far, and the next test case to shrink for each signature. Signatures are
-/// independent, so the outcome does not depend on the order of the work. The test cases chosen so
-/// far are stored in `cache.found`.
-fn select(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, Vec<Hit>) {
-    let mut findings = Vec::new();
-    let mut queue = Vec::new();
-    let mut chosen = Vec::new();
-    for (signature, hits) in &tally.broken {
-        // Continue the earlier choice of test cases up to the first that has not been shrunk.
-        let mut seeds = chosen_seeds(cache, signature);
-        let mut signature_findings: Vec<_> =
-            seeds.iter().filter_map(|&seed| cached_finding(cache, signature, seed)).collect();
-        while let Some(seed) = next_case(hits, &seeds, &signature_findings) {
-            let hit = (signature.clone(), seed);
-            if !cache.shrunk.contains_key(&hit) {
-                queue.push(hit);
-                break;
-            }
-            seeds.push(seed);
-            signature_findings.extend(cached_finding(cache, signature, seed));
-        }
-
-        findings.extend(signature_findings);
-        chosen.extend(seeds.into_iter().map(|seed| (signature.clone(), seed)));
-    }
-    cache.found = chosen.into_iter().map(|hit| (hit, Vec::new())).collect();
-
-    // If time runs out, each signature should have a finding, starting with the most harmful.
-    queue.sort_by_key(|(signature, _)| {
-        let harm = tally.broken[signature].worst.map(|case| case.harm);
-        let has_finding = findings.iter().any(|finding| finding.covers(signature));
-        (has_finding, signature.promise().is_none(), Reverse(harm))
-    });
-    (deduplicated(findings), queue)
-}
-
-/// Returns the seeds that an earlier pass has chosen for `signature`.
-fn chosen_seeds(cache: &ShrinkCache, signature: &Signature) -> Vec<u64> {
-    let hits = cache.found.iter().map(|(hit, _)| hit);
-    hits.filter(|(chosen, _)| chosen == signature).map(|&(_, seed)| seed).collect()
-}
-
-fn cached_finding(cache: &ShrinkCache, signature: &Signature, seed: u64) -> Option<Finding> {
-    let shrunk = cache.shrunk.get(&(signature.clone(), seed))?.as_ref()?;
-    Some(Finding::new(signature, Seed(seed), shrunk))
-}
-
-/// Returns the most harmful test case, and after that the simplest one whose faults do not include
-/// those of an earlier finding.
-fn next_case(hits: &Hits, chosen: &[u64], found: &[Finding]) -> Option<u64> {
-    if chosen.len() >= CASES_PER_SIGNATURE {
-        return None;
-    }
-    if chosen.is_empty()
-        && let Some(worst) = hits.worst
-    {
-        return Some(worst.seed);
-    }
-
-    for (kinds, Seed(seed)) in hits.in_order() {
-        let is_explained = found.iter().any(|finding| kinds.resemble(finding.kinds));
-        if !chosen.contains(&seed) && !is_explained {
-            return Some(seed);
-        }
-    }
-    None
-}
-
-/// Findings with equal keys are merged.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum MergeKey {
-    Weakness(&'static str),
-    Symptom(Signature, Kinds),
-}
-
-/// Merges the findings that have the same known cause, or the same signature and faults. The most
-/// harmful one represents the others.
-fn deduplicated(mut findings: Vec<Finding>) -> Vec<Finding> {
-    findings.sort_by_key(|finding| Reverse(finding.shrunk.harm));
-
-    let mut distinct = BTreeMap::new();
-    for finding in findings {
-        let signature = finding.signature.clone();
-        let key = match finding.cause {
-            ViolationCause::Known(weakness) if signature.promise().is_none() => {
-                MergeKey::Weakness(&weakness.id)
-            }
-            _ => MergeKey::Symptom(signature.clone(), finding.kinds),
-        };
-
-        let most_harmful = distinct.entry(key).or_insert(finding);
-        if !most_harmful.covers(&signature) {
-            most_harmful.also.push(signature);
-        }
-    }
-    distinct.into_values().collect()
 }

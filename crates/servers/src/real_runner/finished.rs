@@ -98,3 +98,25 @@ impl fmt::Debug for RealFinished {
         f.debug_struct("RealFinished").field("summary", &self.summary).finish_non_exhaustive()
     }
 }
+
+impl RunError {
+    /// Returns true if a server hung, or did not serve its clients.
+    #[must_use]
+    pub fn is_unresponsive_server(&self) -> bool {
+        #[cfg(all(feature = "servers", target_os = "linux"))]
+        if let RunError::Lockstep(error) = self {
+            use crate::real::lockstep::LockstepError::{
+                Disconnected, Hung, InvalidReply, NoReply, NotListening,
+            };
+            return matches!(
+                error,
+                Hung { .. }
+                    | NotListening { .. }
+                    | NoReply { .. }
+                    | InvalidReply(_)
+                    | Disconnected(_)
+            );
+        }
+        false
+    }
+}
