@@ -16,15 +16,14 @@ mod stored;
 
 use std::collections::BTreeSet;
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::tally::Tally;
-use redis_cluster_sim::fuzz::trial;
-use redis_cluster_sim::report::fuzz::replay;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Silence};
-use redis_cluster_sim::runner::{self, Options};
-use redis_cluster_sim::scenario;
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay;
+use sim_fuzz::tally::Tally;
+use sim_fuzz::trial;
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_store::rng::Seed;
 
 use crate::common;
 
@@ -90,7 +89,7 @@ fn findings_are_stable_when_more_seeds_are_run() {
 fn finding_includes_its_causal_timeline() {
     let bytes =
         std::fs::read(common::path("scenarios/found/replica_follows_replica.toml")).unwrap();
-    let file = scenario::parse("found.toml", &bytes, &[]).unwrap();
+    let file = sim_scenario::parse("found.toml", &bytes, &[]).unwrap();
     let broken = trial::judge(&trial::load(&file).unwrap()).broken;
     let annotated = replay::annotated(&file, broken.first().unwrap());
     let before = annotated.lines().map_while(|line| line.strip_prefix('#'));

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use redis_cluster_sim::runner::record::Ending;
+use sim_runner::runner::record::Ending;
 
 use crate::common;
 use crate::support::project::Finished;

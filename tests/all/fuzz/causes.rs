@@ -1,18 +1,18 @@
 //! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
-use redis_cluster_sim::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::{shrink, trial};
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::scenario::{self, file::ScenarioFile};
+use sim_fuzz::campaign::{Campaign, ShrinkCache};
+use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_fuzz::profile::Profile;
+use sim_fuzz::{shrink, trial};
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
 
 use crate::common;
 
 pub(super) fn parse(path: &str, overrides: &[&str]) -> ScenarioFile {
     let bytes = std::fs::read(common::path(&format!("{path}.toml"))).unwrap();
     let overrides: Vec<String> = overrides.iter().map(|&it| it.to_owned()).collect();
-    scenario::parse(path, &bytes, &overrides).unwrap()
+    sim_scenario::parse(path, &bytes, &overrides).unwrap()
 }
 
 /// Returns the cause of the first failure that a scenario checks for, if it fails.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use redis_cluster_sim::fuzz::campaign::Campaign;
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::trial;
 use sim_engine::invariants::settling_bound;
 use sim_engine::world::Fault;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::trial;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;

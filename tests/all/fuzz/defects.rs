@@ -1,7 +1,7 @@
 //! Tests that the fuzzer reports injected defects as new, without knowing that they were injected.
 
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::node::config::Defect;
+use sim_fuzz::profile::Profile;
+use sim_store::rules::Defect;
 
 use super::first_new::first_new;
 use crate::common;

@@ -1,11 +1,11 @@
 //! Runs a campaign until it reports a planted bug as new.
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use redis_cluster_sim::fuzz::known::Weakness;
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::tally::Tally;
-use redis_cluster_sim::rng::Seed;
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::known::Weakness;
+use sim_fuzz::profile::Profile;
 use sim_fuzz::search::{first_finding, needs_planted_bug};
+use sim_fuzz::tally::Tally;
+use sim_store::rng::Seed;
 
 /// The sizes of the campaign at which its findings are examined.
 const SIZES: [u64; 3] = [50, 400, 2_000];

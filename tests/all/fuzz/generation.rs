@@ -1,12 +1,12 @@
 //! Tests of fuzzing profiles, and that each seed keeps generating the same test case across
 //! releases.
 
-use redis_cluster_sim::fuzz::campaign::Campaign;
-use redis_cluster_sim::fuzz::kind::FaultKind;
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::trial;
-use redis_cluster_sim::report::fuzz::replay;
-use redis_cluster_sim::rng::Seed;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::kind::FaultKind;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay;
+use sim_fuzz::trial;
+use sim_store::rng::Seed;
 
 use crate::support::size::sample;
 

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use redis_cluster_sim::fuzz::campaign::Campaign;
-use redis_cluster_sim::fuzz::kind::FaultKind;
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::{BaseScenario, Signature, shrink, trial};
-use redis_cluster_sim::report::fuzz::replay;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::kind::FaultKind;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay;
+use sim_fuzz::{BaseScenario, Signature, shrink, trial};
 use sim_scenario::draft;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::source::Source;

@@ -1,8 +1,8 @@
 //! Tests that a fix that is missing from a version is reported as new, even if known weaknesses
 //! violate the same invariant.
 
-use redis_cluster_sim::fuzz::cause::RuleChange;
-use redis_cluster_sim::fuzz::profile::Profile;
+use sim_fuzz::cause::RuleChange;
+use sim_fuzz::profile::Profile;
 
 use super::first_new::first_new;
 

@@ -1,21 +1,20 @@
 //! Tests the fuzzer's report: its size, its order, its replay commands and the time limit.
 
-use redis_cluster_sim::fuzz::Signature;
-use redis_cluster_sim::fuzz::campaign::Finding;
-use redis_cluster_sim::fuzz::cause::ViolationCause;
-use redis_cluster_sim::fuzz::harm::{CaseHarm, HarmCount, HarmKind};
-use redis_cluster_sim::fuzz::kind::Kinds;
-use redis_cluster_sim::fuzz::known::Weakness;
-use redis_cluster_sim::fuzz::shrink::Shrunk;
-use redis_cluster_sim::fuzz::tally::{Hits, Tally};
-use redis_cluster_sim::fuzz::trial;
-use redis_cluster_sim::invariants::{Exemption, Harm, Invariant};
-use redis_cluster_sim::report::fuzz::{
+use sim_engine::invariants::{Exemption, Harm, Invariant};
+use sim_fuzz::campaign::Finding;
+use sim_fuzz::cause::ViolationCause;
+use sim_fuzz::harm::{CaseHarm, HarmCount, HarmKind};
+use sim_fuzz::kind::Kinds;
+use sim_fuzz::known::Weakness;
+use sim_fuzz::report::{
     FuzzReport, ReplayCommand, ReportContext, directory_name_in, folder_name, replay,
 };
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::scenario::{self, file::ScenarioFile};
-use redis_cluster_sim::time::Span;
+use sim_fuzz::shrink::Shrunk;
+use sim_fuzz::tally::{Hits, Tally};
+use sim_fuzz::{Signature, trial};
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
 use textwrap::core::display_width;
 
 use crate::common;
@@ -24,7 +23,7 @@ use crate::support::size::sample;
 
 fn found(name: &str) -> ScenarioFile {
     let bytes = std::fs::read(common::path(&format!("scenarios/found/{name}.toml"))).unwrap();
-    scenario::parse("found.toml", &bytes, &[]).unwrap()
+    sim_scenario::parse("found.toml", &bytes, &[]).unwrap()
 }
 
 /// Results that are made up, so that the layout can be tested without searching.
@@ -225,7 +224,7 @@ fn a_failed_promise_is_explained_by_its_lost_write() {
                 config.cluster-node-timeout = 1000\n\
                 workload = [{ name = 'shop', rate = 20, started = true }]\n\
                 script.steps = ['wait 1s', 'kill 7000 for 100ms', 'wait 4s', 'expect workload shop lost = 0']";
-    let file = scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
+    let file = sim_scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
     let text = replay::annotated(&file, &Signature::of_promise("expect workload shop lost = 0"));
     assert!(text.contains("acknowledges the write") && text.contains("7000 is killed"), "{text}");
 }
@@ -341,7 +340,7 @@ fn diagnosed(steps: &[&str], invariant: Invariant, harm: Harm) -> String {
         "cluster = {{ masters = 3, formed = true }}\nconfig.cluster-node-timeout = 1000\n\
          script.steps = {steps:?}"
     );
-    let file = scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
+    let file = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
     let cause = ViolationCause::Unknown;
     let shrunk = Shrunk { file, proposals: 0, cause, versions: Vec::new(), harm, on_server: None };
     replay::diagnosed(&shrunk, &Signature { invariant, way: "a violation".into() })
@@ -376,7 +375,7 @@ fn a_write_that_is_lost_after_its_workload_has_stopped_is_explained() {
                 workload = [{ name = 'shop', rate = 20, started = true }]\n\
                 script.steps = ['partition 7000 | rest', 'wait 800ms', 'stop workload shop', \
                 'wait 4s', 'expect workload shop lost = 0']";
-    let file = scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
+    let file = sim_scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
     let text = replay::annotated(&file, &Signature::of_promise("expect workload shop lost = 0"));
     assert!(text.contains("acknowledges the write") && text.contains("7003 is promoted"), "{text}");
 }

@@ -1,14 +1,13 @@
 //! Tests that a shrunk scenario has the stated cause and harm.
 
-use redis_cluster_sim::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use redis_cluster_sim::fuzz::shrink::{self, Shrunk};
-use redis_cluster_sim::fuzz::{Signature, trial};
-use redis_cluster_sim::report::fuzz::replay;
-use redis_cluster_sim::scenario::file::ScenarioFile;
-use redis_cluster_sim::scenario::step::Step;
-use redis_cluster_sim::time::Span;
 use sim_fuzz::campaign::ShrinkCache;
-use sim_fuzz::cause::{FixEffect, fix_effect};
+use sim_fuzz::cause::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
+use sim_fuzz::report::replay;
+use sim_fuzz::shrink::{self, Shrunk};
+use sim_fuzz::{Signature, trial};
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::step::Step;
+use sim_store::time::Span;
 
 use super::causes::parse;
 

@@ -1,8 +1,8 @@
 //! Follows the advice of `sim diagnose` on real servers that were broken at random.
 
-use redis_cluster_sim::runner::Options;
-use redis_cluster_sim::runner::record::Sink;
-use redis_cluster_sim::scenario::plan::Plan;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Sink;
+use sim_scenario::plan::Plan;
 use sim_servers::real_runner::{self, Servers};
 
 use crate::support::operator::{self, Backend};

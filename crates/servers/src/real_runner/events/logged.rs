@@ -1,11 +1,11 @@
 //! Converts the events in a node's log into notices.
 
-use crate::real_runner::events::log_event::LogEvent;
 use crate::real_runner::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Denial, FailEvidence, NodeRole};
 use sim_node::wire::packet::Epoch;
+use sim_runner::server_log::event::LogEvent;
 use sim_runner::story::{Act, Observation};
 use sim_store::id::NodeId;
 use sim_store::rules::{Rule, majority};

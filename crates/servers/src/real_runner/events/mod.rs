@@ -6,7 +6,6 @@
 //! its decisions, so those fields of a notice hold placeholders that the reports do not show.
 
 mod exit;
-mod log_event;
 mod logged;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub(super) mod protocol;
@@ -15,7 +14,6 @@ mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::real_runner::events::log_event::LogEvent;
 use crate::real_runner::events::service::TracedService;
 use crate::real_runner::{Trace, TraceEvent};
 use sim_engine::network::NodeNo;
@@ -25,6 +23,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::admission::PauseReason;
 use sim_node::effect::notice::AdminCommand;
 use sim_node::wire::packet::Epoch;
+use sim_runner::server_log::event::LogEvent;
 use sim_runner::story::Act;
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};

@@ -1,13 +1,13 @@
 //! Reconstructs elections from vote requests, the votes that a replica has read, and its log.
 
 use crate::real_runner::events::RoleChange;
-use crate::real_runner::events::log_event::LogEvent;
 use crate::real_runner::events::protocol::ProtocolMonitor;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
 use sim_node::wire::packet::{Epoch, Packet};
+use sim_runner::server_log::event::LogEvent;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 use sim_store::time::{Millis, Time};

@@ -16,7 +16,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::real_runner::events::log_event::LogEvent;
 use commands::PendingCommand;
 use elections::Candidacy;
 use sim_engine::invariants::{Invariant, Report, SampledChecker};
@@ -28,6 +27,7 @@ use sim_engine::world::view::NodeView;
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
+use sim_runner::server_log::event::LogEvent;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Version;
 use sim_store::slot::SlotSet;
