@@ -12,6 +12,7 @@ use sanitizer::{SanitizerReport, reporting_tool};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_runner::runner::record::Ending;
+use sim_runner::server_log::line::{LogLevel, Writer, parse as parse_line};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
@@ -78,16 +79,17 @@ impl Crash {
             return report.site();
         }
         let report = self.log.rfind(REPORT_START).map_or("", |start| &self.log[start..]);
+        let report = messages_of(report);
 
         if let Some(line) = report.lines().find(|line| line.ends_with(" is not true"))
             && let Some((_, assertion)) = line.split_once("==> ")
         {
             return assertion.to_owned();
         }
-        if let Some(panic_message) = rest_of_line(report, "Guru Meditation: ") {
+        if let Some(panic_message) = rest_of_line(&report, "Guru Meditation: ") {
             return panic_message.to_owned();
         }
-        if let Some(details) = rest_of_line(report, " crashed by signal: ") {
+        if let Some(details) = rest_of_line(&report, " crashed by signal: ") {
             let signal = details.split(',').next().unwrap_or_default();
             return format!("signal {signal}");
         }
@@ -112,18 +114,31 @@ enum CrashEnd {
     Sanitizer(SanitizerReport),
 }
 
-/// Returns the role letter of the process if a log line announces its crash.
-fn crashing_role(line: &str) -> Option<&str> {
-    let (prefix, text) = line.split_once(" # ")?;
-    let is_crash = text.contains(" crashed by signal: ")
-        || text.starts_with("Guru Meditation: ")
-        || text == "=== ASSERTION FAILED ===";
-    if !is_crash {
+/// Returns the role of the process if a log line announces its crash.
+fn crashing_role(line: &str) -> Option<Writer> {
+    let record = parse_line(line)?;
+    if record.level != LogLevel::Warning {
         return None;
     }
 
-    let (_pid, role) = prefix.split(' ').next()?.split_once(':')?;
-    Some(role)
+    let text: &str = &record.message;
+    let is_crash = text.contains(" crashed by signal: ")
+        || text.starts_with("Guru Meditation: ")
+        || text == "=== ASSERTION FAILED ===";
+    is_crash.then_some(record.writer)
+}
+
+/// Removes the headers and the quoting of any `log-format` from the lines of a log.
+fn messages_of(log: &str) -> String {
+    let mut messages = String::new();
+    for line in log.lines() {
+        match parse_line(line) {
+            Some(record) => messages.push_str(&record.message),
+            None => messages.push_str(line),
+        }
+        messages.push('\n');
+    }
+    messages
 }
 
 /// Returns the text between the first `marker` and the end of its line.
@@ -146,7 +161,7 @@ impl RealNodes {
         let state = &mut self.states[node.index()];
 
         // The log marks a forked child with `C`, but also a server that is still starting.
-        let is_forked_child = role == "C" && state.phase != ProcessStatus::Starting;
+        let is_forked_child = role == Writer::Child && state.phase != ProcessStatus::Starting;
         if is_forked_child {
             let is_known = self.crashes.iter().any(|crash| crash.node == node && crash.at == now);
             if !is_known {
@@ -286,9 +301,31 @@ mod tests {
     fn a_crash_is_recognised_in_the_log() {
         let line = |role, text| format!("12:{role} 27 May 2021 05:17:36.206 # {text}");
         let segfault = line('C', "Redis 7.0.15 crashed by signal: 11, si_code: 2");
-        assert_eq!(crashing_role(&segfault), Some("C"));
-        assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some("M"));
+        assert_eq!(crashing_role(&segfault), Some(Writer::Child));
+        assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some(Writer::Master));
         assert_eq!(crashing_role(&line('C', "Configuration loaded")), None);
+    }
+
+    #[test]
+    fn structured_logs_are_understood() {
+        for template in [
+            r#"pid=12 role=RDB/AOF timestamp="27 May 2021 05:17:36.206" level=warning message="TEXT""#,
+            r#"{"pid":12,"role":"RDB/AOF","timestamp":"27 May 2021 05:17:36.206","level":"warning","message":"TEXT"}"#,
+        ] {
+            let line = |text: &str| template.replace("TEXT", text);
+            assert_eq!(crashing_role(&line("=== ASSERTION FAILED ===")), Some(Writer::Child));
+            assert_eq!(reporting_tool(&line("script: runtime error: x")), None);
+
+            let log = format!("{REPORT_START}\n{}", line("==> db.c:5 'x' is not true"));
+            let crash = Crash { node: NodeNo(0), at: Time::ZERO, end: CrashEnd::Child, log };
+            assert_eq!(crash.site(), "db.c:5 'x' is not true");
+        }
+    }
+
+    #[test]
+    fn an_operator_in_a_sanitizer_report_is_not_a_log_level() {
+        let line = "a.c:3:5: runtime error: signed integer overflow: 2147483647 * 2 is too large";
+        assert_eq!(reporting_tool(line), Some("UndefinedBehaviorSanitizer"));
     }
 
     #[test]

@@ -214,8 +214,6 @@ impl<'a> VirtualRun<'a> {
         }
         let (script_ending, failure) = self.script.ending(self.plan, result);
         let summary = self.summary(script_ending, failure);
-        let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
-
         self.into_finished(summary, script_ending)
     }
 
@@ -235,10 +233,24 @@ impl<'a> VirtualRun<'a> {
         Some(crashes::describe(self.plan, self.script.seed, step, crash))
     }
 
+    /// Fails the run if its first crash or sanitizer report came from the queries after the script.
+    fn add_late_crash(&mut self, summary: &mut Summary) {
+        self.net.nodes.collect();
+        if self.crash_step.is_some() {
+            return;
+        }
+
+        self.crash_step = Some(self.script.span.clone());
+        let Some(mut crash) = self.describe_first_crash() else { return };
+        crash.label = "after the script, while the final state was read".into();
+        (summary.ending, summary.failure) =
+            crashes::outcome(Some(crash), summary.ending, summary.failure.take());
+    }
+
     /// Checks the properties and reads the keys back, after the script has ended.
     fn into_finished(
         mut self,
-        summary: Summary,
+        mut summary: Summary,
         script_ending: Ending,
     ) -> Result<RealFinished, RunError> {
         // Take the recording first, because the queries below must not count towards it.
@@ -249,7 +261,10 @@ impl<'a> VirtualRun<'a> {
         if let Some(report) = &mut report {
             report.data = data.clone();
         }
+        self.add_late_crash(&mut summary);
         self.net.nodes.record(TraceEvent::Data(Box::new(data)));
+
+        let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
         if let Some(error) = self.net.nodes.take_error() {
             return Err(error.into());
         }

@@ -1,5 +1,7 @@
 //! Parses the reports that sanitizers write to a node's log.
 
+use sim_runner::server_log::line::parse as parse_line;
+
 const UNDEFINED_BEHAVIOUR: &str = "UndefinedBehaviorSanitizer";
 /// Parts of the frames that belong to a sanitizer's runtime or to the preloaded library.
 const FOREIGN_FRAMES: [&str; 6] =
@@ -12,10 +14,9 @@ pub(super) fn reporting_tool(line: &str) -> Option<&str> {
         return tool.ends_with("Sanitizer").then_some(tool);
     }
 
-    // The server's own lines can quote any text, but have a level between spaces before it.
-    let (location, _) = line.split_once(": runtime error: ")?;
-    let is_from_server = [" . ", " - ", " * ", " # "].iter().any(|level| location.contains(level));
-    (!is_from_server).then_some(UNDEFINED_BEHAVIOUR)
+    // The server's own lines can quote any text.
+    let is_report = line.contains(": runtime error: ") && parse_line(line).is_none();
+    is_report.then_some(UNDEFINED_BEHAVIOUR)
 }
 
 #[derive(Debug, PartialEq, Eq)]
