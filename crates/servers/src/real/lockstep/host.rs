@@ -8,6 +8,7 @@ use std::{env, fs, io};
 use nix::sys::personality::{self, Persona};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use sim_runner::server_log::line::parse as parse_line;
 
 /// Linux's default. A much larger limit moves every mapping of a server.
 const STACK_LIMIT: u64 = 8 << 20;
@@ -73,8 +74,7 @@ impl HostProblem {
 
     /// Recognises an allocation that has failed under a limit on memory.
     pub(super) fn of_log_line(line: &str) -> Option<HostProblem> {
-        let (_, rest) = line.split_once(" # Out Of Memory allocating ")?;
-        let bytes: u64 = rest.split(' ').next()?.parse().ok()?;
+        let bytes = failed_allocation(line)?;
         (bytes <= MAX_PLAUSIBLE_ALLOCATION && has_memory_limit()).then_some(HostProblem::Memory)
     }
 
@@ -92,6 +92,14 @@ impl HostProblem {
         })?;
         Some(HostProblem::Startup(message.to_owned()))
     }
+}
+
+/// Returns the size of the allocation whose failure a log line reports.
+fn failed_allocation(line: &str) -> Option<u64> {
+    let record = parse_line(line)?;
+    let rest = record.message.strip_prefix("Out Of Memory allocating ")?;
+    let (bytes, _) = rest.split_once(' ')?;
+    bytes.parse().ok()
 }
 
 fn has_memory_limit() -> bool {
@@ -137,4 +145,20 @@ impl Drop for FixedAddresses {
 pub fn has_random_addresses() -> bool {
     let setting = fs::read_to_string("/proc/sys/kernel/randomize_va_space").unwrap_or_default();
     setting.trim() != "0" && FixedAddresses::enable().is_err()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_allocation_is_recognised_in_plain_and_structured_logs() {
+        let (time, text) = ("27 May 2021 05:17:36.206", "Out Of Memory allocating 64 bytes!");
+        for line in [
+            format!("1:M {time} # {text}"),
+            format!(r#"pid=1 role=primary timestamp="{time}" level=warning message="{text}""#),
+        ] {
+            assert_eq!(failed_allocation(&line), Some(64));
+        }
+    }
 }
