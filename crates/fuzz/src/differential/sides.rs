@@ -5,6 +5,7 @@ use crate::differential::probes;
 use crate::trial;
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::{self, Options};
+use sim_runner::server_log::line::{self, LogLevel};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
@@ -136,15 +137,44 @@ fn options(seed: Seed) -> Options {
 
 /// Describes the first crash of a run. Generated scenarios never crash a server on purpose.
 fn crash(plan: &Plan, finished: &RealFinished) -> Option<String> {
-    const CAUSES: [&str; 3] = ["' is not true", "Guru Meditation", " crashed by signal"];
     // The log comes first, because a server can hang in its crash handler and never exit.
-    let logged = finished.trace.events.iter().find_map(|(_, event)| {
-        let TraceEvent::Log(node, line) = event else { return None };
-        let (_, text) = line.split_once(" # ")?;
-        let is_cause = CAUSES.iter().any(|cause| text.contains(cause));
-        is_cause.then(|| (*node, text.trim_start_matches("==> ")))
-    });
-    let silent = || Some((*finished.crashed.first()?, "it exited without a crash report"));
-    let (node, cause) = logged.or_else(silent)?;
-    Some(format!("{} crashed: {cause}", plan.name(node)))
+    for (_, event) in &finished.trace.events {
+        if let TraceEvent::Log(node, text) = event
+            && let Some(cause) = crash_cause(text)
+        {
+            return Some(format!("{} crashed: {cause}", plan.name(*node)));
+        }
+    }
+
+    let node = *finished.crashed.first()?;
+    Some(format!("{} crashed: it exited without a crash report", plan.name(node)))
+}
+
+/// Returns the failed assertion, the panic or the signal that a log line reports.
+fn crash_cause(text: &str) -> Option<String> {
+    const CAUSES: [&str; 3] = ["' is not true", "Guru Meditation", " crashed by signal"];
+    if !CAUSES.iter().any(|cause| text.contains(cause)) {
+        return None;
+    }
+
+    let record = line::parse(text).filter(|record| record.level == LogLevel::Warning)?;
+    Some(record.message.trim_start_matches("==> ").to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::crash_cause;
+
+    #[test]
+    fn the_cause_of_a_crash_does_not_depend_on_the_log_format() {
+        let time = "04 May 2026 03:12:21.410";
+        let cause = "db.c:5 'x' is not true";
+        for text in [
+            format!("1:M {time} # ==> {cause}"),
+            format!(r#"pid=1 role=primary timestamp="{time}" level=warning message="==> {cause}""#),
+        ] {
+            assert_eq!(crash_cause(&text).as_deref(), Some(cause));
+        }
+        assert_eq!(crash_cause(&format!("1:M {time} * a script logs # {cause}")), None);
+    }
 }
