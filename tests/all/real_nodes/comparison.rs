@@ -40,6 +40,8 @@ fn invalid_options_are_refused() {
         ("--baseline ./fake --exhaustive 1", "--exhaustive"),
         ("--baseline ./fake -k nonsense", "matches no scenario"),
         ("--baseline ./fake --only search -k a", "cannot be used with"),
+        ("--baseline ./fake --only suite --seeds 1..2", "cannot be used with"),
+        ("--baseline ./fake --only suite a.toml", "cannot be used with"),
         ("--baseline ./fake --suite a.toml --junit a.toml", "is an input"),
         ("--baseline ./fake --suite a.toml --out .", "not empty"),
     ] {

@@ -35,6 +35,11 @@ impl SeedCounts {
     fn evidence(self) -> f64 {
         sequential::evidence(self.new_failures - 1, self.new_runs - 1)
     }
+
+    /// The evidence assumes that the baseline has passed every seed that the new build has run.
+    fn is_decisive(self, required_evidence: f64) -> bool {
+        self.baseline_runs >= self.new_runs && self.evidence() >= required_evidence
+    }
 }
 
 /// The sequential test of one symptom. It can be resumed after it was cancelled or gave up.
@@ -87,7 +92,7 @@ impl SymptomTest {
         patience: Patience,
         is_cancelled: IsCancelled<'_>,
     ) -> Result<(), Cancelled> {
-        while self.is_open() && self.counts.evidence() < self.required_evidence {
+        while self.is_open() && !self.counts.is_decisive(self.required_evidence) {
             let SeedCounts { new_failures, new_runs, .. } = self.counts;
             if patience.is_exhausted(new_failures - 1, new_runs - 1) {
                 if !self.is_novel_crash {
@@ -98,7 +103,7 @@ impl SymptomTest {
                 break;
             }
 
-            // Only a failure adds evidence, so the baseline catches up only then.
+            // A pass adds little or no evidence, so the baseline catches up only after a failure.
             let outcome = case.new.get(&builds.new, self.offset(new_runs), is_cancelled)?;
             if outcome.shows(&self.symptom) {
                 self.run_baseline(new_runs + 1, case, builds, is_cancelled)?;
@@ -139,6 +144,10 @@ impl SymptomTest {
 
     /// Returns true if the test is undecided, but points to a regression.
     pub(super) fn is_suspicious(&self) -> bool {
+        // Each hang takes seconds to detect, so its test is the most likely to run out of time.
+        if self.standing == Standing::Pending && matches!(self.symptom, Symptom::Unresponsive(_)) {
+            return true;
+        }
         self.is_open() && (self.is_novel_crash || self.counts.evidence() >= sequential::SUGGESTIVE)
     }
 }
@@ -227,6 +236,16 @@ mod tests {
         ] {
             assert_eq!(standing(&step, new, baseline), expected, "{new} against {baseline}");
         }
+    }
+
+    #[test]
+    fn seeds_that_the_baseline_has_not_run_decide_nothing() {
+        // The last run, a pass, has raised the evidence above the threshold.
+        let counts =
+            SeedCounts { new_failures: 17, new_runs: 62, baseline_failures: 0, baseline_runs: 61 };
+        let required = sequential::required_evidence(0);
+        assert!(!counts.is_decisive(required));
+        assert!(SeedCounts { baseline_runs: 62, ..counts }.is_decisive(required));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Turns a confirmed difference into a short scenario that `sim run` replays.
 
-use crate::comparison::build::{BuildPair, Cancelled, IsCancelled, RunMode, RunOutcome};
+use crate::comparison::build::{BuildPair, Cancelled, IsCancelled, RunMode};
 use crate::comparison::case::ComparedCase;
 use crate::comparison::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
 use crate::comparison::sequential::{self, Patience};
@@ -110,9 +110,9 @@ fn replay(
         plan = trial::load(file).ok()?;
     }
 
-    let RunOutcome { symptoms, failure, .. } =
-        builds.new.run(&plan, RunMode::AsWritten, is_cancelled).ok()?;
-    if symptoms.is_empty() {
+    // A violation appears as the failure of the step that checks it, if the script has one.
+    let outcome = builds.new.run(&plan, RunMode::AsWritten, is_cancelled).ok()?;
+    if outcome.failure.is_none() && !outcome.shows(&test.symptom) {
         return None;
     }
     Some(Regression {
@@ -121,6 +121,6 @@ fn replay(
         is_shrunk: false,
         symptom: test.symptom.clone(),
         counts: test.counts,
-        failure,
+        failure: outcome.failure,
     })
 }

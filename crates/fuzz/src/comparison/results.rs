@@ -137,6 +137,8 @@ pub enum EvidenceGap {
     UnfinishedSuite,
     #[error("a likely regression could not be confirmed")]
     LikelyRegression,
+    #[error("the time ran out with more undecided test cases than passed ones")]
+    UndecidedSearch,
     #[error("the new build completed no scenario")]
     NothingCompleted,
     #[error("a failure of the new build could not be compared with the baseline")]
@@ -211,6 +213,9 @@ impl ComparisonResults {
         if self.records.iter().any(CaseRecord::is_suspicious) {
             return Some(EvidenceGap::LikelyRegression);
         }
+        if self.is_search_undecided() {
+            return Some(EvidenceGap::UndecidedSearch);
+        }
 
         // A working baseline can crash in the odd test case, which must not spoil the verdict.
         let has_working_baseline =
@@ -227,5 +232,55 @@ impl ComparisonResults {
             return Some(EvidenceGap::NothingCompleted);
         }
         None
+    }
+
+    /// The time limit can leave a few failures of any build pending, so they are weighed against
+    /// the passes.
+    fn is_search_undecided(&self) -> bool {
+        let generated = self.records.iter().filter(|record| !record.id.is_of_suite());
+        let passed = generated.clone().filter(|record| record.class() == CaseClass::Passed).count();
+        let failed = generated.filter_map(CaseRecord::failed);
+        let pending = failed.filter(|failed| failed.standing() == Standing::Pending).count();
+        pending > passed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::signature::Signature;
+    use crate::trial;
+    use sim_store::rng::Seed;
+
+    /// Returns the verdict of a search that ended before it had examined its only failure.
+    fn verdict_with_pending(symptom: Symptom, passes: u64) -> ComparisonVerdict {
+        let mut results = ComparisonResults::default();
+        for seed in 0..passes {
+            results.add(CaseRecord::new(CaseId::Generated(Seed(seed)), CaseStatus::Passed));
+        }
+
+        let plan = trial::read("cluster.masters = 3\nscript.steps = ['wait 1s']").unwrap();
+        let case = ComparedCase::written(plan.clone(), plan);
+        let failed = Box::new(FailedCase { case, tests: vec![SymptomTest::new(symptom)] });
+        results.add(CaseRecord::new(CaseId::Generated(Seed(passes)), CaseStatus::Failed(failed)));
+        results.verdict()
+    }
+
+    #[test]
+    fn pending_failures_must_not_outnumber_the_passes() {
+        let violation = Symptom::of(Signature::of_promise("expect cluster ok"));
+        assert_eq!(
+            verdict_with_pending(violation.clone(), 0),
+            ComparisonVerdict::Inconclusive(EvidenceGap::UndecidedSearch)
+        );
+        assert_eq!(verdict_with_pending(violation, 1), ComparisonVerdict::Unconfirmed);
+    }
+
+    #[test]
+    fn a_pending_hang_does_not_pass() {
+        assert_eq!(
+            verdict_with_pending(Symptom::Unresponsive(String::new()), 20),
+            ComparisonVerdict::Inconclusive(EvidenceGap::LikelyRegression)
+        );
     }
 }

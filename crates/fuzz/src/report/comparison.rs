@@ -71,7 +71,7 @@ impl ComparisonReport<'_> {
         ));
         let title = &regression.plan.header.title;
         if id.is_of_suite() && !title.is_empty() {
-            lines.extend(wrapped(&format!("Expected: {title}")));
+            lines.extend(wrapped(&format!("Scenario: {title}")));
         }
         lines.extend(failure_lines(regression));
         lines.push(format!("Seen with {}.", describe_counts(regression.counts)));
@@ -302,6 +302,9 @@ pub fn describe_verdict(results: &ComparisonResults) -> String {
 fn describe_counts(counts: SeedCounts) -> String {
     let SeedCounts { new_failures, new_runs, baseline_failures, baseline_runs } = counts;
     let seeds = plural(new_runs, "seed");
+    if baseline_runs == 0 {
+        return format!("{new_failures} of {seeds} on the new build, not run on the baseline");
+    }
     format!(
         "{new_failures} of {seeds} on the new build, {baseline_failures} of {baseline_runs} on the baseline"
     )

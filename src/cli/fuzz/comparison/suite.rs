@@ -26,6 +26,11 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
             let message = "`--only search` cannot be used with `--suite` or `--filter`";
             return Err(CliError::usage(message, "remove one of the options"));
         }
+        Some(ComparisonStage::Suite) if args.seeds.is_some() || args.scenario.is_some() => {
+            let message = "`--only suite` cannot be used with `--seeds` or a base scenario";
+            let hint = "both apply only to the search; select scenarios with `--suite` or `-k`";
+            return Err(CliError::usage(message, hint));
+        }
         Some(stage) => stage == ComparisonStage::Suite,
         // A base scenario asks about one cluster, which the built-in suite does not test.
         None => has_selection || args.scenario.is_none(),
