@@ -24,7 +24,8 @@ fn the_suite_passes() {
 #[test]
 #[ignore = "real servers"]
 fn valkey_has_bugs_that_the_model_lacks() {
-    let valkey = std::env::var("REAL_VALKEY").expect("set REAL_VALKEY to Valkey 9.1");
+    let valkey = std::env::var_os("REAL_VALKEY").expect("set REAL_VALKEY to Valkey 9.1");
+    let valkey = valkey.into_string().unwrap();
     for (name, code, symptom) in [
         ("waitaof_before_fsync", 3, "get b = 2"),
         ("takeover_during_import", 1, "error: node 7001"),
