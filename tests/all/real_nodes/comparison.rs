@@ -41,7 +41,7 @@ fn invalid_options_are_refused() {
         ("--baseline ./fake -k nonsense", "matches no scenario"),
         ("--baseline ./fake --only search -k a", "cannot be used with"),
         ("--baseline ./fake --only suite --seeds 1..2", "cannot be used with"),
-        ("--baseline ./fake --only suite a.toml", "cannot be used with"),
+        ("--baseline ./fake --only suite @node_down", "cannot be used with"),
         ("--baseline ./fake --suite a.toml --junit a.toml", "is an input"),
         ("--baseline ./fake --suite a.toml --out .", "not empty"),
     ] {

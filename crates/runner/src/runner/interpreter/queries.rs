@@ -106,7 +106,7 @@ impl dyn Backend<'_> + '_ {
         self.run_query(inquiry, |_| deadline)
     }
 
-    /// Like [`Self::inquire`], but each command has its own timeout.
+    /// Like `inquire`, but each command has its own timeout.
     pub fn inquire_with_timeout(
         &mut self,
         inquiry: &ClientQuery,
