@@ -108,9 +108,10 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     let violation = &finding.signature;
     if let RunBackend::VirtualTime(servers) = backend {
         let reproductions =
-            FuzzedServer::new(servers.clone()).reproductions(&plan, violation, runs);
+            FuzzedServer::new(servers.clone()).checked_reproductions(&plan, violation, runs);
         return Ok(match reproductions {
-            Ok(seen) => describe_count(seen, runs, &label),
+            Ok(Some(seen)) => describe_count(seen, runs, &label),
+            Ok(None) => format!("not seen on {label} in {runs} runs, but not fully checked"),
             Err(error) => format!("skipped on {label}: {error}"),
         });
     }

@@ -4,6 +4,7 @@ use crate::comparison::build::{BuildPair, Cancelled, IsCancelled};
 use crate::comparison::case::ComparedCase;
 use crate::comparison::sequential::{self, Patience};
 use crate::comparison::symptom::Symptom;
+use sim_store::rng::Seed;
 
 /// The number of fresh seeds that the baseline must survive for a rare crash to count as new.
 const SEEDS_FOR_RARE_CRASH: usize = 24;
@@ -177,6 +178,22 @@ impl FailedCase {
     #[must_use]
     pub fn counts(&self) -> SeedCounts {
         self.leading_test().counts
+    }
+
+    /// Returns a crash or hang that only the new build had, in a rerun for another symptom.
+    pub(crate) fn unexamined_failure(&self) -> Option<(Seed, &Symptom)> {
+        for (&offset, outcome) in &self.case.new.outcomes {
+            let Some(symptom @ (Symptom::Crash(_) | Symptom::Unresponsive(_))) = outcome.obstacle()
+            else {
+                continue;
+            };
+            let has_test = self.tests.iter().any(|test| test.symptom.recurs_as(symptom));
+            let is_shared = self.case.baseline.outcomes.values().any(|run| run.shares(symptom));
+            if !has_test && !is_shared {
+                return Some((self.case.new.plan_at(offset)?.header.seed, symptom));
+            }
+        }
+        None
     }
 
     /// Runs fresh seeds until a symptom is confirmed, all tests have ended, or the work is cancelled.

@@ -89,6 +89,9 @@ impl CaseRecord {
             CaseStatus::Skipped(_) => return CaseClass::Skipped,
             CaseStatus::NotRun => return CaseClass::NotRun,
             CaseStatus::Regressed(_) => return CaseClass::Regression,
+            CaseStatus::Failed(failed) if failed.unexamined_failure().is_some() => {
+                return CaseClass::Unconfirmed;
+            }
             CaseStatus::Failed(failed) => failed.leading_test(),
         };
         match test.standing {
@@ -105,6 +108,9 @@ impl CaseRecord {
 
     fn is_suspicious(&self) -> bool {
         let Some(failed) = self.failed() else { return false };
+        if failed.unexamined_failure().is_some() {
+            return true;
+        }
         match failed.standing() {
             Standing::Confirmed => true,
             Standing::Pending if self.id.is_of_suite() => true,
@@ -141,6 +147,8 @@ pub enum EvidenceGap {
     UndecidedSearch,
     #[error("the new build completed no scenario")]
     NothingCompleted,
+    #[error("more scenarios of the suite failed on both builds than passed")]
+    FailingSuite,
     #[error("a failure of the new build could not be compared with the baseline")]
     Incomparable,
 }
@@ -231,7 +239,14 @@ impl ComparisonResults {
         if !self.records.iter().any(CaseRecord::is_completed) {
             return Some(EvidenceGap::NothingCompleted);
         }
+        if self.count_in_suite(CaseClass::Shared) > self.count_in_suite(CaseClass::Passed) {
+            return Some(EvidenceGap::FailingSuite);
+        }
         None
+    }
+
+    fn count_in_suite(&self, class: CaseClass) -> usize {
+        self.of_class(class).filter(|record| record.id.is_of_suite()).count()
     }
 
     /// The time limit can leave a few failures of any build pending, so they are weighed against
@@ -274,6 +289,50 @@ mod tests {
             ComparisonVerdict::Inconclusive(EvidenceGap::UndecidedSearch)
         );
         assert_eq!(verdict_with_pending(violation, 1), ComparisonVerdict::Unconfirmed);
+    }
+
+    fn shared_failure() -> FailedCase {
+        let plan = trial::read("cluster.masters = 3\nscript.steps = ['wait 1s']").unwrap();
+        let mut test = SymptomTest::new(Symptom::Step("expect cluster ok".to_owned()));
+        test.standing = Standing::Shared;
+        FailedCase { case: ComparedCase::written(plan.clone(), plan), tests: vec![test] }
+    }
+
+    /// Returns the verdict of a suite with one pass and the given failures.
+    fn suite_verdict(failures: Vec<FailedCase>) -> ComparisonVerdict {
+        let id = CaseId::Suite("a.toml".to_owned());
+        let mut results = ComparisonResults::default();
+        results.add(CaseRecord::new(id.clone(), CaseStatus::Passed));
+        for failed in failures {
+            results.add(CaseRecord::new(id.clone(), CaseStatus::Failed(Box::new(failed))));
+        }
+        results.verdict()
+    }
+
+    #[test]
+    fn a_suite_that_mostly_fails_on_both_builds_does_not_pass() {
+        assert_eq!(suite_verdict(vec![shared_failure()]), ComparisonVerdict::NoneFound);
+        assert_eq!(
+            suite_verdict(vec![shared_failure(), shared_failure()]),
+            ComparisonVerdict::Inconclusive(EvidenceGap::FailingSuite)
+        );
+    }
+
+    #[test]
+    fn a_crash_in_a_rerun_does_not_pass_unless_the_baseline_has_it() {
+        let crash = || RunOutcome::failing(Symptom::of(Signature::of_crash("signal 11")));
+
+        let mut only_new = shared_failure();
+        only_new.case.new.outcomes.insert(2, crash());
+        assert_eq!(
+            suite_verdict(vec![only_new]),
+            ComparisonVerdict::Inconclusive(EvidenceGap::LikelyRegression)
+        );
+
+        let mut both = shared_failure();
+        both.case.new.outcomes.insert(2, crash());
+        both.case.baseline.outcomes.insert(1, crash());
+        assert_eq!(suite_verdict(vec![both]), ComparisonVerdict::NoneFound);
     }
 
     #[test]

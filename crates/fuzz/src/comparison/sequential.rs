@@ -37,9 +37,9 @@ pub(super) fn required_evidence(earlier_tests: usize) -> f64 {
 /// How long a test continues while the new build passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Patience {
-    /// Suits a failure that occurs with at least every other seed.
+    /// Enough runs for a failure rate of 50 % or more.
     Brief,
-    /// Suits a failure that occurs with about one seed in five.
+    /// Enough runs for a failure rate of about 20 %.
     Thorough,
 }
 

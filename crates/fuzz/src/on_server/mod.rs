@@ -236,7 +236,37 @@ impl FuzzedServer {
     }
 
     /// Returns the number of `runs` with consecutive seeds that violate the invariant or the
-    /// promise of `target`.
+    /// promise of `target`. Returns `None` if no run had the evidence to decide that.
+    ///
+    /// # Errors
+    /// Fails if a run cannot be completed.
+    pub fn checked_reproductions(
+        &self,
+        plan: &Plan,
+        target: &Signature,
+        runs: usize,
+    ) -> Result<Option<usize>, IncompleteRun> {
+        let mut plan = plan.clone();
+        let ends_at_rest = true;
+        let is_cancelled = || false;
+
+        let mut count = 0;
+        let mut has_evidence = false;
+        for _ in 0..runs {
+            let result = self.judge(&plan, ends_at_rest, &is_cancelled)?;
+            let is_reproduced = result.broken.iter().any(|signature| {
+                signature.invariant == target.invariant && signature.promise() == target.promise()
+            });
+            if is_reproduced {
+                count += 1;
+            }
+            has_evidence |= is_reproduced || !result.report.lacks_evidence(target.invariant);
+            plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
+        }
+        Ok(has_evidence.then_some(count))
+    }
+
+    /// Like [`Self::checked_reproductions`], but returns 0 if the runs lack evidence.
     ///
     /// # Errors
     /// Fails if a run cannot be completed.
@@ -246,22 +276,7 @@ impl FuzzedServer {
         target: &Signature,
         runs: usize,
     ) -> Result<usize, IncompleteRun> {
-        let mut plan = plan.clone();
-        let ends_at_rest = true;
-        let is_cancelled = || false;
-
-        let mut count = 0;
-        for _ in 0..runs {
-            let result = self.judge(&plan, ends_at_rest, &is_cancelled)?;
-            let is_reproduced = result.broken.iter().any(|signature| {
-                signature.invariant == target.invariant && signature.promise() == target.promise()
-            });
-            if is_reproduced {
-                count += 1;
-            }
-            plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
-        }
-        Ok(count)
+        Ok(self.checked_reproductions(plan, target, runs)?.unwrap_or(0))
     }
 }
 

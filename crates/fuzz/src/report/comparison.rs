@@ -39,7 +39,7 @@ pub struct ComparisonReport<'a> {
     pub baseline_path: String,
     /// The command that replays a generated test case on the new build.
     pub replay: ReplayCommand,
-    /// The file in which the scenario of a generated regression is saved.
+    /// The path of the saved reproducer, if the search finds a regression.
     pub scenario_path: Option<PathBuf>,
     pub is_full: bool,
 }
@@ -277,10 +277,14 @@ pub fn describe_case(record: &CaseRecord) -> String {
 
 fn describe_failure(failed: &FailedCase) -> String {
     let test = failed.leading_test();
-    match &test.baseline_obstacle {
+    let mut text = match &test.baseline_obstacle {
         Some(obstacle) => format!("{}; on the baseline, {obstacle}", test.symptom),
         None => format!("{} ({})", test.symptom, describe_counts(test.counts)),
+    };
+    if let Some((seed, symptom)) = failed.unexamined_failure() {
+        text += &format!("; with `--seed {}` on the new build: {symptom}", seed.0);
     }
+    text
 }
 
 #[must_use]

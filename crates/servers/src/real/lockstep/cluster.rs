@@ -217,7 +217,7 @@ impl Cluster {
         self.tapped.get_or_insert_default();
     }
 
-    /// Takes the events since the last call. Take the log at the same time.
+    /// Drains the tapped events. They refer to positions in the log, so the caller must drain both.
     pub(crate) fn take_tapped(&mut self) -> Vec<TappedEvent> {
         self.tapped.as_mut().map(std::mem::take).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! Follows administrative commands, which may take effect at any time before their reply.
+//! Tracks pending admin commands, which may take effect at any time before their reply.
 
 use std::sync::Arc;
 
