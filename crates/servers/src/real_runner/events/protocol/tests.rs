@@ -199,8 +199,8 @@ fn fail_needs_current_reports_from_masters() {
             lab.gossip(reporter, flags);
         }
         lab.wait(age);
-        lab.monitor
-            .logged(NodeNo(0), &format!("Marking node {} as failing (quorum reached).", id(2)));
+        let message = format!("Marking node {} as failing (quorum reached).", id(2));
+        lab.monitor.logged(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
         assert_eq!(lab.violations(), expected, "{reporter} {flags:?} {age}");
         assert_eq!(lab.report().count(Invariant::FailNeedsAMajority), 1);
     }
