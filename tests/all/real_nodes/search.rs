@@ -3,6 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use sim_engine::invariants::Invariant;
+use sim_fuzz::Signature;
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::trial;
+
 use crate::real_nodes::run::with_fake_server;
 use crate::real_nodes::servers;
 use crate::support::project::Project;
@@ -115,4 +120,47 @@ fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split(
     }
     let merged = project.sim("fuzz merge part0 part1 --on-server ./broken --full --out merged");
     assert_eq!(merged.stdout.replace("merged", "all"), single.stdout);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn an_exit_during_the_final_queries_fails_the_run() {
+    let project = Project::with(&[("a.toml", &SMALL.replace("[]", "['set b 1', 'wait 1s']"))]);
+    // Only the queries for keys use READONLY.
+    write_mutant(
+        &project,
+        "exits",
+        "--rename-command readonly x --rename-command shutdown readonly",
+    );
+    project
+        .sim("run a.toml --check --server ./exits")
+        .assert(1, &["while the final state was read"]);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_replay_without_evidence_does_not_refute_a_finding() {
+    let server = FuzzedServer::probe(servers().last().unwrap()).unwrap();
+    let target = Signature { invariant: Invariant::FailNeedsAMajority, way: "".into() };
+    let text = SMALL.replace("[]", "['kill 7005', 'wait 3s']");
+
+    for (level, expected) in [("notice", Some(0)), ("warning", None)] {
+        let overrides = [format!("config.loglevel='{level}'")];
+        let file = sim_scenario::parse("a.toml", text.as_bytes(), &overrides).unwrap();
+        let plan = trial::load(&file).unwrap();
+        assert_eq!(server.checked_reproductions(&plan, &target, 1).unwrap(), expected);
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_replica_that_keeps_a_removed_ttl_has_diverged() {
+    let steps = "['set b 1 ex 999', 'persist b', 'wait 20s']";
+    let project = Project::with(&[("a.toml", &SMALL.replace("[]", steps))]);
+    let only_on_replica = "$(case $* in (*7003*) echo --rename-command persist x;; esac)";
+    write_mutant(&project, "correct", "");
+    write_mutant(&project, "no-persist", only_on_replica);
+
+    project.sim("run a.toml --check --server ./correct").assert(0, &[]);
+    project.sim("run a.toml --check --server ./no-persist").assert(3, &["data differs"]);
 }

@@ -1,5 +1,7 @@
 //! Looks for keys that exist on both ends of an open slot migration.
 
+use std::collections::BTreeSet;
+
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::invariants::Report;
@@ -30,12 +32,18 @@ impl RealNodes {
     }
 
     /// Returns a node's keys in a slot, or `None` unless it is a master that replies.
-    fn master_keys(&self, node: NodeNo, slot: Slot) -> Option<Vec<Reply>> {
+    fn master_keys(&self, node: NodeNo, slot: Slot) -> Option<BTreeSet<Vec<u8>>> {
         if self.is_replica(node) {
             return None;
         }
         let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.number().to_string(), MAX_KEYS]);
-        let Reply::Array(keys) = self.call(node, &[command])?.pop()? else { return None };
+        let Reply::Array(replies) = self.call(node, &[command])?.pop()? else { return None };
+
+        let mut keys = BTreeSet::new();
+        for reply in replies {
+            let Reply::Bulk(key) = reply else { return None };
+            keys.insert(key);
+        }
         Some(keys)
     }
 }

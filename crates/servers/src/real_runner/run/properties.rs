@@ -3,9 +3,11 @@
 use crate::real_runner::events::TraceReader;
 use crate::real_runner::replay::ObserverRecords;
 use crate::real_runner::run::VirtualRun;
-use crate::real_runner::run::connections::Connections;
+use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::view::NodeSource as _;
 use crate::real_runner::{Trace, TraceEvent};
 use sim_engine::invariants::{Invariant, PropertyChecker, Report};
+use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::stage::NEVER;
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
@@ -21,14 +23,15 @@ use sim_store::time::{Span, Time};
 
 /// How often a run that may end early asks the checker whether the cluster has settled.
 const SETTLE_CHECK_INTERVAL: Span = Span::millis(500);
+/// Covers the fixed delay of a replica migration, and the timeout of a manual failover.
+const MIN_QUIET_TIME: Span = Span::secs(6);
 
 pub(super) struct PropertyChecks<'p> {
     reader: TraceReader<'p, ObserverRecords<Box<CheckerFeed>>>,
     /// The number of trace events that the checker has received.
     position: usize,
     may_end_early: bool,
-    /// How long nothing must have changed before no timer of a node can be pending.
-    quiet_time: Span,
+    longest_timeout: Span,
     /// True during a `wait` step that only expectations follow.
     is_in_last_wait: bool,
     next_settle_check: Time,
@@ -61,8 +64,7 @@ impl<'p> PropertyChecks<'p> {
         let longest_timeout = node_timeouts.max().unwrap_or_default();
 
         Some(PropertyChecks {
-            // A run may only end early after this long without activity.
-            quiet_time: (longest_timeout.times(4) + Span::secs(1)).max(Span::secs(6)),
+            longest_timeout,
             reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
             position: 0,
             may_end_early: options.ends_at_rest,
@@ -119,10 +121,27 @@ fn is_instant_expectation(planned: &PlannedStep) -> bool {
     planned.step.is_assertion() && planned.at.is_none() && planned.lasts.is_none()
 }
 
-fn check_replicas(plan: &Plan, net: &Connections, checker: &PropertyChecker, report: &mut Report) {
-    let databases = net.written.databases();
-    let inspect = |replica, master| net.nodes.replica_state(plan, &databases, replica, master);
-    checker.check_replication(net.nodes.now(), &inspect, report);
+fn check_replicas(plan: &Plan, nodes: &RealNodes, checker: &PropertyChecker, report: &mut Report) {
+    let inspect = |replica, master| nodes.replica_state(plan, replica, master);
+    checker.check_replication(nodes.now(), &inspect, report);
+}
+
+/// Returns how long nothing must have changed before no timer of a node can be pending.
+fn quiet_time(nodes: &RealNodes, node_timeout: Span) -> Span {
+    let longest_timer = if nodes.all().any(|node| may_hold_election(nodes, node)) {
+        // A failed election is retried after four timeouts.
+        node_timeout.times(4)
+    } else {
+        // A silent peer is pinged after half a timeout, and flagged one timeout later.
+        node_timeout + Span(node_timeout.0 / 2)
+    };
+    (longest_timer + Span::secs(1)).max(MIN_QUIET_TIME)
+}
+
+/// Returns true if a node's table has a failing master that still owns slots.
+fn may_hold_election(nodes: &RealNodes, node: NodeNo) -> bool {
+    let Some(snapshot) = nodes.snapshot(node) else { return false };
+    snapshot.lines.iter().any(|line| line.flags.is_failing() && !line.slots.is_empty())
 }
 
 impl VirtualRun<'_> {
@@ -132,9 +151,7 @@ impl VirtualRun<'_> {
         let audits = self.workloads.audit_all(nodes);
         let checker = checks.catch_up(&nodes.trace);
         let mut report = checker.report(nodes.now(), &audits);
-        check_replicas(self.plan, &self.net, checker, &mut report);
-
-        let nodes = &self.net.nodes;
+        check_replicas(self.plan, nodes, checker, &mut report);
         nodes.check_imported_keys(&mut report);
         Some(nodes.protocol.report_with(report))
     }
@@ -178,7 +195,7 @@ impl VirtualRun<'_> {
             return false;
         }
 
-        let quiet_time = checks.quiet_time;
+        let quiet_time = quiet_time(&self.net.nodes, checks.longest_timeout);
         let checker = checks.catch_up(&self.net.nodes.trace);
         if now < checker.last_activity() + quiet_time || !checker.is_settled(now) {
             return false;
@@ -186,7 +203,7 @@ impl VirtualRun<'_> {
 
         // A replica with other data or without a link leaves no trace in the nodes' views.
         let mut report = Report::default();
-        check_replicas(self.plan, &self.net, checker, &mut report);
+        check_replicas(self.plan, &self.net.nodes, checker, &mut report);
         checks.next_settle_check = now + quiet_time;
         !report.is_undecided(Invariant::Convergence)
     }

@@ -13,20 +13,23 @@ use sim_runner::runner::interpreter::info_field;
 use sim_scenario::plan::Plan;
 use sim_store::resp::{Args, Reply, args};
 
+/// The reply to PTTL for a persistent key.
+const NO_TTL: Reply = Reply::Int(-1);
+
+/// The parts of a key that DEBUG DIGEST covers. The remaining TTL depends on each node's clock.
+#[derive(PartialEq)]
+struct ComparedValue {
+    elements: Vec<Reply>,
+    is_persistent: bool,
+}
+
 impl RealNodes {
-    /// Inspects a replica. `databases` are those that clients have written to.
     pub(super) fn replica_state(
         &self,
         plan: &Plan,
-        databases: &BTreeSet<u32>,
         replica: NodeNo,
         master: NodeNo,
     ) -> ReplicaState {
-        let is_linked = self.states[replica.index()].master_link == Some(master);
-        if is_linked && databases.is_empty() {
-            return ReplicaState::InSync;
-        }
-
         // The data is only comparable if the replica follows this master and has caught up.
         let Some((replica_info, master_info)) = self.info(replica).zip(self.info(master)) else {
             return ReplicaState::Undecided;
@@ -47,7 +50,8 @@ impl RealNodes {
             return ReplicaState::Streaming;
         }
 
-        let has_same_data = self.has_same_data(databases, replica, master);
+        let databases = used_databases(&master_info).chain(used_databases(&replica_info)).collect();
+        let has_same_data = self.has_same_data(&databases, replica, master);
 
         // A query also lets the master execute the commands that have already reached it, so it may
         // have moved on during the comparison.
@@ -96,7 +100,7 @@ impl RealNodes {
             // Each node hides the keys that have expired on its own clock, so a missing key only
             // counts if it has no TTL.
             let holder = if on_master.contains(key) { master } else { replica };
-            let is_persistent = self.read_key(holder, key, "PTTL", &[])? == Reply::Int(-1);
+            let is_persistent = self.read_key(holder, key, "PTTL", &[])? == NO_TTL;
             if is_persistent {
                 return Some(false);
             }
@@ -105,17 +109,23 @@ impl RealNodes {
     }
 
     /// Returns the values of keys in one database. Strings take a single query.
-    fn values(&self, node: NodeNo, keys: &[&KeyName]) -> Option<Vec<Vec<Reply>>> {
+    fn values(&self, node: NodeNo, keys: &[&KeyName]) -> Option<Vec<ComparedValue>> {
         let mut batch =
             vec![args(["READONLY"]), args(["SELECT", &keys.first()?.database.to_string()])];
-        batch.extend(keys.iter().map(|key| args(["GET".as_bytes(), &key.bytes])));
+        for key in keys {
+            batch.push(args(["GET".as_bytes(), &key.bytes]));
+            batch.push(args(["PTTL".as_bytes(), &key.bytes]));
+        }
         batch.push(args(["SELECT", "0"]));
-        let replies = self.read_last(node, &batch, keys.len() + 1)?;
+        let mut replies = self.read_last(node, &batch, 2 * keys.len() + 1)?.into_iter();
 
         let mut values = Vec::new();
-        for (key, reply) in keys.iter().zip(replies) {
-            let is_string = reply.error().is_none();
-            values.push(if is_string { vec![reply] } else { self.elements(node, key)? });
+        for key in keys {
+            let string = replies.next()?;
+            let ttl = replies.next().filter(|reply| reply.error().is_none())?;
+            let is_string = string.error().is_none();
+            let elements = if is_string { vec![string] } else { self.elements(node, key)? };
+            values.push(ComparedValue { elements, is_persistent: ttl == NO_TTL });
         }
         Some(values)
     }
@@ -166,6 +176,14 @@ impl RealNodes {
         let reply = self.read_last(node, &batch, 2)?.swap_remove(0);
         reply.error().is_none().then_some(reply)
     }
+}
+
+/// Returns the databases in the keyspace section of INFO, which omits the empty ones.
+fn used_databases(info: &str) -> impl Iterator<Item = u32> {
+    info.lines().filter_map(|line| {
+        let (number, _counts) = line.strip_prefix("db")?.split_once(":keys=")?;
+        number.parse().ok()
+    })
 }
 
 fn is_loading(info: &str) -> bool {
