@@ -72,6 +72,8 @@ struct MonitoredProcess {
     /// The number of signs that the node's state has changed, and that number at the last poll.
     revision: u64,
     polled_revision: u64,
+    /// The number of PINGs that the node had received at its first poll.
+    initial_pings: Option<u64>,
 
     /// The slots of each node in the last table.
     listed_slots: BTreeMap<NodeIx, SlotSet>,

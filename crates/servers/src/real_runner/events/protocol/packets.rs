@@ -6,6 +6,7 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, MessageType, Packet};
+use sim_runner::runner::interpreter::info_field;
 use sim_store::id::NodeIx;
 
 impl ProtocolMonitor {
@@ -49,6 +50,21 @@ impl ProtocolMonitor {
         };
         self.has_seen_packets |= packet.is_some();
         packet
+    }
+
+    /// Stops the checks if a node receives packets, but the driver has not recognised any.
+    pub(super) fn check_bus_is_visible(&mut self, node: NodeNo, cluster_info: &str) {
+        if self.has_seen_packets {
+            return;
+        }
+
+        // CLUSTER INFO omits a counter that is zero.
+        let counter = info_field(cluster_info, "cluster_stats_messages_ping_received");
+        let pings = counter.and_then(|text| text.parse().ok()).unwrap_or(0);
+        let initial_pings = *self.processes[node.index()].initial_pings.get_or_insert(pings);
+        if pings > initial_pings {
+            self.stop_checking();
+        }
     }
 
     /// Returns true if a node's own packet shows that its last table is out of date.

@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 
 use crate::real_runner::NodeSnapshot;
-use crate::real_runner::events::protocol::{ProtocolMonitor, Tracking};
+use crate::real_runner::events::protocol::{LOGGED_RULES, ProtocolMonitor, Tracking};
 use crate::real_runner::events::snapshot::ListedTable;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Suspicion};
+use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeIx};
@@ -61,6 +62,16 @@ impl ListedTable {
         self.entries.values().any(|entry| entry.flags.is_failing())
     }
 
+    /// Returns true if the `changes` that led to this table have a FAIL flag that the log should
+    /// have shown first. Valkey also copies the flags of a new peer, and flags one without an address.
+    fn has_unlogged_failure(&self, changes: &[Notice]) -> bool {
+        changes.iter().any(|change| {
+            let Notice::Fail { about, .. } = *change else { return false };
+            !changes.contains(&Notice::Known(about))
+                && !self.entries[&about].flags.any(Flags::NOADDR)
+        })
+    }
+
     fn slots_by_node(&self) -> BTreeMap<NodeIx, SlotSet> {
         let mut slots: BTreeMap<_, _> =
             self.entries.keys().map(|&id| (id, SlotSet::default())).collect();
@@ -107,6 +118,7 @@ impl ProtocolMonitor {
             return;
         };
 
+        self.check_bus_is_visible(node, &snapshot.info);
         self.update_table(node, &table, snapshot.current_epoch().map(Epoch));
         if has_master_link != self.view(node).master_link() {
             self.notice(node, Notice::MasterLink { up: has_master_link }, &[]);
@@ -136,6 +148,10 @@ impl ProtocolMonitor {
         }
 
         let changes = self.changes(node, table, current_epoch);
+        if !is_first && table.has_unlogged_failure(&changes) {
+            // The server words its log differently, so other lines may have been missed too.
+            self.checker.mark_unobservable(LOGGED_RULES);
+        }
         for &change in &changes {
             if !is_first {
                 self.count_decision(node, change, &changes);

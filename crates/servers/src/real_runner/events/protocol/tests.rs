@@ -276,6 +276,30 @@ fn unknown_formats_leave_the_rules_unchecked() {
 }
 
 #[test]
+fn a_reworded_log_leaves_its_rules_unchecked() {
+    for (verb, is_unobservable) in [("Marking node", false), ("Flagging", true)] {
+        let mut lab = Lab::new();
+        lab.gossip(1, Flags::PFAIL);
+        let message = format!("{verb} {} as failing (quorum reached).", id(2));
+        lab.monitor.logged(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
+
+        let file = String::from_utf8(lab.file(0, 0)).unwrap();
+        lab.monitor.synced(NodeNo(0), file.replace("17002 master", "17002 master,fail").as_bytes());
+        assert_eq!(lab.report().is_unobservable(Invariant::FailNeedsAMajority), is_unobservable);
+    }
+}
+
+#[test]
+fn an_unrecognised_bus_leaves_the_rules_unchecked() {
+    for has_seen_packets in [true, false] {
+        let mut lab = Lab::new();
+        lab.monitor.has_seen_packets = has_seen_packets;
+        lab.monitor.check_bus_is_visible(NodeNo(0), "cluster_stats_messages_ping_received:1\r\n");
+        assert_eq!(lab.report().is_unobservable(Invariant::ElectedByMajority), !has_seen_packets);
+    }
+}
+
+#[test]
 fn only_news_trigger_a_poll() {
     let mut lab = Lab::new();
     lab.ping(2, 0);
