@@ -370,3 +370,15 @@ fn real_servers_match_the_stable_snapshot_of_the_template() {
     let expected = ["seed 1: the output", "+7002 ", "sim run first.toml --server ./s0 --seed 1"];
     project.sim("test first.toml --server ./s0").assert(1, &expected);
 }
+
+#[test]
+#[ignore = "real servers"]
+fn a_push_message_can_complete_a_command() {
+    let steps = ["redis-cli -3 -p 7000 unsubscribe a b", "expect output contains 'unsubscribe'"];
+    let (project, servers) =
+        with_real_servers(&scenario(&format!("limit = '5s'\n{FORMED}"), &steps));
+    project.sim("run a.toml").assert(0, &[]);
+    for server in servers {
+        project.sim(&format!("run a.toml --server {server}")).assert(0, &[]);
+    }
+}

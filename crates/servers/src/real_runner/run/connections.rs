@@ -49,6 +49,9 @@ struct StreamClient {
     owner: Option<ClientOwner>,
     is_connected: bool,
     replies: Replies,
+    /// The number of confirmations that the last command still needs, if it changes subscriptions.
+    /// RESP3 sends them as push messages, and no other reply.
+    awaited_confirmations: usize,
 }
 
 impl StreamClient {
@@ -56,16 +59,31 @@ impl StreamClient {
         self.replies.take_typed().map_err(|_| LockstepError::InvalidReply(self.to))
     }
 
-    fn event_for(&self, reply: resp3::Reply) -> ClientEvent {
-        match self.owner {
-            // redis-cli shows RESP3 types.
-            Some(ClientOwner::Tool(_)) => {
-                let ends_command = !matches!(reply, resp3::Reply::Push(_));
-                ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
-            }
-            _ => ClientEvent::Reply(reply.into_resp2()),
+    fn event_for(&mut self, reply: resp3::Reply) -> ClientEvent {
+        // Only redis-cli shows RESP3 types.
+        if !matches!(self.owner, Some(ClientOwner::Tool(_))) {
+            return ClientEvent::Reply(reply.into_resp2());
         }
+
+        let mut ends_command = !matches!(reply, resp3::Reply::Push(_));
+        if ends_command {
+            self.awaited_confirmations = 0;
+        } else if self.awaited_confirmations > 0 && is_confirmation(&reply) {
+            self.awaited_confirmations -= 1;
+            ends_command = self.awaited_confirmations == 0;
+        }
+        ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
     }
+}
+
+/// Returns true for SUBSCRIBE, UNSUBSCRIBE and their variants for patterns and shards.
+fn changes_subscriptions(name: &[u8]) -> bool {
+    name.to_ascii_lowercase().ends_with(b"subscribe")
+}
+
+fn is_confirmation(reply: &resp3::Reply) -> bool {
+    let resp3::Reply::Push(fields) = reply else { return false };
+    matches!(fields.first(), Some(resp3::Reply::Bulk(kind)) if changes_subscriptions(kind))
 }
 
 /// The events that clients have not read yet.
@@ -188,13 +206,21 @@ impl Connections {
         };
         self.numbers.insert(id.key(), client);
         let replies = Replies::default();
-        self.open.insert(client, StreamClient { id, to, owner, is_connected: false, replies });
+        let stream =
+            StreamClient { id, to, owner, is_connected: false, replies, awaited_confirmations: 0 };
+        self.open.insert(client, stream);
         client
     }
 
     /// Sends a command, and adds it to the trace unless it comes from a workload.
     fn transmit(&mut self, client: ClientNo, command: Arc<Args>) {
-        let Some(stream) = self.open.get(&client) else { return };
+        let Some(stream) = self.open.get_mut(&client) else { return };
+        if let [name, channels @ ..] = &command[..]
+            && changes_subscriptions(name)
+        {
+            stream.awaited_confirmations = channels.len().max(1);
+        }
+
         self.commands += 1;
         if let Err(error) = self.nodes.cluster().send(&stream.id, &command) {
             self.nodes.keep_error(error);
