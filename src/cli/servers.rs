@@ -213,12 +213,10 @@ pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
 
 pub(super) fn program_error(error: RunError) -> CliError {
     let hint = match error {
-        RunError::Platform => {
-            "use a Linux container or virtual machine, or omit `--server` to run the model"
-        }
+        RunError::Platform => "use a Linux container or virtual machine, or run the model instead",
         _ if error.is_host_problem() => "",
         _ => {
-            "`--server` must be a redis-server or valkey-server, for example /usr/bin/redis-server"
+            "the program must be a redis-server or valkey-server, for example /usr/bin/redis-server"
         }
     };
     CliError::usage(error.to_string(), hint)
