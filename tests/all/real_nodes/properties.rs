@@ -1,6 +1,10 @@
 //! The four properties and the protocol rules on real servers.
 
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
 use crate::real_nodes::run::{scenario, with_real_servers};
+use crate::support::project::Project;
 
 const CLUSTER: &str = "\
     config = { cluster-node-timeout = 1000, repl-diskless-sync = 'no' }\n\
@@ -124,4 +128,15 @@ fn a_key_on_both_ends_of_a_migration_is_found() {
         ];
         assert_run(&steps, "", code, texts);
     }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn the_warm_up_does_not_exempt_an_early_failover() {
+    let server = std::env::var_os("REAL_REDIS_DIR").expect("set REAL_REDIS_DIR to Redis 6.2");
+    let project = Project::with(&[]);
+    symlink(Path::new(&server).join("redis-server"), project.path("server")).unwrap();
+    project
+        .sim("run @found/second_failover_is_refused --server ./server")
+        .assert(1, &["CLUSTER FAILOVER was accepted, but no failover happened"]);
 }

@@ -11,6 +11,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::stage::NEVER;
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::{Fault, Start};
 use sim_node::effect::Notice;
 use sim_runner::report::invariants::coverage_gaps;
 use sim_runner::runner::interpreter::Backend as _;
@@ -37,7 +38,11 @@ pub(super) struct PropertyChecks<'p> {
     next_settle_check: Time,
 }
 
-struct CheckerFeed(PropertyChecker);
+struct CheckerFeed {
+    checker: PropertyChecker,
+    /// The number of upcoming starts that belong to the warm-up of a settled cluster.
+    warm_up_starts: usize,
+}
 
 impl Observer for CheckerFeed {
     fn wants(&self) -> Wants {
@@ -45,7 +50,12 @@ impl Observer for CheckerFeed {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.0.record(record.at, &record.what);
+        // As faults, these starts would exempt the first seconds of the script from some checks.
+        if self.warm_up_starts > 0 && matches!(record.what, RecordPayload::Fault(Fault::Start(_))) {
+            self.warm_up_starts -= 1;
+            return;
+        }
+        self.checker.record(record.at, &record.what);
     }
 }
 
@@ -59,7 +69,11 @@ impl<'p> PropertyChecks<'p> {
         }
 
         let configs = plan.nodes.iter().map(|node| &node.config);
-        let feed = CheckerFeed(PropertyChecker::new(Time::ZERO, paths, configs));
+        let settled = plan.formation.filter(|formation| formation.start == Start::Settled);
+        let feed = CheckerFeed {
+            checker: PropertyChecker::new(Time::ZERO, paths, configs),
+            warm_up_starts: settled.map_or(0, |formation| formation.nodes() as usize),
+        };
         let node_timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
         let longest_timeout = node_timeouts.max().unwrap_or_default();
 
@@ -113,7 +127,7 @@ impl<'p> PropertyChecks<'p> {
     }
 
     fn checker(&mut self) -> &mut PropertyChecker {
-        &mut self.reader.sink.observer.0
+        &mut self.reader.sink.observer.checker
     }
 }
 
