@@ -157,9 +157,18 @@ pub struct BlindSpots {
 }
 
 impl BlindSpots {
-    /// A real server may flag a peer between two polls, and limits the rate of the other log lines.
-    const SAMPLED_PATHS: [RuleHit; 4] =
-        [RuleHit::Suspicion, RuleHit::SuspicionOver, RuleHit::DataTooOld, RuleHit::ElectionLost];
+    /// The paths that leave evidence in a real server's packets or node table. The others can be
+    /// missed: PFAIL may come and go between polls, and log lines may be throttled or reworded.
+    const OBSERVABLE_PATHS: [RuleHit; 8] = [
+        RuleHit::Failure,
+        RuleHit::FailureTold,
+        RuleHit::FailureOver,
+        RuleHit::Minority,
+        RuleHit::MissingSlots,
+        RuleHit::Election,
+        RuleHit::Elected,
+        RuleHit::Takeover,
+    ];
 
     pub(crate) fn of(report: &Report) -> BlindSpots {
         let mut spots = BlindSpots::default();
@@ -170,10 +179,9 @@ impl BlindSpots {
         spots
             .invariants
             .extend(Invariant::protocol_rules().filter(|&rule| report.lacks_evidence(rule)));
-        if Invariant::protocol_rules().any(|rule| report.is_unobservable(rule)) {
-            spots.paths.extend(RuleHit::ALL);
-        } else {
-            spots.paths.extend(BlindSpots::SAMPLED_PATHS);
+        spots.paths.extend(RuleHit::ALL);
+        if !Invariant::protocol_rules().any(|rule| report.is_unobservable(rule)) {
+            spots.paths.retain(|path| !BlindSpots::OBSERVABLE_PATHS.contains(path));
         }
         spots
     }

@@ -106,8 +106,11 @@ fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split(
     let search = "fuzz a.toml --profile p.toml --on-server ./broken --seeds 0..1 --full";
     let single = project.sim(&format!("{search} --out all"));
     single.assert(3, &["failover-completes", "the model does not reproduce it"]);
-    let gaps =
-        ["never reached: a replica is elected", "not checked: whether an election times out"];
+    let gaps = [
+        "never reached: a replica is elected",
+        "not checked: whether an election times out",
+        "not checked: whether a replica migrates",
+    ];
     single.assert(3, &gaps);
     assert!(!single.stdout.contains("a quorum of failure reports turns PFAIL into FAIL"));
     let finding = single.stdout.lines().find(|line| line.ends_with("scenario.toml")).unwrap();
@@ -126,7 +129,7 @@ fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split(
 #[ignore = "real servers"]
 fn an_exit_during_the_final_queries_fails_the_run() {
     let project = Project::with(&[("a.toml", &SMALL.replace("[]", "['set b 1', 'wait 1s']"))]);
-    // Only the queries for keys use READONLY.
+    // The script never sends READONLY, so the server exits only when its keys are read back.
     write_mutant(
         &project,
         "exits",

@@ -8,7 +8,7 @@ use crate::real::allowlist::Allowlist;
 use crate::real::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Stepped};
 use crate::real_runner::run::crashes::Requested;
 use crate::real_runner::run::nodes::RealNodes;
-use crate::real_runner::run::written_keys::{WrittenKeys, has_word_at};
+use crate::real_runner::run::written_keys::{WrittenKeys, changes_subscriptions, has_word_at};
 use crate::real_runner::servers::release;
 use crate::real_runner::view::NodeSource as _;
 use crate::real_runner::{ClientNetwork, TraceEvent};
@@ -49,8 +49,8 @@ struct StreamClient {
     owner: Option<ClientOwner>,
     is_connected: bool,
     replies: Replies,
-    /// The number of confirmations that the last command still needs, if it changes subscriptions.
-    /// RESP3 sends them as push messages, and no other reply.
+    /// The number of outstanding confirmations for a SUBSCRIBE or UNSUBSCRIBE. In RESP3, these
+    /// commands get one push message per channel instead of a regular reply.
     awaited_confirmations: usize,
 }
 
@@ -74,11 +74,6 @@ impl StreamClient {
         }
         ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
     }
-}
-
-/// Returns true for SUBSCRIBE, UNSUBSCRIBE and their variants for patterns and shards.
-fn changes_subscriptions(name: &[u8]) -> bool {
-    name.to_ascii_lowercase().ends_with(b"subscribe")
 }
 
 fn is_confirmation(reply: &resp3::Reply) -> bool {

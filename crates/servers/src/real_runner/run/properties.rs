@@ -40,7 +40,7 @@ pub(super) struct PropertyChecks<'p> {
 
 struct CheckerFeed {
     checker: PropertyChecker,
-    /// The number of upcoming starts that belong to the warm-up of a settled cluster.
+    /// The number of `Fault::Start` records from the warm-up that remain to be skipped.
     warm_up_starts: usize,
 }
 
@@ -50,7 +50,8 @@ impl Observer for CheckerFeed {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        // As faults, these starts would exempt the first seconds of the script from some checks.
+        // The checker allows a recovery period after each fault. A settled cluster needs none, so
+        // its initial starts must not count as faults.
         if self.warm_up_starts > 0 && matches!(record.what, RecordPayload::Fault(Fault::Start(_))) {
             self.warm_up_starts -= 1;
             return;
@@ -140,7 +141,7 @@ fn check_replicas(plan: &Plan, nodes: &RealNodes, checker: &PropertyChecker, rep
     checker.check_replication(nodes.now(), &inspect, report);
 }
 
-/// Returns how long nothing must have changed before no timer of a node can be pending.
+/// Returns how long the cluster must be quiescent before a run may end early.
 fn quiet_time(nodes: &RealNodes, node_timeout: Span) -> Span {
     let longest_timer = if nodes.all().any(|node| may_hold_election(nodes, node)) {
         // A failed election is retried after four timeouts.

@@ -128,10 +128,7 @@ impl RealNodes {
 
     /// Returns the number of keys in all databases. Unlike DBSIZE, INFO counts hidden keys.
     fn key_count(&self, node: NodeNo) -> Option<usize> {
-        let info = self.info(node)?;
-        let databases =
-            info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(":keys="));
-        databases.map(|(_, counts)| counts.split(',').next()?.parse::<usize>().ok()).sum()
+        Some(key_counts(&self.info(node)?)?.values().sum())
     }
 
     /// Returns those of `keys` that exist on a node, regardless of who owns their slots.
@@ -260,4 +257,18 @@ impl MasterView<'_> {
     fn priority(&self) -> ClaimPriority {
         ClaimPriority::new(self.myself.config_epoch, self.myself.id)
     }
+}
+
+/// Returns the number of keys in each non-empty database, or `None` if the keyspace section of
+/// INFO is missing or has an unknown format.
+pub(super) fn key_counts(info: &str) -> Option<BTreeMap<u32, usize>> {
+    let (_, section) = info.split_once("# Keyspace\r\n")?;
+
+    let mut counts = BTreeMap::new();
+    for line in section.lines().take_while(|line| !line.is_empty()) {
+        let (database, fields) = line.strip_prefix("db")?.split_once(":keys=")?;
+        let count = fields.split(',').next()?;
+        counts.insert(database.parse().ok()?, count.parse().ok()?);
+    }
+    Some(counts)
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use crate::real_runner::run::copies::BATCH_SIZE;
 use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::run::read_back::key_counts;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::invariants::ReplicaState;
 use sim_engine::network::NodeNo;
@@ -50,7 +51,9 @@ impl RealNodes {
             return ReplicaState::Streaming;
         }
 
-        let databases = used_databases(&master_info).chain(used_databases(&replica_info)).collect();
+        let Some(databases) = used_databases(&replica_info, &master_info) else {
+            return ReplicaState::Undecided;
+        };
         let has_same_data = self.has_same_data(&databases, replica, master);
 
         // A query also lets the master execute the commands that have already reached it, so it may
@@ -178,12 +181,11 @@ impl RealNodes {
     }
 }
 
-/// Returns the databases in the keyspace section of INFO, which omits the empty ones.
-fn used_databases(info: &str) -> impl Iterator<Item = u32> {
-    info.lines().filter_map(|line| {
-        let (number, _counts) = line.strip_prefix("db")?.split_once(":keys=")?;
-        number.parse().ok()
-    })
+/// Returns the databases that contain keys on either node.
+fn used_databases(replica_info: &str, master_info: &str) -> Option<BTreeSet<u32>> {
+    let on_replica = key_counts(replica_info)?.into_keys();
+    let on_master = key_counts(master_info)?.into_keys();
+    Some(on_replica.chain(on_master).collect())
 }
 
 fn is_loading(info: &str) -> bool {
@@ -213,6 +215,15 @@ fn bytes(reply: &Reply) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unrecognised_keyspace_section_is_not_an_empty_one() {
+        let empty = "# Keyspace\r\n\r\n# Keysizes\r\n";
+        let used = "# Keyspace\r\ndb3:keys=2,expires=0\r\n";
+        assert_eq!(used_databases(empty, used), Some([3].into()));
+        assert_eq!(used_databases(empty, "# Keyspace\r\ndb3:size=2\r\n"), None);
+        assert_eq!(used_databases("# Server\r\n", used), None);
+    }
 
     #[test]
     fn a_replica_that_has_read_the_whole_stream_is_comparable() {

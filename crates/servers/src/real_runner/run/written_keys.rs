@@ -185,9 +185,14 @@ impl WrittenKeys {
     }
 }
 
+/// Returns true for SUBSCRIBE, UNSUBSCRIBE and their variants for patterns and shards.
+pub(super) fn changes_subscriptions(name: &[u8]) -> bool {
+    name.to_ascii_lowercase().ends_with(b"subscribe")
+}
+
 /// Returns true if the connection no longer gets exactly one reply per command after this one.
 fn breaks_reply_order(name: &str, command: &Args) -> bool {
-    name.ends_with("subscribe")
+    changes_subscriptions(name.as_bytes())
         || name == "monitor"
         || (name == "client" && has_word_at(command, 1, "reply"))
 }

@@ -62,8 +62,8 @@ impl ListedTable {
         self.entries.values().any(|entry| entry.flags.is_failing())
     }
 
-    /// Returns true if the `changes` that led to this table have a FAIL flag that the log should
-    /// have shown first. Valkey also copies the flags of a new peer, and flags one without an address.
+    /// Returns true if `changes` sets a FAIL flag that no log line has announced. Newly added peers
+    /// and NOADDR peers are excluded, because a server can flag those without logging it.
     fn has_unlogged_failure(&self, changes: &[Notice]) -> bool {
         changes.iter().any(|change| {
             let Notice::Fail { about, .. } = *change else { return false };
@@ -149,7 +149,7 @@ impl ProtocolMonitor {
 
         let changes = self.changes(node, table, current_epoch);
         if !is_first && table.has_unlogged_failure(&changes) {
-            // The server words its log differently, so other lines may have been missed too.
+            // This build may have reworded its log messages, so the log-based checks are unreliable.
             self.checker.mark_unobservable(LOGGED_RULES);
         }
         for &change in &changes {
