@@ -61,6 +61,13 @@ pub trait Sink {
     fn pipe_input(&self, _output: &[u8]) -> Option<Vec<u8>> {
         None
     }
+
+    /// Returns the list to which the run adds its warnings, such as an assertion that passed
+    /// without evidence. Warnings are not records, so they never appear in a transcript.
+    #[doc(hidden)]
+    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+        None
+    }
 }
 
 /// A sink that discards all records.
