@@ -75,6 +75,7 @@ const REFERENCE: &[Page] = pages![
     "versions",
     "fidelity",
     "validation",
+    "upgrading",
     "glossary",
     "outcomes",
     "cli",
