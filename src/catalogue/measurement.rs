@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Outcome;
 use sim_runner::sweep::Seeds;
+use sim_store::shared_sort::SharedSort;
 
 /// The outcomes of a probe over a range of seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +88,7 @@ impl Measurement {
             }
         }
         all.push(self);
-        all.sort_by(|a, b| a.key().cmp(&b.key()));
+        all.shared_sort_by(|a, b| a.key().cmp(&b.key()));
     }
 
     /// Copies the outcomes of the seeds that only `earlier` has measured.

@@ -13,6 +13,7 @@ use crate::shipped::BuiltIn;
 pub use measurement::Measurement;
 pub use probe::{Outcome, Probe};
 use sim_fuzz::catalogue::{CauseScenario, RootCause};
+use sim_store::shared_sort::SharedSort;
 
 /// A scenario of the catalogue, together with the upstream reports of its root cause.
 #[derive(Debug)]
@@ -53,7 +54,7 @@ static FINDINGS: LazyLock<Vec<Finding>> = LazyLock::new(|| {
             });
         }
     }
-    findings.sort_by(|one, other| one.name.cmp(&other.name));
+    findings.shared_sort_by(|one, other| one.name.cmp(&other.name));
     findings
 });
 

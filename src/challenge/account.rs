@@ -15,6 +15,7 @@ use sim_scenario::condition::{Comparison, Condition, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The maximum number of sentences about events.
@@ -35,7 +36,7 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
             events.push((line.at, sentence));
         }
     }
-    events.sort_by_key(|(time, _)| *time);
+    events.shared_sort_by_key(|(time, _)| *time);
 
     let mut sentences: Vec<String> = Vec::new();
     for (_, sentence) in events {

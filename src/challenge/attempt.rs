@@ -15,6 +15,7 @@ use sim_scenario::source::Source;
 use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_scenario::{load, reject};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of steps in an attempt. Each step that fails costs another run.
@@ -84,7 +85,7 @@ impl<'a> Attempt<'a> {
                 kind => kept.push((step, kind)),
             }
         }
-        kept.sort_by_key(|(step, _)| step.at);
+        kept.shared_sort_by_key(|(step, _)| step.at);
 
         let first_invalid = ignored.first().map(|(step, _)| step.clone());
         Ok(Attempt { challenge, node_names, kept, ignored, first_invalid, errors })
@@ -175,7 +176,7 @@ pub(super) fn review(
         let (scheduled, delay) = attempt.schedule();
         attempt.errors.extend(scheduled.iter().filter_map(|step| too_late(challenge, step)));
         if !attempt.errors.is_empty() {
-            attempt.errors.sort_by_key(|error| error.span.start);
+            attempt.errors.shared_sort_by_key(|error| error.span.start);
             return reject(source, attempt.errors);
         }
 

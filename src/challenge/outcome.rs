@@ -9,6 +9,7 @@ use sim_runner::runner::record::Ending;
 use sim_runner::story::{Act, Story, Timeline, moments};
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of timeline events in the summary of a solution.
@@ -117,7 +118,7 @@ fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Op
 
     let workloads = story.workloads.iter().filter(|workload| workload.name == name);
     let mut losses: Vec<_> = workloads.flat_map(|workload| &workload.events).collect();
-    losses.sort_by_key(|event| event.at);
+    losses.shared_sort_by_key(|event| event.at);
 
     let mut lost = 0;
     for event in losses {

@@ -10,6 +10,7 @@ use sim_runner::runner::record::{Record, RecordEvent};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, RedisCli, Step};
 use sim_scenario::words::Line;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::text::split_args::split_args;
 
@@ -103,7 +104,7 @@ impl ClientActivity {
         let runs = self.terminals.commands.iter();
         let mut requests: Vec<_> =
             runs.filter_map(|run| requests_of(plan, run)).flatten().collect();
-        requests.sort_by_key(|request| request.at);
+        requests.shared_sort_by_key(|request| request.at);
         requests
     }
 }

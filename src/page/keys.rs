@@ -6,6 +6,7 @@ use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
 use sim_runner::story::contents::KeySample;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 fn kind(content: &KeySample) -> PageEventKind {
@@ -33,5 +34,5 @@ pub(super) fn add(
 ) {
     let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
     events.extend(later.map(|entry| PageEvent::new(entry.at.0, kind(entry))));
-    events.sort_by_key(|event| event.at);
+    events.shared_sort_by_key(|event| event.at);
 }

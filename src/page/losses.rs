@@ -7,6 +7,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_node::effect::Notice;
 use sim_runner::story::{Act, Story};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
@@ -32,7 +33,7 @@ pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
             events.push(PageEvent::new(dropped_at.0.max(shown_at), lost));
         }
     }
-    events.sort_by_key(|event| event.at);
+    events.shared_sort_by_key(|event| event.at);
 }
 
 /// The writes that were lost at the same time and for the same reason.

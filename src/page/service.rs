@@ -11,6 +11,7 @@ use sim_engine::service::Access;
 use sim_runner::story::narration::Names;
 use sim_runner::story::service_moment::ServiceMoment;
 use sim_runner::story::{Story, Timeline, service_text};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The outcome of the whole run, in the words of the timeline's heading.
@@ -133,7 +134,7 @@ pub(super) fn add(
         events.push(PageEvent { at: at.0, found: omits_caption, sent: None, what });
         last_shown = service;
     }
-    events.sort_by_key(|event| event.at);
+    events.shared_sort_by_key(|event| event.at);
     opening
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
+use sim_store::shared_sort::SharedSort;
 
 /// The window, in microseconds, within which a node's slot changes are merged.
 const MERGE_WINDOW: u64 = 250_000;
@@ -79,7 +80,7 @@ impl PageEvents {
 
     /// Returns all events, sorted by time.
     pub(super) fn events(mut self) -> Vec<PageEvent> {
-        self.events.sort_by_key(|event| event.at);
+        self.events.shared_sort_by_key(|event| event.at);
         self.events
     }
 }

@@ -3,6 +3,7 @@
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// Adds a start event and an end event for each unanswered ping.
@@ -25,5 +26,5 @@ pub(super) fn add(
             events.push(PageEvent::new(end.0, PageEventKind::Answered { node, about }));
         }
     }
-    events.sort_by_key(|event| event.at);
+    events.shared_sort_by_key(|event| event.at);
 }

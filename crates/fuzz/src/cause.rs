@@ -22,6 +22,7 @@ use sim_engine::invariants::Invariant;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_store::rules::{Defect, Version};
+use sim_store::shared_sort::SharedSort;
 
 /// The root cause of a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,7 +150,7 @@ fn ending_rule(sample: &SeedSample<'_>) -> Option<RuleChange> {
         .filter(|&change| is_plausible_fix(change, sample.target, property))
         .collect();
     // `false` sorts first: try enabling before disabling, and released rules before the others.
-    changes.sort_by_key(|change| {
+    changes.shared_sort_by_key(|change| {
         let disables_rule = !change.has;
         let is_unreleased = change.rule.versions().is_empty();
         (disables_rule, is_unreleased)

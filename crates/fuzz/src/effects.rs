@@ -9,6 +9,7 @@ use crate::change::{RuleChange, with_change};
 use crate::trial;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleEffect {
@@ -42,9 +43,9 @@ impl Campaign {
         for case in cases {
             total.merge(case);
         }
-        total
-            .effects
-            .sort_by_key(|effect| (Reverse(effect.ended), effect.begun, effect.change.rule as u32));
+        total.effects.shared_sort_by_key(|effect| {
+            (Reverse(effect.ended), effect.begun, effect.change.rule as u32)
+        });
         Ok(total)
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::harm::CaseHarm;
 use crate::kind::Kinds;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 /// The test cases that triggered a given signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +59,7 @@ impl Hits {
     pub fn in_order(&self) -> Vec<(Kinds, Seed)> {
         let mut all: Vec<(Kinds, Seed)> =
             self.simplest.iter().map(|(&kinds, &seed)| (kinds, Seed(seed))).collect();
-        all.sort_by_key(|(kinds, seed)| (kinds.len(), seed.0));
+        all.shared_sort_by_key(|(kinds, seed)| (kinds.len(), seed.0));
         all
     }
 }

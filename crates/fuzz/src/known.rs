@@ -9,6 +9,7 @@ use crate::trigger::Triggers;
 use sim_engine::invariants::Invariant;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
+use sim_store::shared_sort::SharedSort;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,7 +36,7 @@ static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
     for cause in RootCause::all() {
         all.extend(cause.variants.iter().map(|variant| Weakness::new(cause, variant)));
     }
-    all.sort_by_key(|weakness| weakness.variant.priority);
+    all.shared_sort_by_key(|weakness| weakness.variant.priority);
     all
 });
 

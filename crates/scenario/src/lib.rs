@@ -55,6 +55,7 @@ use crate::located::Located;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
+use sim_store::shared_sort::SharedSort;
 
 /// Parses and validates a scenario.
 ///
@@ -184,7 +185,7 @@ pub fn parse(
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
     let mut diagnostics: Vec<Diagnostic> =
         diagnostics.into_iter().map(|error| error.explain_lookalikes(&source)).collect();
-    diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
+    diagnostics.shared_sort_by_key(|diagnostic| diagnostic.span.start);
     // An invalid value that several nodes share is reported once per node.
     diagnostics.dedup();
 

@@ -7,6 +7,7 @@ use crate::diagnostic::{Diagnostic, Rejected};
 use crate::source::{ByteSpan, Source};
 use crate::text;
 use crate::tree::{self, TreeTable, TreeValue};
+use sim_store::shared_sort::SharedSort;
 
 /// A scenario value that came from a command-line option.
 #[derive(Debug, Clone)]
@@ -55,7 +56,7 @@ pub fn relocate(
             *span = mapper.map(span).unwrap_or(START_OF_FILE);
         }
     }
-    diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
+    diagnostics.shared_sort_by_key(|diagnostic| diagnostic.span.start);
     Rejected { source: mapper.original, diagnostics }
 }
 

@@ -13,6 +13,7 @@ pub mod rng;
 pub mod rules;
 #[cfg(feature = "scripts")]
 pub mod script;
+pub mod shared_sort;
 pub mod slot;
 pub mod text;
 pub mod time;

@@ -24,6 +24,7 @@ use sim_fuzz::report::replay::{self, Replay};
 use sim_fuzz::report::{ReplayCache, directory_name_in};
 use sim_fuzz::tally::Tally;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 const STATE: &str = "campaign.json";
 const PROFILE: &str = "profile.toml";
@@ -446,7 +447,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         merged.merge(shard);
     }
 
-    merged.tried.sort_by_key(|tried| (tried.first, tried.part.number));
+    merged.tried.shared_sort_by_key(|tried| (tried.first, tried.part.number));
     Ok((campaign, merged))
 }
 

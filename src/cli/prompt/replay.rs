@@ -19,6 +19,7 @@ use sim_scenario::durations::{human, seconds};
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The text of the comment at which a replay stops. The end of the script would not do, because it
@@ -138,7 +139,7 @@ impl Replay {
         let mut moments = visible_moments(&story);
         // Omit the events that only repeat the text of a step.
         moments.retain(|moment| !output.steps.contains(&moment.text));
-        moments.sort_by_key(|moment| moment.at);
+        moments.shared_sort_by_key(|moment| moment.at);
 
         let mut playback = Playback::of(&story);
         playback.go_to(now);

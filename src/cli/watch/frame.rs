@@ -15,6 +15,7 @@ use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story};
 use sim_scenario::durations::offset;
 use sim_scenario::visible::Visible;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The minimum terminal size.
@@ -72,7 +73,7 @@ impl<'s> WatchedRun<'s> {
         let timeline = Timeline::of(story);
         let mut moments = visible_moments(story);
         moments.extend(extra.into_iter().filter(|moment| moment.at >= timeline.zero));
-        moments.sort_by_key(|moment| moment.at);
+        moments.shared_sort_by_key(|moment| moment.at);
         let pace = PlaybackPace::of(&moments, timeline.zero, story.ended);
 
         // Shards that appear in the timeline are listed first.

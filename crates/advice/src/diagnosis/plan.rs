@@ -15,6 +15,7 @@ use crate::remedy::{Action, Assumed, NodeAccess};
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 
 impl Finding {
     /// Creates a finding that is left for the next round unless it is settled.
@@ -173,7 +174,7 @@ impl Diagnosis {
         // Simulate the repairs in the order in which they are printed. A master that came back
         // under a new ID (a claimant) is readmitted last, because that may run `--cluster fix`,
         // which would give away the slots of any master that is still down.
-        shards.sort_by_key(|shard| (shard.best_finding(findings), shard.claimant.is_some()));
+        shards.shared_sort_by_key(|shard| (shard.best_finding(findings), shard.claimant.is_some()));
         let finding_by_shard: Vec<Option<usize>> =
             shards.iter().map(|shard| shard.best_finding(findings)).collect();
 

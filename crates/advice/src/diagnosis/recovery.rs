@@ -18,6 +18,7 @@ use crate::trial::{Run, ShardOutcome};
 use sim_engine::world::World;
 use sim_scenario::argv;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 /// The tested advice for all broken shards.
 #[derive(Debug)]
@@ -260,7 +261,7 @@ impl Diagnosis {
         }
 
         // Of two equally recent copies, the operator picks the first, so put tested repairs first.
-        branches.sort_by_key(|branch| {
+        branches.shared_sort_by_key(|branch| {
             let is_last_resort = branch.case == Some(BranchCase::NoCopy);
             let is_untested = branch.way == RemedyKind::Untested;
             (is_last_resort, is_untested)

@@ -12,6 +12,7 @@ use crate::remedy::{Action, FailoverMode};
 use sim_scenario::listing::{ListedNode, ListedRole};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{Slot, SlotSet};
 
 type ProposedRemedy = Option<(RemedyKind, Vec<Action>)>;
@@ -280,7 +281,7 @@ impl Diagnosis {
         let mut spares: Vec<&ListedNode> =
             self.cluster().nodes.iter().filter(|node| node.is_up && self.is_spare(node)).collect();
         // Use empty masters before taking replicas from other shards.
-        spares.sort_by_key(|node| node.master().is_some());
+        spares.shared_sort_by_key(|node| node.master().is_some());
 
         let mut actions = Vec::new();
         for master in self.running(masters) {

@@ -12,6 +12,7 @@ use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
 use sim_store::id::NodeId;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::rules::majority;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, SlotSet};
 
 /// The seconds that a change needs to reach all nodes through gossip.
@@ -175,7 +176,9 @@ impl Diagnosis {
         // The best candidate has the greatest offset, and preferably has failover enabled.
         let (mut live, stopped): (Vec<ListedNode>, _) =
             replicas.into_iter().cloned().partition(|node| node.is_up);
-        live.sort_by_key(|node| (Reverse(self.replication_offset(node)), node.never_takes_over));
+        live.shared_sort_by_key(|node| {
+            (Reverse(self.replication_offset(node)), node.never_takes_over)
+        });
 
         // A node outside the cluster that claims these slots may be the master under a new ID.
         let outsider_index = self.outsiders.iter().position(|view| {

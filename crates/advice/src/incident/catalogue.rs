@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 use crate::incident::line::LogLevel;
+use sim_store::shared_sort::SharedSort;
 
 /// Patterns are indexed by this many leading bytes.
 const KEY_BYTES: usize = 3;
@@ -102,7 +103,7 @@ static INDEX: LazyLock<PatternIndex> = LazyLock::new(|| {
         }
     }
     // The longest matching pattern wins.
-    patterns.sort_by_key(|(pattern, _)| Reverse(pattern.len()));
+    patterns.shared_sort_by_key(|(pattern, _)| Reverse(pattern.len()));
 
     let mut index = PatternIndex::new();
     for (pattern, class) in patterns {

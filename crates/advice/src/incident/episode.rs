@@ -6,6 +6,7 @@ use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::single;
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 
 /// Only this many of the latest signs of each kind are examined.
 pub(super) const SIGNS_MAX: usize = 300;
@@ -157,7 +158,7 @@ impl<'l> EpisodeFinder<'l> {
         finder.add_votes();
         finder.add_link_losses();
         finder.add_own_outages();
-        finder.episodes.sort_by_key(Episode::onset);
+        finder.episodes.shared_sort_by_key(Episode::onset);
         finder
     }
 
@@ -171,7 +172,7 @@ impl<'l> EpisodeFinder<'l> {
             self.has_skipped |= skipped > 0;
             signs.extend(wanted.skip(skipped));
         }
-        signs.sort_by_key(|sign| sign.entry.at);
+        signs.shared_sort_by_key(|sign| sign.entry.at);
         signs
     }
 

@@ -6,6 +6,7 @@ use crate::incident::fact::LogFact;
 use crate::incident::line::Writer;
 use crate::incident::reader::{LogEntry, LogSource};
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 
 /// Containers reuse the pids below this one, so these do not identify a process.
 const CONTAINER_PIDS: u32 = 100;
@@ -259,7 +260,7 @@ impl NodeLog {
 /// Splits sources that contain several nodes, and joins the files of one node.
 pub(super) fn assemble(sources: Vec<LogSource>) -> Vec<NodeLog> {
     let mut parts: Vec<NodeLog> = sources.into_iter().flat_map(split).collect();
-    parts.sort_by_key(|part| part.entries[0].at);
+    parts.shared_sort_by_key(|part| part.entries[0].at);
 
     let mut logs: Vec<NodeLog> = Vec::new();
     let mut ids_by_log: Vec<BTreeSet<NodeId>> = Vec::new();
@@ -283,7 +284,7 @@ pub(super) fn assemble(sources: Vec<LogSource>) -> Vec<NodeLog> {
     }
 
     // Restore the order of the input.
-    logs.sort_by_key(|log| (log.entries[0].file, log.entries[0].line));
+    logs.shared_sort_by_key(|log| (log.entries[0].file, log.entries[0].line));
     logs
 }
 

@@ -53,6 +53,7 @@ use crate::incident::outcome::OutcomeFinder;
 use sim_runner::server_log::{fact, line};
 use sim_scenario::listing::{ListedCluster, NodeListing, Origin};
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 
 /// Only the latest incidents are reported.
 const INCIDENTS_MAX: usize = 50;
@@ -336,7 +337,7 @@ impl<'a> IncidentContext<'a> {
                 text: entry.text.clone(),
             });
         }
-        quotes.sort();
+        quotes.shared_sort();
         quotes.dedup();
         quotes
     }

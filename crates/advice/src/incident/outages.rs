@@ -7,6 +7,7 @@ use crate::incident::identity::NodeKey;
 use crate::incident::line::Writer;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
+use sim_store::shared_sort::SharedSort;
 
 /// The lines that different nodes log for one exit are less than this many milliseconds apart.
 const SAME_EXIT: i64 = 1_000;
@@ -86,7 +87,7 @@ fn minorities(logs: &[NodeLog]) -> Vec<OwnOutage<'_>> {
             outages.push(OwnOutage { start, is_start_logged: true, end });
         }
     }
-    outages.sort_by_key(|outage| outage.start.entry.at);
+    outages.shared_sort_by_key(|outage| outage.start.entry.at);
     outages
 }
 

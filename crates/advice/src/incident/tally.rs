@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::incident::line::LogLevel;
+use sim_store::shared_sort::SharedSort;
 
 /// Further kinds of lines are only counted. Warnings have as many places again.
 const GROUPS_MAX: usize = 100;
@@ -34,7 +35,7 @@ impl LineTally {
     #[must_use]
     pub fn groups(&self) -> Vec<&LineGroup> {
         let mut groups: Vec<&LineGroup> = self.groups.values().collect();
-        groups.sort_by_key(|group| (group.level, &group.file, group.line));
+        groups.shared_sort_by_key(|group| (group.level, &group.file, group.line));
         groups
     }
 

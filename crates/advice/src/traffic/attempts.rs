@@ -6,6 +6,7 @@ use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::observer::AuditedConnection;
 use crate::traffic::{ShardLayout, TrafficAudit, WorkWindow};
 use sim_engine::network::NodeNo;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
@@ -89,7 +90,7 @@ impl TrafficAudit {
     pub(super) fn attempts(&self, window: &WorkWindow<'_>) -> Vec<Attempt> {
         let mut attempts = self.command_attempts(window);
         self.add_subscription_attempts(window, &mut attempts);
-        attempts.sort_by_key(|attempt| attempt.at);
+        attempts.shared_sort_by_key(|attempt| attempt.at);
         attempts
     }
 

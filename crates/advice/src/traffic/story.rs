@@ -14,6 +14,7 @@ use sim_runner::story::clients::{ClientLoss, ClientRow, ClientTraffic};
 use sim_runner::story::narration::{Names, count};
 use sim_runner::story::{RecordingOptions, Story};
 use sim_scenario::plan::Plan;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// Events of one kind share a row unless they are this far apart.
@@ -188,7 +189,7 @@ fn rows(events: EventsByKind, names: &Names) -> Vec<ClientRow> {
         }
         rows.extend(bursts(&events, gap).filter_map(|burst| row(kind, burst, names)));
     }
-    rows.sort_by_key(|row| row.at);
+    rows.shared_sort_by_key(|row| row.at);
     rows
 }
 

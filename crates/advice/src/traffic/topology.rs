@@ -5,6 +5,7 @@ use sim_engine::world::claims::slot_owners;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::bus::Bus;
 use sim_store::id::NodeIx;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::owners::Owners;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -43,7 +44,7 @@ impl ShardLayout {
         let mut claimants: Vec<_> =
             world.claimants().filter(|master| master.server.dataset_state().is_serving).collect();
         claimants.retain(|master| !master.slots.is_empty());
-        claimants.sort_by_key(|master| master.priority);
+        claimants.shared_sort_by_key(|master| master.priority);
 
         let masters = claimants.iter().map(|master| master.node).collect();
         ShardLayout { masters, owners: slot_owners(claimants) }

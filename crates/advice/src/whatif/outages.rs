@@ -2,6 +2,7 @@
 
 use crate::trial::{Outage, Run, SortedSample};
 use crate::whatif::Answer;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// Times within this tolerance are treated as equal.
@@ -14,7 +15,7 @@ fn outages<'a>(run: &'a Run, shards: &'a [usize]) -> impl Iterator<Item = Outage
 /// Counts the periods that remain when the overlapping outages of `shards` are merged.
 fn count_periods(run: &Run, shards: &[usize]) -> usize {
     let mut outages: Vec<Outage> = outages(run, shards).collect();
-    outages.sort_by_key(|outage| outage.from);
+    outages.shared_sort_by_key(|outage| outage.from);
 
     let mut periods = 0;
     let mut period_end = None;

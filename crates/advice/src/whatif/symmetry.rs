@@ -12,6 +12,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
+use sim_store::shared_sort::SharedSort;
 
 /// Everything that distinguishes one node from another in a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,12 +149,12 @@ impl CanonicalForm {
         let mut shards = Vec::new();
         for (index, master) in plan.masters.iter().enumerate() {
             let mut nodes = master.replicas.clone();
-            nodes.sort_by_key(|node| &node_parts[node.index()]);
+            nodes.shared_sort_by_key(|node| &node_parts[node.index()]);
             nodes.insert(0, master.node);
             let parts = nodes.iter().map(|node| node_parts[node.index()].clone()).collect();
             shards.push(CanonicalShard { index, slots: master.slots.len(), parts, nodes });
         }
-        shards.sort_by(|a, b| (&a.parts, a.slots).cmp(&(&b.parts, b.slots)));
+        shards.shared_sort_by(|a, b| (&a.parts, a.slots).cmp(&(&b.parts, b.slots)));
 
         // A node outside of all shards could not be renumbered.
         let members: usize = shards.iter().map(|shard| shard.nodes.len()).sum();

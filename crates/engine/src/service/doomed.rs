@@ -8,6 +8,7 @@ use crate::network::graph::Paths;
 use crate::service::Access;
 use crate::service::cluster::ServingNodes;
 use crate::service::log::ServiceChange;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
@@ -163,7 +164,7 @@ impl Takeovers {
             }
         }
 
-        self.doomed.sort_by_key(|period| period.from);
+        self.doomed.shared_sort_by_key(|period| period.from);
         self.doomed
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
 use crate::service::{OutagePeriod, ServiceHistory, SlotService};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
@@ -50,7 +51,7 @@ impl ServiceHistory {
 impl FromIterator<OutagePeriod> for Downtime {
     fn from_iter<I: IntoIterator<Item = OutagePeriod>>(periods: I) -> Downtime {
         let mut periods = Vec::from_iter(periods);
-        periods.sort_by_key(|period| (period.from, period.first));
+        periods.shared_sort_by_key(|period| (period.from, period.first));
         Downtime(periods)
     }
 }
@@ -118,7 +119,7 @@ impl Downtime {
     pub fn by_slots(&self) -> Vec<SlotsOutage> {
         // The `owner` of a slot range is the value stored for it, here its downtime.
         let mut runs = self.per_slot().runs().to_vec();
-        runs.sort_by_key(|run| Reverse(run.owner));
+        runs.shared_sort_by_key(|run| Reverse(run.owner));
 
         // A range joins the previous group if their downtimes are nearly equal.
         let mut groups: Vec<SlotsOutage> = Vec::new();
@@ -171,8 +172,9 @@ impl Downtime {
             nodes.dedup();
             causes.push(OutageCause { service, nodes, downtime });
         }
-        causes
-            .sort_by_cached_key(|cause| Reverse((cause.downtime.lasts(), cause.downtime.total())));
+        causes.shared_sort_by_cached_key(|cause| {
+            Reverse((cause.downtime.lasts(), cause.downtime.total()))
+        });
         causes
     }
 }

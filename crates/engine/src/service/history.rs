@@ -2,6 +2,7 @@
 
 use crate::network::NodeNo;
 use sim_node::effect::admission::{Access, Obstacle};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 use sim_store::time::{Span, Time};
@@ -161,7 +162,7 @@ impl ServiceHistory {
         for &run in ongoing.runs() {
             periods.push(OutagePeriod { lasts: true, ..OutagePeriod::ending_at(self.end, run) });
         }
-        periods.sort_by_key(|period| (period.from, period.first));
+        periods.shared_sort_by_key(|period| (period.from, period.first));
         periods
     }
 

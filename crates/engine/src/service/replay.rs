@@ -7,6 +7,7 @@ use crate::service::doomed::Takeovers;
 use crate::service::log::ServiceChange;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::time::Time;
@@ -105,7 +106,7 @@ impl ServiceReplay<'_> {
             side.history.is_partial = log.is_partial;
         }
         sides.retain(|side| side.history.start < side.history.end);
-        sides.sort_by_key(|side| (side.history.start, side.nodes[0]));
+        sides.shared_sort_by_key(|side| (side.history.start, side.nodes[0]));
 
         ServiceRecord { clients, sides, doomed: self.takeovers.finish(end, &self.cluster) }
     }

@@ -9,6 +9,7 @@ use crate::network::NodeNo;
 use crate::workload::event::{Cause, Event};
 use crate::workload::history::Loss;
 use crate::workload::summary::Summary;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The acknowledged writes of a workload.
@@ -70,7 +71,7 @@ impl AckLog {
         }
 
         // Attribute each lost write to an event.
-        self.lost.sort_by_key(|(_, ack)| ack.at);
+        self.lost.shared_sort_by_key(|(_, ack)| ack.at);
         for (key, ack) in self.lost {
             let (at, cause) = explain(&key, ack).unwrap_or((ack.at, Cause::Unseen(ack.by)));
             let event = count_loss(&mut summary.events, at, cause);

@@ -10,6 +10,7 @@
 //! to be failing on all slots.
 
 use crate::workload::endpoints::EndpointNo;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
@@ -180,7 +181,7 @@ impl WriteOutages {
             .iter()
             .filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
         let mut all: Vec<Outage> = self.completed.iter().copied().chain(open).collect();
-        all.sort_by_key(|outage| (outage.from, outage.first));
+        all.shared_sort_by_key(|outage| (outage.from, outage.first));
         all
     }
 }

@@ -8,6 +8,7 @@ use sim_engine::world::{Formation, FormedMaster};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::{DEFAULT_IP, GroupKind, Roster};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 
 /// The running members of a cluster, grouped by shard, host and zone.
@@ -93,7 +94,7 @@ impl Topology {
     pub fn nodes(&self) -> Vec<NodeNo> {
         let mut nodes: Vec<_> =
             self.shards.iter().flat_map(|shard| &shard.nodes).copied().collect();
-        nodes.sort();
+        nodes.shared_sort();
         nodes
     }
 }
@@ -123,7 +124,7 @@ fn member_groups(shards: &[TopologyShard], roster: &Roster, kind: GroupKind) -> 
     }
 
     // A listed host is known both by its address and by its hostname.
-    groups.sort();
+    groups.shared_sort();
     groups.dedup();
     groups
 }

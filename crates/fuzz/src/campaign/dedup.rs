@@ -19,6 +19,7 @@ use crate::tally::Tally;
 use crate::triage::{self, FailureClass, HarmClass};
 use crate::trial;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 /// The number of test cases that are triaged in parallel.
 const BATCH_SIZE: usize = 16;
@@ -182,7 +183,7 @@ fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
             queue.push(QueuedFailure { signature, class: class.clone(), rank, kinds, seed });
         }
     }
-    queue.sort_by_cached_key(QueuedFailure::sort_key);
+    queue.shared_sort_by_cached_key(QueuedFailure::sort_key);
     queue
 }
 
@@ -207,7 +208,7 @@ fn unclassified_queue(tally: &Tally) -> Vec<QueuedFailure<'_>> {
         }
     }
 
-    queue.sort_by_key(|case| {
+    queue.shared_sort_by_key(|case| {
         let harm = tally.broken[case.signature].worst.map(|worst| worst.harm);
         (case.rank, case.signature.promise().is_none(), Reverse(harm))
     });

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::differential::outcome::{Aspect, Fact, Outcome};
 use crate::differential::sides::{Abort, Sides};
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 
 /// The sample sizes and the significance level of a comparison.
 pub(super) struct SequentialTest {
@@ -92,7 +93,7 @@ impl Tally {
         }
         let mut counts: Vec<_> =
             counts.into_iter().map(|(value, runs)| (value.cloned(), runs)).collect();
-        counts.sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
+        counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
         Tally(counts)
     }
 

@@ -14,6 +14,7 @@ use sim_runner::report::masking::{is_reply_time, replace_ids};
 use sim_runner::runner::interpreter::info_field;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
+use sim_store::shared_sort::SharedSort;
 
 /// Replaces a node ID or an epoch in a reply.
 pub(super) const MASK: &str = "<*>";
@@ -262,7 +263,7 @@ impl NodeTable<'_> {
         let status = if self.lines.is_empty() { "down" } else { "up" };
         let mut facts = vec![(Fact::Running(self.node), status.to_owned())];
         for (fact, mut values) in grouped {
-            values.sort();
+            values.shared_sort();
             facts.push((fact, values.join("\n")));
         }
         facts

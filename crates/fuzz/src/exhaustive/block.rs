@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::timing::Timings;
+use sim_store::shared_sort::SharedSort;
 
 /// Every combination of some sequences of partitions with some timings.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,7 +26,7 @@ impl ScheduleBlock {
     pub(super) fn sort_likeliest_first(&mut self, all: &SplitSequences, risks: &RiskModel) {
         self.timings.sort_likeliest_first();
         let length = self.timings.length();
-        self.sequences.sort_by_cached_key(|&index| {
+        self.sequences.shared_sort_by_cached_key(|&index| {
             let splits = all.get(length, index).into_iter();
             Reverse(splits.map(|split| risks.of(split) as u8).sum::<u8>())
         });

@@ -10,6 +10,7 @@ use crate::exhaustive::bounds::PartitionShape;
 use crate::exhaustive::layout::ClusterLayout;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_store::shared_sort::SharedSort;
 
 /// The maximum number of sequences of one length to examine. This limits the enumeration to a few
 /// seconds.
@@ -56,7 +57,7 @@ impl UnitSplit {
         // Sides and bridges are bit sets of units.
         let all_units = (1_u32 << units) - 1;
         let mut sides: Vec<u32> = (1..all_units).collect();
-        sides.sort_by_key(|side| side.count_ones());
+        sides.shared_sort_by_key(|side| side.count_ones());
 
         let mut splits = Vec::new();
         for &shape in shapes {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::exhaustive::bounds::{PartitionDuration, PartitionGap};
 use sim_engine::world::Fault;
 use sim_scenario::step::{Step, TimedStep};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// The start of the first partition. By then, the workloads have written some data.
@@ -50,9 +51,9 @@ impl Timings {
         let failover = timeout.times(TIMEOUTS_OF_FAILOVER);
         let rank = |span: Span| (span < failover, span.0.abs_diff(failover.0));
         for choices in &mut self.earlier {
-            choices.sort_by_key(|&(span, _)| rank(span));
+            choices.shared_sort_by_key(|&(span, _)| rank(span));
         }
-        self.last.sort_by_key(|duration| match duration {
+        self.last.shared_sort_by_key(|duration| match duration {
             PartitionDuration::For(time) => rank(time.of(timeout)),
             PartitionDuration::Forever => rank(timeout.times(TIMEOUTS_OF_WRITES)),
         });

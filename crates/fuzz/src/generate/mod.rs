@@ -44,6 +44,7 @@ use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
+use sim_store::shared_sort::SharedSort;
 
 pub(crate) const TIMEOUT: &str = "cluster-node-timeout";
 
@@ -94,7 +95,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         );
     }
     let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = schedule;
-    steps.sort_by_key(|step| step.after);
+    steps.shared_sort_by_key(|step| step.after);
 
     // An upgrade is installed first, and takes effect as each node restarts.
     let mut initial_version = profile.version;

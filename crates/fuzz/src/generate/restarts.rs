@@ -5,6 +5,7 @@ use crate::generate::{choose, one_in, pick};
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
 use sim_store::rules::{Since, Version};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// A cluster-wide upgrade from one version to another, using the version names from scenarios.
@@ -65,7 +66,7 @@ impl ScheduleBuilder<'_> {
         nodes.retain(|&node| !self.is_dead(node));
         let replicas_first = one_in(self.rng, 2);
         if replicas_first {
-            nodes.sort_by_key(|&node| self.nodes.is_original_master(node));
+            nodes.shared_sort_by_key(|&node| self.nodes.is_original_master(node));
         } else {
             // Fisher-Yates shuffle.
             for index in (1..nodes.len()).rev() {

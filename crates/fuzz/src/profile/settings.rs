@@ -12,6 +12,7 @@ use sim_scenario::file::Directive;
 use sim_scenario::located::Located;
 use sim_scenario::plan::directive::bad_directive;
 use sim_store::rules::Version;
+use sim_store::shared_sort::SharedSort;
 
 /// A redis.conf directive and the values to choose from for each test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,7 +157,7 @@ impl<'de> Deserialize<'de> for SettingTable {
                     lines.push(line);
                 }
                 // Keep the order in which the file lists the directives.
-                lines.sort_by_key(|(name, _)| name.span.start);
+                lines.shared_sort_by_key(|(name, _)| name.span.start);
                 Ok(SettingTable(lines))
             }
         }

@@ -16,6 +16,7 @@ use sim_scenario::condition::Condition;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The most rows about single slots and commands that are added to an explanation.
@@ -57,7 +58,7 @@ impl ViolationExplanation {
         if let Some(Step::ExpectWorkload(name, _)) = promise.map(|planned| &planned.step) {
             // Only the first loss is explained, so move the workload that the step checks to the
             // front.
-            story.workloads.sort_by_key(|workload| workload.name != *name);
+            story.workloads.shared_sort_by_key(|workload| workload.name != *name);
         }
 
         let mut explanation = ViolationExplanation::default();
@@ -140,7 +141,7 @@ fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, 
 
     // The sort is stable, so a step comes before its immediate effects.
     reasons.splice(..0, steps);
-    reasons.sort_by_key(|reason| reason.at);
+    reasons.shared_sort_by_key(|reason| reason.at);
 }
 
 /// Returns all commands. The timeline leaves out those that have no immediate effect.

@@ -10,6 +10,7 @@ use crate::report::{CampaignReport, list};
 use crate::tally::Tally;
 use sim_engine::invariants::{Exemption, Invariant};
 use sim_scenario::units::plural;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// Returns a line for each kind of harm that occurred, with the seed of its worst test case.
@@ -82,7 +83,7 @@ impl CoverageGaps {
         let blind_spots = tally.blind_spots();
         let (unchecked, mut invariants): (Vec<_>, Vec<_>) =
             tally.untested().partition(|invariant| blind_spots.invariants.contains(invariant));
-        invariants.sort_by_key(|invariant| !Invariant::PROPERTIES.contains(invariant));
+        invariants.shared_sort_by_key(|invariant| !Invariant::PROPERTIES.contains(invariant));
         let faults = FaultKind::all().filter(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
         let paths = RuleHit::ALL.into_iter().filter(|hit| !tally.reached.contains_key(hit));
         let (unchecked_paths, paths) = paths.partition(|hit| blind_spots.paths.contains(hit));
@@ -100,6 +101,6 @@ impl CoverageGaps {
 pub(super) fn exemptions(tally: &Tally) -> Vec<(Exemption, u64)> {
     let mut all: Vec<_> =
         tally.exemptions.iter().map(|(&exemption, &cases)| (exemption, cases)).collect();
-    all.sort_by_key(|&(_, cases)| Reverse(cases));
+    all.shared_sort_by_key(|&(_, cases)| Reverse(cases));
     all
 }

@@ -11,6 +11,7 @@ use crate::report::{CampaignReport, is_new};
 use crate::tally::Hits;
 use sim_engine::invariants::Harm;
 use sim_runner::story::narration::capitalize;
+use sim_store::shared_sort::SharedSort;
 
 /// The parts of a report, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +59,7 @@ pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
         }
     }
 
-    results.sort_by_key(RankedResult::rank);
+    results.shared_sort_by_key(RankedResult::rank);
     results
 }
 

@@ -6,6 +6,7 @@ use crate::report::command::ReplayCommand;
 use crate::report::layout::{COLUMNS, fitted, printable};
 use crate::report::ranking::{RankedResult, ResultClass, heading, ranked};
 use crate::report::{CampaignReport, ReportContext, figures, summary};
+use sim_store::shared_sort::SharedSort;
 
 /// Leaves one line for the throughput on stderr, and one for the shell's prompt.
 const LINES: usize = 22;
@@ -89,7 +90,7 @@ impl Body<'_> {
 
 /// Sorts the results in the order in which they get a place on the screen.
 fn by_urgency(mut results: Vec<RankedResult<'_>>) -> Vec<RankedResult<'_>> {
-    results.sort_by_key(|result| (result.section(), result.class));
+    results.shared_sort_by_key(|result| (result.section(), result.class));
 
     // A new anomaly sets the exit code. If nothing else does, it comes right after the worst harm.
     let first_failure = results.iter().position(|result| result.class <= ResultClass::New);
@@ -106,7 +107,7 @@ fn entries(
     command_lines: usize,
 ) -> Vec<String> {
     let mut results = results.to_vec();
-    results.sort_by_key(RankedResult::rank);
+    results.shared_sort_by_key(RankedResult::rank);
 
     let mut lines = Vec::new();
     for (index, result) in results.iter().enumerate() {

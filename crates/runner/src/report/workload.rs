@@ -4,6 +4,7 @@ use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Summary};
 use sim_scenario::units::{human, plural};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// The maximum number of loss events or outages to list individually.
@@ -84,7 +85,7 @@ fn unanswered(summary: &Summary) -> Option<String> {
 fn losses(outcome: &Outcome) -> Vec<String> {
     let mut events: Vec<&Event> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();
-    events.sort_by_key(|event| std::cmp::Reverse(event.lost));
+    events.shared_sort_by_key(|event| std::cmp::Reverse(event.lost));
     let mut lines: Vec<String> =
         events.iter().take(LISTED_MAX).map(|event| lost_by(event, &outcome.nodes)).collect();
     let rest = events.get(LISTED_MAX..).unwrap_or_default();

@@ -14,6 +14,7 @@ use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{EventId, Span, Time};
 
 /// A message counts as late if it exceeds the normal latency by this much. TCP retransmits a lost
@@ -236,7 +237,7 @@ impl Deliveries {
                 self.miss(message);
             }
         }
-        self.missed.sort_by_key(|report| report.sent);
+        self.missed.shared_sort_by_key(|report| report.sent);
 
         let waiting: Vec<_> = self.pings.keys().copied().collect();
         for pair in waiting {

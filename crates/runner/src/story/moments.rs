@@ -11,6 +11,7 @@ use crate::story::timeline::{RowContent, StartKind, StopCause};
 use crate::story::why::describe_loss;
 use crate::story::{Causes, Story, data_loss};
 use sim_engine::world::Fault;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// Events in the same row are merged into one `Moment` if they are at most this far apart.
@@ -85,7 +86,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
         }
     }
 
-    moments.sort_by_key(|moment| moment.at);
+    moments.shared_sort_by_key(|moment| moment.at);
     moments
 }
 

@@ -9,6 +9,7 @@ use sim_engine::service::{
     ServiceRecord, SlotService,
 };
 use sim_engine::world::observe::LONG_STALL;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::Span;
 
@@ -229,7 +230,7 @@ fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
     }
 
     let mut totals = Vec::from_iter(&totals);
-    totals.sort_by_key(|(_, (time, _))| std::cmp::Reverse(*time));
+    totals.shared_sort_by_key(|(_, (time, _))| std::cmp::Reverse(*time));
     let mut sentences = Vec::new();
     for (&(node, successor), (time, slots)) in totals {
         sentences.push(format!(
@@ -264,7 +265,7 @@ fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
         let text = format!("On the side of {side} (split for {}), {outcome}.", duration(length));
         sentences.push((length, text));
     }
-    sentences.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
+    sentences.shared_sort_by_key(|(length, _)| std::cmp::Reverse(*length));
     sentences.into_iter().map(|(_, text)| text).collect()
 }
 

@@ -7,6 +7,7 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
 
 use crate::located::Located;
+use sim_store::shared_sort::SharedSort;
 
 /// A list of redis.conf directives, in source order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -74,7 +75,7 @@ impl<'de> Visitor<'de> for DirectivesVisitor {
             let value = Located { value: value.value.0, span: value.span };
             directives.push(Directive { name, value });
         }
-        directives.sort_by_key(|directive: &Directive| directive.name.span.start);
+        directives.shared_sort_by_key(|directive: &Directive| directive.name.span.start);
         Ok(Directives(directives))
     }
 }

@@ -10,6 +10,7 @@ use crate::listing::merge::NodeReports;
 use crate::listing::views::{ListingKind, NodeListing};
 use crate::listing::{ListingUse, TextRange, ids};
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, SlotSet};
 
 /// Adds masters that are only referenced by their replicas. `redis-cli --cluster check` omits the
@@ -135,8 +136,9 @@ fn prefer_hosts_without_master(
         .filter(|report| !report.best_entry.slots.is_empty())
         .filter_map(|report| report.host.as_ref())
         .collect();
-    candidates
-        .sort_by_key(|node| node.host.as_ref().is_some_and(|host| master_hosts.contains(host)));
+    candidates.shared_sort_by_key(|node| {
+        node.host.as_ref().is_some_and(|host| master_hosts.contains(host))
+    });
 }
 
 /// Estimates how many masters own the `unowned` slots, assuming that all masters own about as many.

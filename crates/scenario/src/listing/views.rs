@@ -12,6 +12,7 @@ use crate::listing::reply::{self, ReplyForm};
 use crate::listing::signals::{self, Signal, SignalKind};
 use crate::listing::{ListingError, ListingErrorKind, TextRange, check};
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 
 /// The command that produced a listing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -401,7 +402,7 @@ impl ListingReader {
         if self.parsed.views.is_empty() && only_unknown_lines {
             self.errors = vec![self.fallback_error.unwrap_or_else(|| no_listing_error(lines))];
         }
-        self.errors.sort_by_key(|error| error.place.start);
+        self.errors.shared_sort_by_key(|error| error.place.start);
 
         self.parsed.notes.extend(self.whole_ids.note());
         for view in &mut self.parsed.views {

@@ -5,6 +5,7 @@ use std::io::Write as _;
 
 use super::options::{self, KnownOption, ParsedArg, flag, value};
 use super::{RefusedCommand, joined, lines};
+use sim_store::shared_sort::SharedSort;
 
 const SORT: [KnownOption; 5] = [
     flag('n', "numeric-sort"),
@@ -75,11 +76,11 @@ impl Sort {
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {
         let mut lines = lines(input);
         if self.unique {
-            lines.sort_by(|a, b| self.compare_keys(a, b));
+            lines.shared_sort_by(|a, b| self.compare_keys(a, b));
             lines.dedup_by(|a, b| self.compare_keys(a, b).is_eq());
         } else {
             // Lines with equal keys are ordered by their whole text.
-            lines.sort_by(|a, b| {
+            lines.shared_sort_by(|a, b| {
                 self.compare_keys(a, b).then_with(|| reversed(self.reverse, a.cmp(b)))
             });
         }

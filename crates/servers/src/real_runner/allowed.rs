@@ -13,6 +13,7 @@ use sim_scenario::plan::{Plan, PlannedStep, defined_name};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Command, RedisCli, Step};
 use sim_scenario::template::BoundValue;
+use sim_store::shared_sort::SharedSort;
 
 /// The largest cluster to run on real servers. Starting more would overload a typical machine.
 const NODES_MAX: usize = 100;
@@ -67,7 +68,7 @@ pub(crate) fn refused(what: &str, span: ByteSpan, label: &str) -> Diagnostic {
 /// Sorts errors, and reports each source span only once, even if the step is repeated or several
 /// nodes share the directive.
 pub(crate) fn in_file_order(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    found.sort_by_key(|diagnostic| diagnostic.span.start);
+    found.shared_sort_by_key(|diagnostic| diagnostic.span.start);
     found.dedup_by(|later, first| later.span == first.span && !first.span.is_empty());
     found
 }

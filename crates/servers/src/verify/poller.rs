@@ -10,6 +10,7 @@ use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
 use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// The polling interval for a cluster of up to 12 nodes.
@@ -95,7 +96,7 @@ impl NodePoller {
             let _ = thread.join();
         }
         let mut trace = std::mem::take(&mut *lock(&self.trace));
-        trace.events.sort_by_key(|(at, _)| *at);
+        trace.events.shared_sort_by_key(|(at, _)| *at);
         trace
     }
 }

@@ -10,6 +10,7 @@ use crate::shipped::BuiltIn;
 use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase};
 use sim_scenario::plan::Plan;
 use sim_servers::real_runner::preflight;
+use sim_store::shared_sort::SharedSort;
 
 #[derive(Default)]
 pub(super) struct Suite {
@@ -60,7 +61,7 @@ fn conformance_suite() -> Discovered {
         ranked.push((rank, path));
     }
 
-    ranked.sort();
+    ranked.shared_sort();
     let files = ranked.into_iter().map(|(_, path)| path).collect();
     Discovered { files, ..Discovered::default() }
 }

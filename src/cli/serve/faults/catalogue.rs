@@ -10,6 +10,7 @@ use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::pauses_writes;
 use sim_runner::runner::session::LiveSession;
 use sim_store::resp::{Args, args};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
@@ -206,7 +207,7 @@ fn rolling_restart(first: NodeNo, session: &LiveSession<'_>) -> Vec<FaultAction>
     let world = session.world();
     let mut masters = ShardLayout::of(world).masters;
     // Move `first` to the front.
-    masters.sort_by_key(|&master| master != first);
+    masters.shared_sort_by_key(|&master| master != first);
 
     let mut actions = Vec::new();
     for master in masters {

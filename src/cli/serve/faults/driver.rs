@@ -16,6 +16,7 @@ use sim_engine::stage::external::ClientAction;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::session::LiveSession;
 use sim_store::resp::{Args, args};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
@@ -326,7 +327,7 @@ fn choose_target(
     // Order the master's slots by use. If none was used, fall back to any slot that it owns.
     let mut slots: Vec<Slot> =
         usage.keys().copied().filter(|&slot| shards.owner(slot) == Some(master)).collect();
-    slots.sort_by_key(|slot| Reverse(usage.get(slot)));
+    slots.shared_sort_by_key(|slot| Reverse(usage.get(slot)));
     let slot = match slots.first() {
         Some(&busiest) => busiest,
         None => Slot::all().find(|&slot| shards.owner(slot) == Some(master))?,

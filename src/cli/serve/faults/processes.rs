@@ -20,6 +20,7 @@ use crate::cli::serve::faults::measurement::FaultMeasurement;
 use crate::cli::serve::faults::verdict::FinishedFaultRun;
 use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
+use sim_store::shared_sort::SharedSort;
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -102,7 +103,7 @@ impl FaultProcesses<'_> {
         if let Some(abort) = abort {
             return Ok(Err(abort));
         }
-        finished.sort_by_key(|run| run.fault);
+        finished.shared_sort_by_key(|run| run.fault);
         Ok(Ok(finished))
     }
 

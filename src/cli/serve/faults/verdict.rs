@@ -6,6 +6,7 @@ use crate::cli::args::FaultName;
 use crate::cli::serve::faults::measurement::{FaultMeasurement, FaultStage};
 use sim_advice::traffic::{StalledWork, WorkRecovery};
 use sim_runner::story::narration::duration;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// A client fails for not recovering only if it had this long, or the whole `--timeout`.
@@ -70,7 +71,7 @@ impl<'a> FaultVerdict<'a> {
         }
         verdict.judge_writes();
         verdict.judge_model(baseline);
-        verdict.findings.sort_by_key(|(grade, _)| std::cmp::Reverse(*grade));
+        verdict.findings.shared_sort_by_key(|(grade, _)| std::cmp::Reverse(*grade));
         verdict
     }
 

@@ -13,6 +13,7 @@ use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::count;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// The number of rows shown when the table is truncated.
@@ -183,7 +184,7 @@ impl Cases<'_> {
 
     fn write_rows(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let mut cases: Vec<&WhatifCaseResult> = self.tried.iter().collect();
-        cases.sort_by_key(|case| Reverse(case.answer.severity()));
+        cases.shared_sort_by_key(|case| Reverse(case.answer.severity()));
 
         let longest_name = cases.iter().map(|case| case.name.len()).max().unwrap_or(0);
         let columns = CaseColumns {

@@ -7,6 +7,7 @@ use crate::trial::Run;
 use crate::whatif::Answer;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use sim_engine::network::NodeNo;
+use sim_store::shared_sort::SharedSort;
 
 /// The time in seconds for new addresses to spread before a failover.
 const GOSSIP_TIME: u64 = 15;
@@ -97,7 +98,7 @@ impl Advisor<'_> {
             }
         }
 
-        candidates.sort_by_key(|repair| (repair.takes_over, !repair.promote.is_empty()));
+        candidates.shared_sort_by_key(|repair| (repair.takes_over, !repair.promote.is_empty()));
         candidates
     }
 

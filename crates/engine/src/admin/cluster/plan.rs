@@ -2,6 +2,7 @@
 
 use super::{Manager, MemberIx};
 use crate::admin::numbers::to_int;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 
 /// One entry in a reshard plan.
@@ -17,7 +18,7 @@ impl<H> Manager<'_, H> {
     /// down. The plan may therefore contain fewer than `count` slots, but never more.
     pub(super) fn plan(&self, sources: &[MemberIx], count: i32) -> Vec<PlannedMove> {
         let mut sorted = sources.to_vec();
-        sorted.sort_by_key(|&source| std::cmp::Reverse(self[source].slot_count));
+        sorted.shared_sort_by_key(|&source| std::cmp::Reverse(self[source].slot_count));
         let total: i32 = sources.iter().map(|&source| self[source].slot_count).sum();
         let mut plan = Vec::new();
         for (index, &source) in sorted.iter().enumerate() {

@@ -7,6 +7,7 @@ use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::numbers::{atof, to_int};
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::rules::Since;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SLOTS;
 
 const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
@@ -37,7 +38,7 @@ impl<H: Host> Manager<'_, H> {
         self.level_balances(&involved);
 
         let mut sorted = involved;
-        sorted.sort_by_key(|&node| self[node].balance);
+        sorted.shared_sort_by_key(|&node| self[node].balance);
         self.info(format_args!(
             ">>> Rebalancing across {} nodes. Total weight = {total_weight:.2}\n",
             sorted.len()

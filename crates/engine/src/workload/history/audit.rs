@@ -15,6 +15,7 @@ use crate::workload::history::owners::{bus_of, find_by_id, importers, owners};
 use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::world::World;
 use sim_node::Node;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Time;
@@ -407,7 +408,7 @@ impl<'a> WriteAuditor<'a> {
             let (sort_time, event) = self.event(blame, writes);
             events.push((sort_time, blame, event));
         }
-        events.sort_by_key(|&(sort_time, blame, _)| (sort_time, blame));
+        events.shared_sort_by_key(|&(sort_time, blame, _)| (sort_time, blame));
 
         let mut audit = self.result;
         let mut event_indices = BTreeMap::new();
@@ -421,7 +422,7 @@ impl<'a> WriteAuditor<'a> {
 
         // Group the losses by event, and keep their positions in the same order.
         let mut pairs: Vec<_> = audit.losses.into_iter().zip(audit.positions).collect();
-        pairs.sort_by_key(|(loss, _)| loss.event);
+        pairs.shared_sort_by_key(|(loss, _)| loss.event);
         (audit.losses, audit.positions) = pairs.into_iter().unzip();
         audit
     }

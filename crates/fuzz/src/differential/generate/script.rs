@@ -10,6 +10,7 @@ use crate::differential::generate::one_of;
 use crate::differential::probes::cli;
 use crate::generate::{FIRST_PORT, pick};
 use sim_store::rng::SmallStream;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{Slot, split_evenly};
 use sim_store::time::Span;
 
@@ -263,6 +264,6 @@ impl Script {
 
     /// Records that `node` has probably become the master of the current shard.
     pub(super) fn promote(&mut self, node: u16) {
-        self.shards[self.shard].sort_by_key(|&member| member != node);
+        self.shards[self.shard].shared_sort_by_key(|&member| member != node);
     }
 }

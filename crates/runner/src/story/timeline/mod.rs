@@ -33,6 +33,7 @@ use crate::story::timeline::sentence::RowFormatter;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::notice::NodeRole;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The timeline of a run.
@@ -196,7 +197,7 @@ fn client_rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
     if let Some(clients) = &story.clients {
         rows.extend_from_slice(&clients.rows);
     }
-    rows.sort_by_key(|row| row.at);
+    rows.shared_sort_by_key(|row| row.at);
     rows
 }
 

@@ -8,6 +8,7 @@ use crate::story::narration::{Names, the_slots};
 use crate::story::service_text;
 use sim_engine::service::{Access, Downtime, Obstacle, OutagePeriod, PauseReason, SlotService};
 use sim_engine::world::observe::LONG_STALL;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// Returns rows for the outages that no fault or protocol event shows: one for the start, and one
@@ -54,7 +55,7 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
 
 /// Returns a row for each end of an outage at which some of its slots are served again.
 fn recovery_rows(story: &Story<'_>, mut ends: Vec<(Time, Downtime)>) -> Vec<ClientRow> {
-    ends.sort_by_key(|(at, _)| *at);
+    ends.shared_sort_by_key(|(at, _)| *at);
 
     let mut rows = Vec::new();
     let mut cursor = story.service.clients.cursor();

@@ -8,6 +8,7 @@ use crate::story::timeline::sentence::RowFormatter;
 use sim_engine::network::Site;
 use sim_engine::world::Fault;
 use sim_scenario::roster::Roster;
+use sim_store::shared_sort::SharedSort;
 
 /// A side with more nodes than this is called "the others", if it is the largest.
 const NAMED_MAX: usize = 4;
@@ -35,7 +36,7 @@ impl Sides {
         if sides.iter().map(Vec::len).sum::<usize>() != sites.len() {
             return None;
         }
-        sides.sort_by_key(|side| (side.len(), side[0]));
+        sides.shared_sort_by_key(|side| (side.len(), side[0]));
         Some(Sides(sides))
     }
 }
@@ -59,7 +60,7 @@ fn bundles(paths: &PathSet) -> Vec<Bundle> {
 
     let mut bundles: Vec<Bundle> =
         sources.into_iter().map(|(to, from)| Bundle { from, to }).collect();
-    bundles.sort_by_key(|bundle| (std::cmp::Reverse(bundle.to.len()), bundle.from[0]));
+    bundles.shared_sort_by_key(|bundle| (std::cmp::Reverse(bundle.to.len()), bundle.from[0]));
     bundles
 }
 

@@ -7,6 +7,7 @@ use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// A period in which a node could not reply to some or all of its peers.
@@ -66,7 +67,7 @@ impl Absence {
 pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
     let mut periods = absences_before(story, node, events.end);
     periods.retain(|absence| absence.end_event.is_none_or(|back| back >= events.start));
-    periods.sort_by_key(|absence| absence.start_event);
+    periods.shared_sort_by_key(|absence| absence.start_event);
 
     // Link each period to the next one that does not overlap it.
     for index in 0..periods.len() {

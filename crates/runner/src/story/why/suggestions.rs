@@ -8,6 +8,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
 use sim_scenario::step::quote_word;
 use sim_store::id::NodeIx;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of suggestions, not counting invariant violations.
@@ -55,7 +56,7 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
         let question = format!("broken {}", violation.invariant);
         all.push(Prompt { at: violation.at, what: violation.way.to_owned(), question });
     }
-    all.sort_by_key(|prompt| prompt.at);
+    all.shared_sort_by_key(|prompt| prompt.at);
     all
 }
 

@@ -9,6 +9,7 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The maximum delay between a change and its notice. A notice may be delayed until nodes.conf is
@@ -339,7 +340,7 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
         Condition::Sees(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
         _ => String::new(),
     };
-    suggestions.sort_by_key(|text| !text.starts_with(&prefix));
+    suggestions.shared_sort_by_key(|text| !text.starts_with(&prefix));
     suggestions.truncate(MAX_SUGGESTIONS);
     suggestions
 }

@@ -8,6 +8,7 @@ use crate::real::lockstep::{Cluster, LockstepError};
 use sim_engine::codec::{Replies, split_args, write_command};
 use sim_engine::network::NodeNo;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// How long a node may compute without replying before it counts as busy. This is `MAX_DRIFT`.
@@ -69,7 +70,7 @@ impl Logins {
     /// users other than `default` come last, because they may lack permissions.
     fn in_preferred_order(&self) -> Vec<Args> {
         let mut logins: Vec<Args> = self.0.iter().rev().cloned().collect();
-        logins.sort_by_key(|login| login[1] != b"default");
+        logins.shared_sort_by_key(|login| login[1] != b"default");
         logins
     }
 

@@ -8,6 +8,7 @@ use sim_node::effect::admission::{
     Access, Admission, AskTarget, DownReason, Obstacle, PauseReason, SlotRoute,
 };
 use sim_node::effect::notice::Coverage;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 
 /// The evidence on one process's treatment of clients.
@@ -127,7 +128,7 @@ impl<S: EventSink> TraceReader<'_, S> {
                 service.open_slots.push((slot, SlotRoute::Importing));
             }
         }
-        service.open_slots.sort_by_key(|&(slot, _)| slot);
+        service.open_slots.shared_sort_by_key(|&(slot, _)| slot);
         self.publish_admission(node);
     }
 

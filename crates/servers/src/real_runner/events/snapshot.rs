@@ -14,6 +14,7 @@ use sim_runner::story::Act;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::majority;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SLOTS;
 use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
@@ -50,7 +51,7 @@ impl ListedTable {
 
         // Servers list nodes in hash table order, which is of no interest.
         let mut lines: Vec<&NodeLine> = lines.iter().collect();
-        lines.sort_by_key(|line| line.port);
+        lines.shared_sort_by_key(|line| line.port);
         for line in lines {
             table.add_line(line, ids);
         }

@@ -13,6 +13,7 @@ use sim_engine::world::data::KeyName;
 use sim_runner::runner::interpreter::info_field;
 use sim_scenario::plan::Plan;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::shared_sort::SharedSort;
 
 /// The reply to PTTL for a persistent key.
 const NO_TTL: Reply = Reply::Int(-1);
@@ -147,10 +148,10 @@ impl RealNodes {
         let Reply::Array(mut elements) = reply? else { return None };
 
         match kind.text()? {
-            "set" => elements.sort_by(|a, b| bytes(a).cmp(bytes(b))),
+            "set" => elements.shared_sort_by(|a, b| bytes(a).cmp(bytes(b))),
             "hash" => {
                 let mut pairs: Vec<&[Reply]> = elements.chunks(2).collect();
-                pairs.sort_by_key(|pair| bytes(&pair[0]));
+                pairs.shared_sort_by_key(|pair| bytes(&pair[0]));
                 elements = pairs.concat();
             }
             // Releases print the same score with different numbers of digits.

@@ -9,6 +9,7 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
+use sim_store::shared_sort::SharedSort;
 
 const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
 const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);
@@ -44,7 +45,7 @@ pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn listed_replicas(call: &CommandCall<'_, '_>, master: PeerIx) -> Vec<PeerIx> {
     let mut replicas = call.node.bus.table.replicas(master).to_vec();
     if SORTS_REPLICAS.is_in(call.release()) {
-        replicas.sort_by_key(|&replica| call.node.bus.id_of(call.ctx.ids, replica));
+        replicas.shared_sort_by_key(|&replica| call.node.bus.id_of(call.ctx.ids, replica));
     }
     replicas
 }

@@ -7,6 +7,7 @@ use crate::clients::command::error::{CommandResult, integer, keyword};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, Slot};
 
 const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
@@ -40,9 +41,9 @@ fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
 
     let mut slots = shard_slots(call);
     if order.ascending {
-        slots.sort_by_key(|&slot| value(call, slot, metric));
+        slots.shared_sort_by_key(|&slot| value(call, slot, metric));
     } else {
-        slots.sort_by_key(|&slot| Reverse(value(call, slot, metric)));
+        slots.shared_sort_by_key(|&slot| Reverse(value(call, slot, metric)));
     }
     slots.truncate(order.limit);
     Ok(Reply::Array(slots.into_iter().map(|slot| describe(call, slot)).collect()))

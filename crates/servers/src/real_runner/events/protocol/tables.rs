@@ -16,6 +16,7 @@ use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeIx};
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 
 struct SavedConfig {
@@ -223,7 +224,7 @@ impl ProtocolMonitor {
             _ => true,
         });
         // CLUSTER SET-CONFIG-EPOCH precedes the first handshake.
-        changes.sort_by_key(
+        changes.shared_sort_by_key(
             |change| !matches!(*change, Notice::ConfigEpoch { of, .. } if of == table.myself),
         );
 
