@@ -506,7 +506,12 @@ impl Cluster {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let plan = self.run.plan();
-        [plan.notes.clone(), plan.ignored_directives(), plan.retired_rules()].concat()
+        let warnings = plan.warnings();
+        let lines = warnings
+            .iter()
+            .map(|warning| sim_scenario::diagnostic::one_line(&plan.source, warning));
+        [plan.notes.clone(), lines.collect(), plan.ignored_directives(), plan.retired_rules()]
+            .concat()
     }
 
     /// Returns the nodes' current views of the cluster.

@@ -434,7 +434,11 @@ fn formed_is_inferred_only_if_unambiguous() {
     assert!(!is_formed(&["start all", "cluster info"]));
     assert!(!is_formed(&["restart 7000", "expect 7000 knows 1"]));
     assert!(!is_formed(&["expect 7000 stopped"]));
-    assert!(load(&text(head, &["wait 1s"])).notes[0].contains("the script never joins them"));
+    assert!(
+        load(&text(head, &["wait 1s"])).warnings()[0]
+            .message
+            .contains("the script never joins them")
+    );
     let explicit = errors(&text(&format!("{head}formed = false\n"), &["kill 7002"]));
     assert!(explicit[0].hint.as_ref().unwrap().contains("`start 7002`"));
 }
@@ -622,7 +626,7 @@ fn negated_condition_requires_running_nodes() {
 #[test]
 fn bare_word_is_a_key_even_if_info_has_the_field() {
     let plan = plan(&["expect not 7000 loading = 0", "expect 7000 info loading = 0"]);
-    assert!(plan.notes[0].contains("`loading` is treated as a key"), "{:?}", plan.notes);
+    assert_eq!(plan.warnings()[0].message, "`loading` is treated as a key");
     passes(&plan);
 }
 

@@ -385,13 +385,15 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
            [script]\nsteps = [\"kill 7000\", \"wait 20s\", \"expect 7003 info role = master\"]\n";
     let plan = sim_scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
     assert_eq!(plan.servers(), "Redis 7.2.6 and Valkey 9.1.2");
-    assert_eq!(plan.notes, [""; 0]);
+    assert_eq!(plan.warnings(), []);
     common::run(&plan);
 
     let newer = ["cluster.version=redis-8.10".to_owned()];
     let plan = sim_scenario::load("mixed.toml", text.as_bytes(), &newer).unwrap();
     assert!(
-        plan.notes[0].starts_with("7003 (Valkey 9.1.2) cannot load the RDB of its master 7000")
+        plan.warnings()[0]
+            .message
+            .starts_with("7003 (Valkey 9.1.2) cannot load the RDB of its master 7000")
     );
     assert_eq!(common::try_run(&plan).1.ending, Ending::Unexpected, "7003 has never synced");
 }
@@ -521,13 +523,11 @@ fn unsupported_command_is_reported_before_the_run() {
     };
     let (shards, call) = ("redis-cli -p 7001 cluster shards", "send on 7000 fcall f 0");
     assert_eq!(
-        of("6.2.3", shards).unwrap().notes,
-        [
-            "words.toml:10: `cluster shards` will fail because 7001 runs Redis 6.2.3; it is only available in Redis 7.0 and later, and in Valkey"
-        ]
+        of("6.2.3", shards).unwrap().warnings()[0].message,
+        "`cluster shards` will fail because 7001 runs Redis 6.2.3"
     );
     let refused = |version, step| of(version, step).unwrap_err().render();
-    assert_eq!(of("redis-7.0", shards).unwrap().notes, [""; 0], "Redis 7.0 has CLUSTER SHARDS");
+    assert_eq!(of("redis-7.0", shards).unwrap().warnings(), [], "Redis 7.0 has CLUSTER SHARDS");
     let vector = "redis-cli -p 7001 vcard k";
     assert!(refused("redis-8.2", vector).contains("`vcard` is not modelled"));
     assert!(refused("6.2.3", call).contains("Redis 6.2.3 does not support the command `fcall`"));

@@ -162,7 +162,7 @@ fn a_key_may_have_the_name_of_a_field() {
             &format!("wait until not {{m}} {key} = y"),
         ]);
         common::run(&plan);
-        assert!(plan.notes[0].contains("compares the key"), "{:?}", plan.notes);
+        assert!(plan.warnings()[0].message.contains("compares the key"), "{:?}", plan.warnings());
         let negated = failure(&[&set, &owner, &format!("expect not {{m}} {key} = x")]);
         assert!(negated.label.contains(key), "{negated:?}");
     }
@@ -184,7 +184,11 @@ const PASSWORDS: &str = "requirepass = 'a b'\nmasterauth = 'a b'";
 
 #[test]
 fn an_exported_password_applies_to_all_commands() {
-    assert!(load(&text(PASSWORDS, &["cluster info"])).notes[0].contains("export REDISCLI_AUTH"));
+    assert!(
+        load(&text(PASSWORDS, &["cluster info"])).warnings()[0]
+            .to_string()
+            .contains("export REDISCLI_AUTH")
+    );
     let plan = load(&text(
         PASSWORDS,
         &[
@@ -201,7 +205,7 @@ fn an_exported_password_applies_to_all_commands() {
         ],
     ));
     common::run(&plan);
-    assert!(plan.notes.is_empty(), "{:?}", plan.notes);
+    assert_eq!(plan.warnings(), []);
     assert!(plan.steps[0].step.lines(&plan.roster).is_ok());
 }
 

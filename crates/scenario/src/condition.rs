@@ -482,10 +482,11 @@ fn field_or_key(
     }
     // `NAME = VALUE` compares a key, but the user may have meant an INFO field of that name.
     if fields::is_likely_key(name) {
-        cursor.add_note(Some(format!(
-            "`{name}` is treated as a key; write `info {name}` for the INFO field, or quote the \
-             key to silence this note"
-        )));
+        let message = format!("`{name}` is treated as a key");
+        let warning = Diagnostic::new(message, word.span.clone(), "INFO has a field of this name");
+        cursor.warn(
+            warning.hint(format!("write `info {name}` for the field, or `'{name}'` for the key")),
+        );
     } else if fields::is_reserved(name) {
         return Err(bad_predicate(word));
     }

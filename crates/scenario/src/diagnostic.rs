@@ -1,6 +1,7 @@
 //! Compiler-style error messages for scenario files.
 //!
-//! A [`Diagnostic`] is plain data. Only [`render`] decides how it is displayed.
+//! A [`Diagnostic`] is plain data. Only [`render`] and [`render_warning`] decide how it is
+//! displayed.
 
 use std::error::Error;
 use std::fmt;
@@ -18,7 +19,7 @@ const MAX_SHOWN: usize = 20;
 /// The prefix of the label for a failed condition.
 pub const FOUND: &str = "found: ";
 
-/// An error with a location in the source text.
+/// An error or a warning with a location in the source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnostic {
     /// The headline: one lowercase sentence without a full stop.
@@ -207,9 +208,26 @@ impl Rejected {
     }
 }
 
-/// Renders one diagnostic as text with ANSI colours.
+/// Renders an error as text with ANSI colours.
 #[must_use]
 pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
+    render_at(Level::ERROR, source, diagnostic)
+}
+
+/// Renders a warning as text with ANSI colours.
+#[must_use]
+pub fn render_warning(source: &Source, diagnostic: &Diagnostic) -> String {
+    render_at(Level::WARNING, source, diagnostic)
+}
+
+/// Formats a diagnostic as `FILE:LINE: MESSAGE: LABEL (HINT)`.
+#[must_use]
+pub fn one_line(source: &Source, diagnostic: &Diagnostic) -> String {
+    let place = source.location(diagnostic.span.start);
+    format!("{}:{}: {diagnostic}", place.name, place.line)
+}
+
+fn render_at(level: Level<'static>, source: &Source, diagnostic: &Diagnostic) -> String {
     let main_piece = source.piece(diagnostic.span.start);
     let primary = AnnotationKind::Primary
         .span(local_span(&diagnostic.span, main_piece.start, &main_piece.text))
@@ -232,7 +250,7 @@ pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
         }
     }
 
-    let title = Level::ERROR.primary_title(sanitised(&diagnostic.message));
+    let title = level.primary_title(sanitised(&diagnostic.message));
     let mut group = Group::with_title(title).element(main_snippet).elements(other_snippets);
     if let Some(hint) = &diagnostic.hint {
         group = group.element(Level::HELP.with_name("hint").message(sanitised(hint)));

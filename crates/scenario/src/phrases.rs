@@ -84,14 +84,19 @@ pub fn parse_condition<T>(
     };
 
     // Consume the rest of the line, and retry with a copy of it in canonical wording.
+    *cursor = start.clone();
     cursor.rest_words();
     let Some(written) = start.rest_of_line() else { return Err(error) };
     let separated = separate_operators(written.clone());
     let canonical = rewrite(&separated, &CONDITION_SYNONYMS).unwrap_or(separated);
     if canonical.text != written.text {
         let words = canonical.words()?;
-        match parse_to_end(&mut Cursor::new(&canonical, &words, cursor.roster()), &parse) {
-            Ok(parsed) => return Ok(parsed),
+        let mut retry = Cursor::new(&canonical, &words, cursor.roster());
+        match parse_to_end(&mut retry, &parse) {
+            Ok(parsed) => {
+                cursor.adopt_remarks(retry);
+                return Ok(parsed);
+            }
             Err(retry_error) => error = retry_error,
         }
     }

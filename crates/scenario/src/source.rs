@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use crate::diagnostic::Diagnostic;
 use crate::spelling::as_toml;
 
 /// A byte range in a scenario's source.
@@ -15,6 +16,9 @@ pub type ByteSpan = Range<usize>;
 #[derive(Debug, Clone)]
 pub struct Source {
     pieces: Vec<SourcePart>,
+    /// The warnings from parsing the text. Unlike other warnings, they concern its wording, and
+    /// cannot be derived from the plan.
+    pub(crate) warnings: Vec<Diagnostic>,
 }
 
 /// A named part of a [`Source`], such as a file or an override.
@@ -43,7 +47,8 @@ impl Source {
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Source {
         let text = text.into();
         let toml = as_toml(&text);
-        Source { pieces: vec![SourcePart { name: name.into(), text, toml, start: 0 }] }
+        let file = SourcePart { name: name.into(), text, toml, start: 0 };
+        Source { pieces: vec![file], warnings: Vec::new() }
     }
 
     /// Appends a named text and returns its starting offset.

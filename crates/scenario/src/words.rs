@@ -24,23 +24,43 @@ pub struct Cursor<'a> {
     words: &'a [Word],
     next: usize,
     roster: &'a Roster,
-    /// A note for the user about how the words were interpreted.
-    note: Option<String>,
+    remarks: Remarks,
+}
+
+/// The messages for the user about a line that is valid.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Remarks {
+    /// Explains how the line was interpreted.
+    pub(crate) note: Option<String>,
+    pub(crate) warnings: Vec<Diagnostic>,
 }
 
 impl<'a> Cursor<'a> {
     #[must_use]
     pub fn new(line: &'a Line, words: &'a [Word], roster: &'a Roster) -> Cursor<'a> {
-        Cursor { line, words, next: 0, roster, note: None }
+        Cursor { line, words, next: 0, roster, remarks: Remarks::default() }
     }
 
     /// Records a note that tells the user how the line was interpreted.
     pub(crate) fn add_note(&mut self, note: Option<String>) {
-        self.note = note.or(self.note.take());
+        self.remarks.note = note.or(self.remarks.note.take());
     }
 
-    pub(crate) fn into_note(self) -> Option<String> {
-        self.note
+    /// Records that the line may not mean what its author intended. The hint must name the step to
+    /// write instead.
+    pub(crate) fn warn(&mut self, warning: Diagnostic) {
+        debug_assert!(warning.hint.is_some(), "{warning}");
+        self.remarks.warnings.push(warning);
+    }
+
+    /// Takes over the remarks of a cursor that has parsed a part or a rewording of this line.
+    pub(crate) fn adopt_remarks(&mut self, other: Cursor<'_>) {
+        self.add_note(other.remarks.note);
+        self.remarks.warnings.extend(other.remarks.warnings);
+    }
+
+    pub(crate) fn into_remarks(self) -> Remarks {
+        self.remarks
     }
 
     #[must_use]

@@ -17,6 +17,8 @@ pub struct TestTable {
     /// Stores the snapshot in a form that can be shared by many seeds and by real servers. Nodes
     /// are sorted and named, and times and message counters are omitted. The default is false.
     pub stable: Option<Located<bool>>,
+    /// Fails the test if the scenario has a warning, like `--deny-warnings`. The default is false.
+    pub deny_warnings: Option<Located<bool>>,
     /// The expected exit code of the run: 0 (the default), 1 for a failed assertion, or 3 for a
     /// timeout.
     pub exit_code: Option<Located<u32>>,

@@ -95,11 +95,13 @@ impl ScriptBuilder {
         let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
 
         let Plan { source, header, steps: earlier, notes, .. } = &mut self.plan;
-        let mut reader = ValueReader { source, errors: Vec::new(), notes: std::mem::take(notes) };
+        let mut reader = ValueReader { notes: std::mem::take(notes), ..ValueReader::new(source) };
         let script = script::read(&table, earlier, &self.roster, header.start, &mut reader);
 
-        *notes = reader.notes;
-        self.errors.extend(reader.errors);
+        let ValueReader { errors, notes: all_notes, warnings, .. } = reader;
+        *notes = all_notes;
+        source.warnings.extend(warnings);
+        self.errors.extend(errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
         for step in script.steps {
             self.add(step);
@@ -111,12 +113,9 @@ impl ScriptBuilder {
     /// # Errors
     /// Fails with the same errors as loading the script from a file.
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
-        let ScriptBuilder { mut plan, mut errors, gaps, .. } = self;
+        let ScriptBuilder { plan, mut errors, gaps, .. } = self;
         errors.extend(validate::check(&plan, &gaps, plan.header.limit, true));
-        let (mut notes, unmodelled) = newer_commands::check_support(&plan);
-        errors.extend(unmodelled);
-        notes.retain(|note| !plan.notes.contains(note));
-        plan.notes.extend(notes);
+        errors.extend(newer_commands::check_support(&plan).errors);
         if errors.is_empty() { Ok(plan) } else { crate::reject(plan.source, errors) }
     }
 

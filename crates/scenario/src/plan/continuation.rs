@@ -29,21 +29,25 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
     for (_, address) in plan.steps.iter().flat_map(|planned| planned.step.moves()) {
         roster.add_future_address(address);
     }
-    let mut reader = ValueReader { source: &plan.source, errors: Vec::new(), notes: Vec::new() };
+    let mut reader = ValueReader::new(&plan.source);
     let script =
         script::read(&Located::new(table), &plan.steps, &roster, plan.header.start, &mut reader);
-    if !reader.errors.is_empty() {
-        return Err(reader.errors);
+    let ValueReader { errors, warnings, .. } = reader;
+    if !errors.is_empty() {
+        return Err(errors);
     }
 
     // Append the new steps temporarily, because validation works on a whole plan.
     let executed_count = plan.steps.len();
     plan.steps.extend(script.steps);
     let mut errors = validate::check_continuation(plan, executed_count, header::LIMIT_MAX);
-    let (_, command_errors) = newer_commands::check_support(plan);
-    errors.extend(command_errors);
+    errors.extend(newer_commands::check_support(plan).errors);
     let steps = plan.steps.split_off(executed_count);
-    if errors.is_empty() { Ok(steps) } else { Err(errors) }
+    if !errors.is_empty() {
+        return Err(errors);
+    }
+    plan.source.warnings.extend(warnings);
+    Ok(steps)
 }
 
 /// Returns the latest end of a step that is reached at `now`, counting only the times that it

@@ -9,11 +9,13 @@ pub mod defects;
 pub mod directive;
 mod header;
 pub mod lesson;
+mod model_warnings;
 mod newer_commands;
 mod nodes;
 mod password;
 mod placeholders;
 pub mod recording;
+mod replication;
 mod script;
 mod snapshot_test;
 mod start;
@@ -93,7 +95,8 @@ pub struct Plan {
     /// The steps of the script, with `repeat` blocks expanded.
     #[doc(hidden)]
     pub steps: Vec<PlannedStep>,
-    /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
+    /// Notes on how the scenario was interpreted, such as the model that stands in for a version.
+    /// See also [`Plan::warnings`].
     pub notes: Vec<String>,
     /// All directives from `[config]`, `redis-conf` and the `[[node]]` tables, with their
     /// locations.
@@ -271,7 +274,7 @@ fn assemble(
     // Invalid values are dropped or replaced by defaults. The `has_all_*` flags record which parts
     // are intact, so that checks on the other parts do not report follow-on errors.
     let has_all_keys = errors.is_empty();
-    let mut reader = ValueReader { source: &source, errors, notes: Vec::new() };
+    let mut reader = ValueReader { errors, ..ValueReader::new(&source) };
     let header = header::read(file, &mut reader);
     // After an error, the time limit may not be the intended one, so do not enforce it.
     let limit = if reader.errors.is_empty() { header.limit } else { header::LIMIT_MAX };
@@ -289,7 +292,7 @@ fn assemble(
     let lesson = lesson::read(file, &script.steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
 
-    let ValueReader { mut errors, notes, .. } = reader;
+    let ValueReader { mut errors, notes, warnings, .. } = reader;
     let mut plan = Plan {
         source,
         header,
@@ -318,11 +321,9 @@ fn assemble(
         errors.extend(later_errors.into_iter().filter(|error| error.topic != Topic::UnknownNode));
     }
 
-    let (command_notes, command_errors) = newer_commands::check_support(&plan);
-    errors.extend(command_errors);
-    plan.notes.extend(command_notes);
-    plan.notes.extend(plan.incompatible_replicas());
-    plan.notes.extend(plan.missing_password());
+    errors.extend(newer_commands::check_support(&plan).errors);
+    plan.source.warnings = warnings;
+    replication::check(&mut plan, file);
     plan.allow_ignored_settings();
     (plan, errors)
 }
@@ -417,15 +418,20 @@ impl Plan {
     }
 }
 
-/// Parses values and collects errors and notes.
+/// Parses values and collects errors, notes and warnings.
 #[derive(Debug)]
 struct ValueReader<'a> {
     source: &'a Source,
     errors: Vec<Diagnostic>,
     notes: Vec<String>,
+    warnings: Vec<Diagnostic>,
 }
 
-impl ValueReader<'_> {
+impl<'a> ValueReader<'a> {
+    fn new(source: &'a Source) -> ValueReader<'a> {
+        ValueReader { source, errors: Vec::new(), notes: Vec::new(), warnings: Vec::new() }
+    }
+
     /// Adds a note for the user, skipping duplicates.
     fn note(&mut self, note: Option<String>) {
         if let Some(note) = note

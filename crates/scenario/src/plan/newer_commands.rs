@@ -1,10 +1,11 @@
 //! Checks a script for commands that were added after Redis 6.2. Older nodes reject these commands,
 //! and some of the commands are not modelled.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::QueryTarget;
+use crate::plan::warnings::checks_output;
 use crate::plan::{NodePlan, Plan};
 use crate::roster::Roster;
 use crate::step::{CliRunMode, Command, Step, not_modelled};
@@ -12,17 +13,27 @@ use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::{is_later_and_not_modelled, later};
 
+/// The diagnostics about a script's newer commands.
+pub(super) struct Support {
+    pub(super) warnings: Vec<Diagnostic>,
+    pub(super) errors: Vec<Diagnostic>,
+}
+
 /// Checks the commands that were added after Redis 6.2 against the version of the node that
-/// receives them. Returns notes and errors.
+/// receives them.
 ///
-/// A command that the version lacks is a note in a redis-cli step, and an error in any other step.
+/// A command that the version lacks is a warning in a redis-cli step, and an error in other steps.
 /// A command that the version has is an error if the simulator does not model it.
-pub(super) fn check_support(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
-    let Plan { steps, roster, nodes, source, .. } = plan;
-    // The set sorts the notes by source offset, and drops the duplicates from `repeat` blocks.
-    let mut notes = BTreeSet::new();
+pub(super) fn check_support(plan: &Plan) -> Support {
+    let Plan { steps, roster, nodes, .. } = plan;
+    let mut warnings = Vec::new();
     let mut errors = Vec::new();
-    for step in steps {
+    let mut upgrades = BTreeMap::new();
+    for (index, step) in steps.iter().enumerate() {
+        if let Step::Upgrade(upgraded, version) = &step.step {
+            upgrades.extend(upgraded.iter().map(|&node| (node, version.release())));
+        }
+
         for (node, words) in sent_commands(&step.step, roster) {
             let Some((since, name)) = later(&words) else { continue };
             let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
@@ -46,16 +57,19 @@ pub(super) fn check_support(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
                 continue;
             }
 
-            let location = source.location(step.span.start);
-            let node = roster.name(node);
-            let note = format!(
-                "{}:{}: `{name}` will fail because {node} runs {server}; it is only available {since}",
-                location.name, location.line
-            );
-            notes.insert((step.span.start, note));
+            let is_upgraded = upgrades.get(&node).is_some_and(|&release| since.is_in(release));
+            if is_upgraded || checks_output(&steps[index + 1..]) {
+                continue;
+            }
+            let message = format!("`{name}` will fail because {} runs {server}", roster.name(node));
+            let label = format!("only available {since}");
+            warnings.push(Diagnostic::new(message, step.span.clone(), label).hint(
+                "set `version` in `[cluster]`, or add the step `expect output contains ERR` if the \
+                 error is intended",
+            ));
         }
     }
-    (notes.into_iter().map(|(_, note)| note).collect(), errors)
+    Support { warnings, errors }
 }
 
 fn split_words(line: &str) -> Vec<String> {

@@ -215,19 +215,21 @@ impl StepReader<'_, '_> {
         }
     }
 
-    /// Parses a line, and records any note about its meaning.
+    /// Parses a line, and records any remarks about its meaning.
     fn parse(&mut self, line: &Line) -> Result<Entry, Diagnostic> {
         let context = self.context;
         if let Some(comparison) = AmbiguousComparison::find(line) {
             let writes = self.collect_writes();
-            if let Some((entry, note)) = comparison.resolve(&writes.so_far, &writes.all, context) {
-                self.reader.note(Some(note));
+            if let Some((entry, warning)) = comparison.resolve(&writes.so_far, &writes.all, context)
+            {
+                self.reader.warnings.push(warning);
                 return Ok(entry);
             }
         }
 
-        let (entry, note) = step::parse_with_note(line, context)?;
-        self.reader.note(note);
+        let (entry, remarks) = step::parse_with_remarks(line, context)?;
+        self.reader.note(remarks.note);
+        self.reader.warnings.extend(remarks.warnings);
         Ok(entry)
     }
 

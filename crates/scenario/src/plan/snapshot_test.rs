@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::file::TestTable;
 use crate::located::Located;
-use crate::plan::{ValueReader, versions};
+use crate::plan::{ValueReader, value_or, versions};
 
 /// A scenario's settings for `sim test`.
 #[derive(Debug, Clone, Default)]
@@ -13,6 +13,8 @@ pub struct TestSettings {
     pub only: Vec<Located<String>>,
     /// Whether the snapshot omits node IDs, times and counters.
     pub is_stable: bool,
+    /// Whether a warning fails the test.
+    pub denies_warnings: bool,
     /// The expected exit code of the run.
     pub exit_code: u8,
     /// The reason why the scenario is skipped by default.
@@ -49,6 +51,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
     TestSettings {
         only: table.only.as_ref().map_or_else(Vec::new, |only| only.value.clone()),
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
+        denies_warnings: value_or(&table.deny_warnings, false),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
         model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),

@@ -13,8 +13,6 @@ use crate::step::{Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 
 const ASSUMED: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
-const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
-    set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
 /// Writes `formed = true` into the file if it can be inferred, so that later edits to the script
 /// cannot change the setting.
@@ -49,8 +47,15 @@ pub(super) fn infer(
         }
     }
 
-    if !plan.steps.iter().any(joins_nodes) {
-        plan.notes.push(NEVER_FORMED.to_owned());
+    if !plan.steps.iter().any(joins_nodes)
+        && let Some(cluster) = &file.cluster
+    {
+        let message =
+            "the nodes of `[cluster]` are stopped and empty, and the script never joins them";
+        let span = cluster.value.masters.span.clone();
+        let warning = Diagnostic::new(message, span, "these nodes do not form a cluster");
+        let hint = "set `formed = true` for a running cluster, or `formed = false` for empty nodes";
+        plan.source.warnings.push(warning.hint(hint));
     }
     (plan, errors)
 }

@@ -1,161 +1,42 @@
-//! Warnings about settings with which a simulated cluster may not do what the user expects.
+//! Warnings about a valid scenario that may not do what its author intended.
+//!
+//! Every warning has a hint that names the step or setting to write instead, and a scenario that
+//! does the same thing on purpose can avoid the warning.
 
-use std::collections::BTreeSet;
+use crate::condition::Condition;
+use crate::diagnostic::Diagnostic;
+use crate::plan::{Plan, PlannedStep, newer_commands};
+use crate::step::Step;
 
-use crate::plan::Plan;
-use crate::plan::newer_commands::sent_commands;
-use crate::source::ByteSpan;
-use crate::step::{Command, Step};
-use sim_node::config::Config;
-use sim_store::rules::Rule;
-
-/// A directive that the file or a CONFIG SET step sets.
-struct Setting<'a> {
-    name: String,
-    value: String,
-    span: &'a ByteSpan,
-}
-
+#[warn(missing_docs)]
 impl Plan {
-    /// Returns a warning for each place that sets a directive which the model ignores, although it
-    /// can affect a real cluster. The warnings do not apply to a run on real servers.
+    /// Returns the warnings that are known before the run, in source order. They apply to the model
+    /// and to real servers.
     #[must_use]
-    pub fn ignored_directives(&self) -> Vec<String> {
-        let configs = self.distinct_versions();
-        let would_evict = self.nodes.iter().any(|node| node.config.evicts());
-
-        let mut warnings = Vec::new();
-        for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
-        {
-            let behaviour = match configs.iter().find_map(|config| config.ignores(&name, &value)) {
-                Some(behaviour) => behaviour,
-                None if would_evict && name.eq_ignore_ascii_case("maxmemory") => {
-                    "keys are never evicted"
-                }
-                None => continue,
-            };
-
-            let place = self.source.location(span.start);
-            let name = name.to_ascii_lowercase();
-            let warning = format!(
-                "{}:{}: `{name}` has no effect in the simulation: {behaviour}",
-                place.name, place.line
-            );
-            // A step in a `repeat` block occurs many times.
-            if !warnings.contains(&warning) {
-                warnings.push(warning);
-            }
-        }
-        warnings
+    pub fn warnings(&self) -> Vec<Diagnostic> {
+        let mut warnings = self.source.warnings.clone();
+        warnings.extend(newer_commands::check_support(self).warnings);
+        warnings.extend(self.missing_password());
+        in_source_order(warnings)
     }
 
-    /// Lets steps change directives that the simulator ignores. The user already gets a warning for
-    /// these, so the nodes accept them instead of failing the run.
-    pub(super) fn allow_ignored_settings(&mut self) {
-        let settings = self.settings_of_steps();
-        if settings.is_empty() {
-            return;
-        }
-
-        let configs = self.distinct_versions();
-        let mut ignored = BTreeSet::new();
-        for Setting { name, value, .. } in settings {
-            if configs.iter().any(|config| config.ignores(&name, &value).is_some()) {
-                ignored.insert(name);
-            }
-        }
-
-        for node in &mut self.nodes {
-            for name in &ignored {
-                node.config.allow_ignored(name);
-            }
-        }
-    }
-
-    fn settings_of_file(&self) -> impl Iterator<Item = Setting<'_>> {
-        self.directives.iter().map(|directive| Setting {
-            name: directive.name.value.clone(),
-            // Any port will do, because it only has to make the value valid.
-            value: directive.value.value.replace("{port}", "1"),
-            span: &directive.name.span,
-        })
-    }
-
-    /// Returns the name, value and location of each setting in a CONFIG SET step.
-    fn settings_of_steps(&self) -> Vec<Setting<'_>> {
-        let mut found = Vec::new();
-        for step in &self.steps {
-            let commands =
-                sent_commands(&step.step, &self.roster).into_iter().map(|(_, words)| words);
-            for words in commands.chain(called(&step.step)) {
-                for [name, value] in settings(&words).iter().cloned() {
-                    found.push(Setting { name, value, span: &step.span });
-                }
-            }
-        }
-        found
-    }
-
-    /// Returns a warning for each retired version rule that a node enables.
+    /// Returns true if the scenario sets `deny-warnings` in `[test]`.
     #[must_use]
-    pub fn retired_rules(&self) -> Vec<String> {
-        let is_enabled = |rule: Rule| self.nodes.iter().any(|node| node.config.version.has(rule));
-        let retired = Rule::ALL.iter().filter(|rule| rule.is_retired() && is_enabled(**rule));
-        retired.map(|rule| rule.retirement_warning()).collect()
-    }
-
-    /// Returns a configuration for each release that a node starts with or is upgraded to.
-    fn distinct_versions(&self) -> Vec<Config> {
-        let upgrades = self.steps.iter().filter_map(|step| match step.step {
-            Step::Upgrade(_, version) => Some(version),
-            _ => None,
-        });
-        let mut configs: Vec<Config> = Vec::new();
-        for version in self.nodes.iter().map(|node| node.config.version).chain(upgrades) {
-            if configs.iter().all(|config| config.version.release() != version.release()) {
-                configs.push(Config::of(version));
-            }
-        }
-        configs
-    }
-
-    /// Returns a note for each replica of the formed cluster that cannot load its master's RDB.
-    pub(super) fn incompatible_replicas(&self) -> Vec<String> {
-        let mut notes = Vec::new();
-        for master in &self.masters {
-            let Some(master_plan) = self.nodes.get(master.node.index()) else { continue };
-            for &replica in &master.replicas {
-                let Some(replica_plan) = self.nodes.get(replica.index()) else { continue };
-                if !replica_plan.config.can_sync_from(&master_plan.config) {
-                    notes.push(format!(
-                        "{} ({}) cannot load the RDB of its master {} ({}), so it will not sync",
-                        self.name(replica),
-                        replica_plan.config.version.title(),
-                        self.name(master.node),
-                        master_plan.config.version.title(),
-                    ));
-                }
-            }
-        }
-        notes
+    pub fn denies_warnings(&self) -> bool {
+        self.test.denies_warnings
     }
 }
 
-/// Returns the command of `redis-cli --cluster call`, if it is a CONFIG command.
-fn called(step: &Step) -> Option<Vec<String>> {
-    let Step::Command(Command::RedisCli(cli)) = step else { return None };
-    let start = cli.words.iter().position(|word| word.eq_ignore_ascii_case("config"))?;
-    (cli.cluster_command() == Some("call")).then(|| cli.words[start..].to_vec())
+/// Sorts warnings, and removes the duplicates that a loop causes.
+pub(super) fn in_source_order(mut warnings: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    warnings.sort_by(|a, b| (a.span.start, &a.message).cmp(&(b.span.start, &b.message)));
+    warnings.dedup();
+    warnings
 }
 
-/// Returns the names and values that a command sets, if it is CONFIG SET.
-fn settings(words: &[String]) -> &[[String; 2]] {
-    match words {
-        [config, set, pairs @ ..]
-            if config.eq_ignore_ascii_case("config") && set.eq_ignore_ascii_case("set") =>
-        {
-            pairs.as_chunks().0
-        }
-        _ => &[],
-    }
+/// Returns true if the steps that follow a command start with `expect output contains`. An error
+/// reply is then either intended or fails the run.
+pub(super) fn checks_output(following: &[PlannedStep]) -> bool {
+    let next = following.iter().find(|planned| !matches!(planned.step, Step::Note(_)));
+    next.is_some_and(|planned| matches!(planned.step, Step::Expect(Condition::Output(..))))
 }

@@ -122,8 +122,8 @@ impl<'l> AmbiguousComparison<'l> {
         None
     }
 
-    /// Decides whether the name means a key or a field, and returns the parsed step with a note for
-    /// the user. Returns `None` if the script does not write the key.
+    /// Decides whether the name means a key or a field, and returns the parsed step with a
+    /// warning. Returns `None` if the script does not write the key.
     ///
     /// `earlier` are the writes before this step, and `all` those of the whole script.
     pub(crate) fn resolve(
@@ -131,7 +131,7 @@ impl<'l> AmbiguousComparison<'l> {
         earlier: &[AmbiguousWrite],
         all: &[AmbiguousWrite],
         context: Context<'_>,
-    ) -> Option<(Entry, String)> {
+    ) -> Option<(Entry, Diagnostic)> {
         let name = &self.name.text;
         if !earlier.iter().chain(all).any(|write| write.key == *name) {
             return None;
@@ -147,12 +147,23 @@ impl<'l> AmbiguousComparison<'l> {
             _ => (as_key, "the key"),
         };
 
-        let note = format!(
-            "`{name}` names both a key that the script writes and a field of a node; `{name} = {}` \
-             compares {meaning}. Quote the name, as in `'{name}'`, to always compare the key",
-            self.value
-        );
-        Some((entry, note))
+        let message = format!("`{name} = {}` compares {meaning}", self.value);
+        let label = "both a key that the script writes and a field of a node";
+        let warning = Diagnostic::new(message, self.name.span.clone(), label);
+        Some((entry, warning.hint(self.hint())))
+    }
+
+    /// Names the unambiguous spellings of the key and of the field.
+    fn hint(&self) -> String {
+        let name = &self.name.text;
+        let field = if fields::is_info_field(name) {
+            format!("info {name}")
+        } else if fields::is_short_counter(name) {
+            format!("cluster_{name}")
+        } else {
+            return format!("write `'{name}'` for the key");
+        };
+        format!("write `'{name}'` for the key, or `{field}` for the field")
     }
 
     /// Returns true if a match of either the key or the field is enough. After `set role master`,

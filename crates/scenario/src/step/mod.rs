@@ -72,7 +72,7 @@ use crate::roster::Roster;
 use crate::step::shell::Pipeline;
 use crate::suggest;
 use crate::units::{self, SpanRange};
-use crate::words::{Cursor, Line, Word};
+use crate::words::{Cursor, Line, Remarks, Word};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -291,20 +291,20 @@ pub struct Context<'a> {
 /// # Errors
 /// Fails if the line is not a valid step or input line.
 pub fn parse(line: &Line, context: Context<'_>) -> Result<Entry, Diagnostic> {
-    parse_with_note(line, context).map(|(entry, _)| entry)
+    parse_with_remarks(line, context).map(|(entry, _)| entry)
 }
 
-/// Parses a script line. Also returns an optional note for the user.
-pub(crate) fn parse_with_note(
+/// Parses a script line. Also returns the remarks for the user.
+pub(crate) fn parse_with_remarks(
     line: &Line,
     context: Context<'_>,
-) -> Result<(Entry, Option<String>), Diagnostic> {
+) -> Result<(Entry, Remarks), Diagnostic> {
     if let Some(newline) = line.text.find(['\n', '\r']) {
         let span = line.source_span(newline..newline + 1);
         return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
     }
     if let Some(input) = input_text(&line.text) {
-        return Ok((Entry::Typed(input.to_owned()), None));
+        return Ok((Entry::Typed(input.to_owned()), Remarks::default()));
     }
 
     // Split off the pipes, as in `cluster nodes | grep master`.
@@ -331,12 +331,12 @@ pub(crate) fn parse_with_note(
     let begin = verb.map_or(0, |word| word.at);
     let mut step = parse_step(&mut cursor).map_err(|error| phrases::explain_step(line, error))?;
     timing::check(&step, verb, after, lasts, context.roster.len() as u32)?;
-    let note = cursor.into_note();
+    let remarks = cursor.into_remarks();
 
     if let Some(Pipeline { command, filters }) = pipeline {
         typed::attach_filters(&mut step, line, command.text.len(), filters)?;
     }
-    Ok((Entry::Step { at, after, lasts, begin, step }, note))
+    Ok((Entry::Step { at, after, lasts, begin, step }, remarks))
 }
 
 /// Returns the text of a `> ` line, which is input for the previous step's program.

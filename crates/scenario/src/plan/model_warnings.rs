@@ -1,0 +1,182 @@
+//! Warnings about settings that have no effect on the model.
+
+use std::collections::BTreeSet;
+
+use crate::diagnostic::Diagnostic;
+use crate::plan::Plan;
+use crate::plan::newer_commands::sent_commands;
+use crate::plan::warnings::in_source_order;
+use crate::source::ByteSpan;
+use crate::step::{Command, Step};
+use sim_node::config::Config;
+use sim_store::rules::Rule;
+
+/// A directive that the file or a CONFIG SET step sets.
+struct Setting<'a> {
+    name: String,
+    value: String,
+    span: &'a ByteSpan,
+}
+
+impl Plan {
+    /// Returns the warnings that apply only to a run on the model: directives that it ignores, and
+    /// retired version rules.
+    #[must_use]
+    pub fn model_warnings(&self) -> Vec<Diagnostic> {
+        in_source_order([self.directive_warnings(), self.rule_warnings()].concat())
+    }
+
+    /// Returns a warning for each place that sets a directive which the model ignores, although it
+    /// can affect a real cluster. The warnings do not apply to a run on real servers.
+    #[must_use]
+    pub fn ignored_directives(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for Diagnostic { message, label, span, .. } in self.directive_warnings() {
+            let place = self.source.location(span.start);
+            let line = format!("{}:{}: {message}: {label}", place.name, place.line);
+            // A step in a `repeat` block occurs many times.
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+        lines
+    }
+
+    fn directive_warnings(&self) -> Vec<Diagnostic> {
+        let configs = self.distinct_versions();
+        let would_evict = self.nodes.iter().any(|node| node.config.evicts());
+
+        let mut warnings = Vec::new();
+        for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
+        {
+            let behaviour = match configs.iter().find_map(|config| config.ignores(&name, &value)) {
+                Some(behaviour) => behaviour,
+                None if would_evict && name.eq_ignore_ascii_case("maxmemory") => {
+                    "keys are never evicted"
+                }
+                None => continue,
+            };
+
+            let name = name.to_ascii_lowercase();
+            let message = format!("`{name}` has no effect in the simulation");
+            let hint = format!("remove `{name}`, or run on real servers with `--server`");
+            warnings.push(Diagnostic::new(message, span.clone(), behaviour).hint(hint));
+        }
+        warnings
+    }
+
+    /// Lets steps change directives that the simulator ignores. The user already gets a warning for
+    /// these, so the nodes accept them instead of failing the run.
+    pub(super) fn allow_ignored_settings(&mut self) {
+        let settings = self.settings_of_steps();
+        if settings.is_empty() {
+            return;
+        }
+
+        let configs = self.distinct_versions();
+        let mut ignored = BTreeSet::new();
+        for Setting { name, value, .. } in settings {
+            if configs.iter().any(|config| config.ignores(&name, &value).is_some()) {
+                ignored.insert(name);
+            }
+        }
+
+        for node in &mut self.nodes {
+            for name in &ignored {
+                node.config.allow_ignored(name);
+            }
+        }
+    }
+
+    fn settings_of_file(&self) -> impl Iterator<Item = Setting<'_>> {
+        self.directives.iter().map(|directive| Setting {
+            name: directive.name.value.clone(),
+            // Any port will do, because it only has to make the value valid.
+            value: directive.value.value.replace("{port}", "1"),
+            span: &directive.name.span,
+        })
+    }
+
+    /// Returns the name, value and location of each setting in a CONFIG SET step.
+    fn settings_of_steps(&self) -> Vec<Setting<'_>> {
+        let mut found = Vec::new();
+        for step in &self.steps {
+            let commands =
+                sent_commands(&step.step, &self.roster).into_iter().map(|(_, words)| words);
+            for words in commands.chain(called(&step.step)) {
+                for [name, value] in settings(&words).iter().cloned() {
+                    found.push(Setting { name, value, span: &step.span });
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns a warning for each retired version rule that a node enables.
+    #[must_use]
+    pub fn retired_rules(&self) -> Vec<String> {
+        self.rule_warnings().into_iter().map(|warning| warning.message).collect()
+    }
+
+    fn rule_warnings(&self) -> Vec<Diagnostic> {
+        let is_enabled = |rule: Rule| self.nodes.iter().any(|node| node.config.version.has(rule));
+        let retired = Rule::ALL.iter().filter(|rule| rule.is_retired() && is_enabled(**rule));
+
+        let mut warnings = Vec::new();
+        for &rule in retired {
+            // A program can enable a rule that the file does not mention.
+            let span = self.rule_span(rule).unwrap_or_default();
+            let warning = Diagnostic::new(rule.retirement_warning(), span, "retired rule");
+            warnings.push(warning.hint("remove it from `rules`"));
+        }
+        warnings
+    }
+
+    /// Returns the location of the first entry of a `rules` key that enables `rule`.
+    fn rule_span(&self, rule: Rule) -> Option<ByteSpan> {
+        for list in self.model_keys.iter().filter(|key| key.value == "rules") {
+            for name in [rule.name(), rule.display_name()] {
+                let entry = format!("+{name}");
+                if let Some(offset) = self.source.text(&list.span).find(&entry) {
+                    let start = list.span.start + offset;
+                    return Some(start..start + entry.len());
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns a configuration for each release that a node starts with or is upgraded to.
+    fn distinct_versions(&self) -> Vec<Config> {
+        let upgrades = self.steps.iter().filter_map(|step| match step.step {
+            Step::Upgrade(_, version) => Some(version),
+            _ => None,
+        });
+        let mut configs: Vec<Config> = Vec::new();
+        for version in self.nodes.iter().map(|node| node.config.version).chain(upgrades) {
+            if configs.iter().all(|config| config.version.release() != version.release()) {
+                configs.push(Config::of(version));
+            }
+        }
+        configs
+    }
+}
+
+/// Returns the command of `redis-cli --cluster call`, if it is a CONFIG command.
+fn called(step: &Step) -> Option<Vec<String>> {
+    let Step::Command(Command::RedisCli(cli)) = step else { return None };
+    let start = cli.words.iter().position(|word| word.eq_ignore_ascii_case("config"))?;
+    (cli.cluster_command() == Some("call")).then(|| cli.words[start..].to_vec())
+}
+
+/// Returns the names and values that a command sets, if it is CONFIG SET.
+fn settings(words: &[String]) -> &[[String; 2]] {
+    match words {
+        [config, set, pairs @ ..]
+            if config.eq_ignore_ascii_case("config") && set.eq_ignore_ascii_case("set") =>
+        {
+            pairs.as_chunks().0
+        }
+        _ => &[],
+    }
+}
