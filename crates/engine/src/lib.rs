@@ -4,6 +4,9 @@
 //! This crate does not depend on the scenario format or on any output format.
 
 pub mod admin;
+#[doc(hidden)]
+#[path = "compat/cluster.rs"]
+pub mod cluster;
 pub mod codec;
 mod compat;
 pub mod invariants;
