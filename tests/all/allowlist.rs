@@ -3,14 +3,13 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use redis_cluster_sim::scenario::shipped::BuiltIn;
 use sim_servers::verify::impossible;
 
 use crate::common;
+use crate::support::process::{sim_command, write_script};
 use crate::support::size::sample;
 
 const CLUSTER: &str = "[cluster]\nmasters = 3\nformed = true\n";
@@ -44,15 +43,14 @@ fn a_scenario_that_would_overwrite_a_file_is_refused_before_any_process_starts()
     let [victim, server, file] =
         ["victim.txt", "redis-server", "a.toml"].map(|it| folder.path().join(it));
     fs::write(&victim, "precious").unwrap();
-    fs::write(&server, "#!/bin/sh\ntouch \"$0.started\"\n").unwrap();
-    fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&server, "#!/bin/sh\ntouch \"$0.started\"\n");
     let steps = format!(
         "'redis-cli -p 7000 config set dir \"{}\"',\n\
          'redis-cli -p 7000 config set dbfilename victim.txt',\n'redis-cli -p 7000 save',\n",
         folder.path().display()
     );
     fs::write(&file, format!("{CLUSTER}[script]\nsteps = [\n{steps}]\n")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.arg("verify").arg(&file).arg("--server").arg(&server).output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{errors}");

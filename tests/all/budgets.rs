@@ -1,13 +1,12 @@
 //! Tests of the work budget for Lua scripts and the memory budget for a run.
 
-#[cfg(target_os = "linux")]
-use std::process::Command;
-
 use sim_runner::runner::record::Ending;
 #[cfg(unix)]
 use sim_store::resp::Reply;
 
 use crate::common::{run, try_run};
+#[cfg(target_os = "linux")]
+use crate::support::process::clean_command;
 #[cfg(unix)]
 use crate::support::served::{Client, serve};
 use crate::support::size::sample;
@@ -43,7 +42,7 @@ fn assert_last_step_exceeds(head: &str, steps: &[&str]) {
 fn run_limited(scenario: &str) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("a.toml"), scenario).unwrap();
-    let output = Command::new("sh")
+    let output = clean_command("sh")
         .args(["-c", "ulimit -v 4000000; exec \"$0\" run a.toml", env!("CARGO_BIN_EXE_sim")])
         .current_dir(directory.path())
         .output()

@@ -3,6 +3,7 @@
 
 use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge, ChallengeLink};
 
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 fn all() -> Vec<Challenge> {
@@ -96,7 +97,7 @@ fn a_mistyped_command_does_not_spoil_a_solution() {
 #[test]
 fn an_invalid_step_is_an_error_unless_the_others_solve_the_challenge() {
     let exit_code = |steps: &[&str]| {
-        let mut sim = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut sim = sim_command();
         sim.args(["challenge", "one-kill"]).args(steps).output().unwrap().status.code()
     };
     assert_eq!(exit_code(&["kill 7003"]), Some(1));

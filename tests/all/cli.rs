@@ -2,9 +2,10 @@
 
 use std::io::Read as _;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use crate::common;
+use crate::support::process::sim_command;
 
 /// A valid scenario that inspects an already formed cluster.
 const VALID: &str = r#"
@@ -17,7 +18,7 @@ steps = ["wait 1s", "expect cluster ok", "redis-cli -p 7000 config rewrite", "lo
 "#;
 
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
+    sim_command().args(args).output().unwrap()
 }
 
 /// Writes a file to the temporary directory of the tests and returns its path.
@@ -54,12 +55,8 @@ fn stdout(output: &Output) -> String {
 fn failure_to_write_help_is_reported() {
     for option in ["--help", "--version"] {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-        let output = Command::new(env!("CARGO_BIN_EXE_sim"))
-            .arg(option)
-            .stdout(full)
-            .stderr(Stdio::piped())
-            .output()
-            .unwrap();
+        let output =
+            sim_command().arg(option).stdout(full).stderr(Stdio::piped()).output().unwrap();
         assert_exits(&output, 2, "error: cannot write the output: No space left on device");
         assert_exits(&sim(&[option]), 0, "");
     }
@@ -78,7 +75,7 @@ fn a_scenario_is_read_from_standard_input() {
     let with_input = |args: &[&str], text: &str| {
         let path = file("stdin.toml", text);
         let input = std::fs::File::open(path).unwrap();
-        Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(input).output().unwrap()
+        sim_command().args(args).stdin(input).output().unwrap()
     };
     for command in ["run", "check", "graph"] {
         assert_exits(&with_input(&[command, "-"], VALID), 0, "");
@@ -262,7 +259,7 @@ fn lesson_shows_a_quiz_and_checks_a_solution() {
 /// Runs `sim` with `typed` on stdin.
 fn sim_with_stdin(args: &[&str], typed: &str) -> Output {
     let input = std::fs::File::open(file(&format!("typed_{}", typed.len()), typed)).unwrap();
-    Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(input).output().unwrap()
+    sim_command().args(args).stdin(input).output().unwrap()
 }
 
 #[test]
@@ -301,7 +298,7 @@ fn unmet_lesson_goal_names_the_condition() {
 fn missing_file_suggests_the_built_in_scenario() {
     let elsewhere = |args: &[&str]| {
         let folder = env!("CARGO_TARGET_TMPDIR");
-        Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(folder).output().unwrap()
+        sim_command().args(args).current_dir(folder).output().unwrap()
     };
     for name in ["scenarios/node_down.toml", "node_down", "node_down.toml"] {
         assert_exits(
@@ -469,7 +466,7 @@ fn colours_are_for_terminals_unless_asked_for() {
 fn broken_pipe_is_not_an_error() {
     let path = with_steps("pipe.toml", r#"["wait 1s", "log 7000", "wait 1s", "log 7001"]"#);
     for args in [vec!["run", &path, "--format", "json", "--log", "all"], vec!["schema"]] {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
+        let mut child = sim_command()
             .args(&args)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -496,7 +493,7 @@ fn a_closed_pipe_keeps_the_failure_exit_code() {
     ] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut sim = sim_command();
         let output = sim.args(words.split(' ')).arg(&path).stdout(writer).output().unwrap();
         assert_eq!(output.status.code(), Some(1), "{words}: {output:?}");
     }
@@ -506,7 +503,7 @@ fn a_closed_pipe_keeps_the_failure_exit_code() {
 fn closed_stderr_keeps_the_failure_exit_code() {
     let path = with_steps("unread_failure.toml", r#"["expect 7000 cluster_size 4"]"#);
     for command in ["run", "graph"] {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
+        let mut child = sim_command()
             .args([command, &path])
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -520,7 +517,7 @@ fn closed_stderr_keeps_the_failure_exit_code() {
 #[test]
 fn check_continues_after_stdout_is_closed() {
     let good = with_steps("unread_check.toml", r#"["wait 1s"]"#);
-    let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
+    let mut child = sim_command()
         .args(["check", &good, "no-such-file.toml"])
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
-use std::process::Command;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -20,6 +19,7 @@ use sim_store::resp::args;
 use sim_store::time::Span;
 
 use crate::common;
+use crate::support::process::sim_command;
 
 fn load(text: &str) -> Result<Plan, Box<Rejected>> {
     sim_scenario::load("session", text.as_bytes(), &[])
@@ -91,7 +91,7 @@ impl Audited {
     fn analyse(&self, command: &str, words: &[&str]) -> String {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, self.session.scenario(true).unwrap()).unwrap();
-        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut sim = sim_command();
         let output = sim.arg(command).arg(file.path()).args(words).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         text.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -1,13 +1,12 @@
 //! Tests that the same scenario and seed always produce identical output, and that a different seed
 //! changes the timings but not the outcome.
 
-use std::process::Command;
-
 use sim_runner::report::width::Width;
 use sim_runner::runner::record::Summary;
 use sim_scenario::plan::Plan;
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::size::{sample, scaled};
 
 const SCENARIOS: [&str; 6] = [
@@ -31,7 +30,7 @@ fn runs_are_identical_within_and_across_processes() {
         let again = common::run_within(Width::default(), &plan);
         assert_eq!(text, again.0, "{name}");
         assert_eq!(fingerprint(&summary), fingerprint(&again.1), "{name}");
-        let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        let output = sim_command()
             .args(["run", name, "--stats"])
             .current_dir(common::path(""))
             .output()
@@ -47,7 +46,7 @@ fn output_options_do_not_change_the_fingerprint() {
     let name = scaled("scenarios/partition.toml", "scenarios/tutorial.toml");
     let (_, summary) = common::run(&common::load(name, &[]));
     for options in [vec!["--quiet"], vec!["--log", "all"], vec!["--format", "json"]] {
-        let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        let output = sim_command()
             .args(["run", name, "--stats"])
             .args(&options)
             .current_dir(common::path(""))

@@ -4,7 +4,6 @@
 mod console;
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use sim_runner::report::sweep::SweepReport;
 use sim_runner::runner::record::{Ending, Silence};
@@ -14,6 +13,7 @@ use sim_scenario::{condition, schema, step};
 use sim_store::rng::Seed;
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
@@ -98,7 +98,7 @@ fn released_topics_show_the_matching_section() {
 
 /// Returns the output of `sim man TOPIC`.
 fn man(topic: &str) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(["man", topic]).output().unwrap();
+    let output = sim_command().args(["man", topic]).output().unwrap();
     assert!(output.status.success(), "`sim man {topic}` failed");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -183,7 +183,7 @@ fn the_readme_steps_for_a_first_scenario_work() {
 
 #[test]
 fn the_picture_in_the_readme_is_current() {
-    let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut sim = sim_command();
     let drawn = sim.args(["timeline", "@segfault", "--format", "svg"]).output().unwrap().stdout;
     let stored = include_str!("../../docs/failover.svg").replace("\r\n", "\n");
     let update = "cargo run -- timeline @segfault --format svg > docs/failover.svg";

@@ -3,13 +3,13 @@
 
 use std::fs;
 use std::io::{Seek as _, Write as _};
-use std::process::Command;
 
 use redis_cluster_sim::lesson::challenge::Challenge;
 use redis_cluster_sim::scenario::shipped::BuiltIn;
 use sim_scenario::units;
 
 use crate::lessons::SOLUTIONS;
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// Runs `sim` with `input` on stdin, checks its exit code and returns its output.
@@ -18,7 +18,7 @@ fn sim(args: &[&str], input: &str, code: i32) -> String {
     let mut stdin = tempfile::tempfile().unwrap();
     stdin.write_all(input.as_bytes()).unwrap();
     stdin.rewind().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(stdin).output().unwrap();
+    let output = sim_command().args(args).stdin(stdin).output().unwrap();
     let stdout = String::from_utf8(output.stdout).unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(code), "{stdout}{stderr}");

@@ -148,7 +148,9 @@ fn cited_rules_are_listed() {
 
     let repository = walkdir::WalkDir::new(root()).min_depth(1).into_iter().filter_entry(|entry| {
         let name = entry.file_name().to_string_lossy();
-        !name.starts_with('.') && name != "target" && name != "node_modules"
+        // `CARGO_TARGET_DIR` can give the build directory any name.
+        let is_build = name == "target" || entry.path().join("CACHEDIR.TAG").exists();
+        !name.starts_with('.') && !is_build && name != "node_modules"
     });
     let mut missing = BTreeSet::new();
     for entry in repository {

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 #[cfg(unix)]
-use std::{fs, os::unix::fs::symlink, process::Command};
+use std::{fs, os::unix::fs::symlink};
 
 use crate::common;
+#[cfg(unix)]
+use crate::support::process::clean_command;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
@@ -117,7 +119,7 @@ fn reading_included_files_always_terminates() {
     for link in ["loop/a", "loop/b", "loop/c"] {
         symlink(project.path("loop"), project.path(link)).unwrap();
     }
-    assert!(Command::new("mkfifo").arg(project.path("pipe")).status().unwrap().success());
+    assert!(clean_command("mkfifo").arg(project.path("pipe")).status().unwrap().success());
     let pattern = format!("include loop{}", "/*".repeat(30));
     let cases = [
         ("cycle.conf", "recursive `include`"),

@@ -11,6 +11,7 @@ use sim_scenario::load;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 
+use crate::support::process::sim_command;
 use crate::support::size::{IS_FULL, sample, scaled};
 
 fn lesson(shipped: &BuiltIn) -> Lesson {
@@ -135,7 +136,7 @@ fn stored_statistics_are_current() {
 #[test]
 fn statistics_are_stored_unless_an_option_changes_the_runs() {
     let statistics = |options: &[&str]| {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut command = sim_command();
         let output = command.args(["lesson", "11"]).args(options).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
@@ -150,7 +151,7 @@ fn statistics_are_stored_unless_an_option_changes_the_runs() {
 
 /// Returns the output of `sim lesson` when it is not at a terminal.
 fn printed(number: usize) -> String {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.args(["lesson", &number.to_string(), "--runs", "0"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()

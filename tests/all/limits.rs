@@ -2,8 +2,11 @@
 //! must get a clear error.
 
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Output;
 
+#[cfg(unix)]
+use crate::support::process::clean_command;
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// A scenario header for a formed cluster of six nodes.
@@ -132,7 +135,7 @@ fn extreme_values_are_accepted_or_briefly_rejected() {
 }
 
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
+    sim_command().args(args).output().unwrap()
 }
 
 fn path(name: &str) -> String {
@@ -195,7 +198,7 @@ fn assert_interrupted_sweep(jobs: &str) -> usize {
     std::fs::write(&earlier, "row,seed,ending\n").unwrap();
 
     // At a terminal, the progress line shows when some runs are complete.
-    let mut shell = Command::new("sh");
+    let mut shell = clean_command("sh");
     shell.args([
         "-c",
         r#"stty rows 24 cols 200; echo $$ >&2; exec "$0" "$@""#,

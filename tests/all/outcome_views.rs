@@ -1,9 +1,10 @@
 //! Checks that `sim page` and `sim watch` report the same outcome as `sim timeline`.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use serde_json::{Value, json};
+
+use crate::support::process::sim_command;
 
 /// A scenario file with three masters and their replicas.
 struct Scenario(String);
@@ -20,7 +21,7 @@ impl Scenario {
     }
 
     fn output(&self, command: &str, options: &[&str]) -> String {
-        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut sim = sim_command();
         let output = sim.args([command, &self.0]).args(options).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()

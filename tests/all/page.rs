@@ -1,14 +1,15 @@
 //! End-to-end tests of `sim page`. `.ci/page` tests the generated page in a browser.
 
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::{Value, json};
 
 use crate::common;
+use crate::support::process::sim_command;
 
 fn page(scenario: &str, output: &str, more: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.arg("page").arg(scenario).args(["-o", output]).args(more).output().unwrap()
 }
 

@@ -7,6 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
+use crate::support::process::sim_command;
+
 const OWN: &str =
     "Host: localhost:1\r\nOrigin: http://localhost:1\r\nContent-Type: application/json";
 const CLUSTER: &str = "cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
@@ -50,7 +52,7 @@ impl Drop for PlaygroundProcess {
 }
 
 fn playground(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.arg("playground").args(args);
     command
 }

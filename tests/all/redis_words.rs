@@ -1,8 +1,6 @@
 //! Tests for the alternative phrasings that scenarios accept, and for the errors and notes that new
 //! users see.
 
-use std::process::Command;
-
 use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::session::LiveSession;
@@ -14,6 +12,7 @@ use sim_scenario::step;
 use sim_store::rules::Version;
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 const CLUSTER: &str = "[config]\ncluster-node-timeout = 1000\n\
@@ -363,7 +362,7 @@ fn any_real_version_is_accepted_with_a_note() {
     }
     assert!(plan(&["upgrade all to 7.4"]).notes[0].contains("`redis-7.2`"));
     for args in [&["versions", "6.2"][..], &["run", "@start", "--as", "6.2"]] {
-        let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap();
+        let output = sim_command().args(args).output().unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(
             output.status.success() && stderr.contains("note: version `6.2` runs as `6.2.3`"),
@@ -539,7 +538,7 @@ fn failed_condition_reports_the_actual_state() {
 
 #[test]
 fn the_help_for_steps_opens_with_a_complete_scenario() {
-    let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(["help", "steps"]).output().unwrap();
+    let output = sim_command().args(["help", "steps"]).output().unwrap();
     let help = String::from_utf8(output.stdout).unwrap();
     let lines = help.lines().skip_while(|line| !line.contains("[config]"));
     let example: Vec<&str> =

@@ -1,11 +1,10 @@
 //! Tests of the bundled scenarios. `sim test` compares their output with snapshots, and
 //! `sim test --update` updates the snapshots.
 
-use std::process::Command;
-
 use sim_runner::runner::record::Ending;
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::project::Finished;
 use crate::support::size::sample;
 
@@ -27,7 +26,7 @@ fn assert_passes_with_seed(scenario: &str, seed: u64) {
 
 /// Runs `sim test` on paths relative to the repository root.
 fn sim_test(paths: &[String]) -> Finished {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     Finished::of(command.arg("test").args(paths).current_dir(common::path("")))
 }
 

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common;
+use crate::support::process::sim_command;
+#[cfg(unix)]
+use crate::support::process::{clean_command, write_script};
 
 #[cfg(unix)]
 const FUZZING: &str = include_str!("../../docs/fuzzing.md");
@@ -43,7 +46,7 @@ fn campaign_without_findings(parent: &Path, name: &str, tried: &str) {
 }
 
 fn fuzz(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.arg("fuzz").args(args).current_dir(dir);
     command
 }
@@ -132,15 +135,12 @@ fn documented() -> Vec<String> {
 #[cfg(unix)]
 #[test]
 fn scheduler_examples_succeed_only_for_completed_shards() {
-    use std::os::unix::fs::PermissionsExt as _;
-
     let (dir, lines) = (scratch_dir("schedulers"), documented());
     assert_eq!(lines.len(), 3, "HyperQueue, Slurm and Kubernetes: {lines:?}");
     let program = dir.join("sim");
-    std::fs::write(&program, "#!/bin/sh\necho \"$@\"\nexit $CODE\n").unwrap();
-    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&program, "#!/bin/sh\necho \"$@\"\nexit $CODE\n");
     let run = |line: &str, code: i32, path: &str| {
-        let mut shell = Command::new("/bin/sh");
+        let mut shell = clean_command("/bin/sh");
         for number in ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"] {
             shell.env(number, "3");
         }

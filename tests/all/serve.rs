@@ -4,13 +4,13 @@
 
 use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use sim_engine::codec::write_command;
 use sim_servers::real::ports;
 use sim_store::resp::{Reply, args};
 
+use crate::support::process::sim_command;
 use crate::support::served::{Client, serve, serve_at};
 
 #[test]
@@ -47,7 +47,7 @@ fn assert_client_survives_a_failover(speed: &str) -> Duration {
 #[test]
 fn wrapped_command_gets_ports_and_sets_the_exit_code() {
     let script = "test redis://127.0.0.1:$((SIM_PORT+1)) = $REDIS_URL && exit 7";
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.args(["serve", "--port", "0", "--", "sh", "-c", script]).output().unwrap();
     assert_eq!(output.status.code(), Some(7), "{output:?}");
 }
@@ -55,7 +55,7 @@ fn wrapped_command_gets_ports_and_sets_the_exit_code() {
 #[test]
 fn port_in_use_suggests_port_0() {
     let served = serve(&[]);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.args(["serve", "--port", &served.port.to_string()]).output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{stderr}");
@@ -166,7 +166,7 @@ fn client_kill_matches_the_real_address() {
 
 #[test]
 fn real_server_requires_real_time_speed() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.args(["serve", "--port", "0", "--real", "127.0.0.1:9", "--speed", "max"]);
     let output = command.output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();

@@ -4,11 +4,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use sim_runner::runner::record::Ending;
 use sim_store::resp::Reply;
 
+use crate::support::process::sim_command;
 use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
 
 #[test]
@@ -131,7 +131,7 @@ fn the_control_port_reads_no_file() {
 /// Runs `sim serve WORDS -- true` in a directory and returns its stderr.
 #[track_caller]
 fn errors(dir: &Path, words: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.current_dir(dir).arg("serve").args(words).args(["--", "true"]);
     let output = command.output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
@@ -142,7 +142,7 @@ fn errors(dir: &Path, words: &[&str]) -> String {
 #[test]
 fn port_is_refused_for_a_scenario_that_names_ports() {
     let dir = tempfile::tempdir().unwrap();
-    let mut new = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut new = sim_command();
     new.current_dir(&dir).args(["new", "first.toml"]).output().unwrap();
     for file in ["@node_down", "first.toml"] {
         for port in ["0", "22900"] {
@@ -179,7 +179,7 @@ fn errors_point_at_the_text_that_the_user_wrote() {
 
 #[test]
 fn serve_gossips_no_foreign_address_to_a_real_server() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.args(["serve", "--port", "0", "--real", "127.0.0.1:22999"]);
     let output = command.args(["--set", "config.cluster-announce-ip=127.0.0.2", "--", "true"]);
     let output = output.output().unwrap();

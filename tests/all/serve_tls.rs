@@ -1,10 +1,12 @@
 //! Tests for `sim serve --tls`.
 #![cfg(unix)]
 
-use std::process::{Command, Output};
+use std::process::Output;
+
+use crate::support::process::sim_command;
 
 fn run(words: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.args(["serve", "--port", "0", "--tls"]).args(words).output().unwrap()
 }
 

@@ -3,10 +3,11 @@
 #![cfg(unix)]
 
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use sim_store::resp::Reply;
 
+use crate::support::process::sim_command;
 use crate::support::served::{Client, Served, serve};
 
 const LATER: [&str; 5] = ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
@@ -138,7 +139,7 @@ fn commandstats_name_subcommands_and_later_commands() {
 
 #[test]
 fn unmodelled_requests_are_listed_on_exit() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.args(["serve", "--port", "0", "--as", "redis-8.10"]).stderr(Stdio::piped());
     let mut program = command.spawn().unwrap();
     let mut stderr = BufReader::new(program.stderr.take().unwrap());

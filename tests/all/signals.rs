@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use sim_servers::real::group::ProcessGroup;
@@ -12,6 +12,7 @@ use sim_servers::real::terminal::TerminalProgram;
 use sim_store::resp::Reply;
 use tempfile::TempDir;
 
+use crate::support::process::{clean_command, sim_command};
 use crate::support::served::{Client, Served, launch, wait_until};
 use crate::support::size::sample;
 
@@ -55,7 +56,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
         "page a.toml -o a.html",
     ];
     for line in sample(1, cases) {
-        let mut command = Command::new(SIM);
+        let mut command = sim_command();
         command.current_dir(&dir).args(line.split(' '));
         let mut program = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         // Use the process's CPU time (in clock ticks) to detect that it has reached the long step.
@@ -70,7 +71,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
 
 /// Runs a shell script under `sim serve` and waits until the script has created the file `ready`.
 fn serve_script(dir: &TempDir, wrapper: &str, script: &str) -> Served {
-    let mut command = Command::new(wrapper);
+    let mut command = clean_command(wrapper);
     command.current_dir(dir).args([SIM, "serve", "--port", "0", "--speed", "step"]);
     command.args(["--save", "session.toml", "--", "sh", "-c", script]);
     let served = launch(command.stdin(Stdio::null()).stdout(Stdio::null()));
@@ -95,12 +96,12 @@ fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
     {
         let dir = tempfile::tempdir().unwrap();
         let words = ["serve", "--port", "0", "--speed", "step", "--save", "session.toml"];
-        let mut served = launch(Command::new(SIM).current_dir(&dir).args(words));
+        let mut served = launch(sim_command().current_dir(&dir).args(words));
         let mut requester = served.start_step(&step.replace("PORT", &served.port.to_string()));
         send(&served.program, Signal::INT);
         assert_eq!(exit_code(&mut served.program), 130);
         assert_eq!(requester.receive(), Reply::err("the step was interrupted"));
-        let replay = Command::new(SIM).current_dir(&dir).args(["run", "session.toml"]).output();
+        let replay = sim_command().current_dir(&dir).args(["run", "session.toml"]).output();
         assert_eq!(replay.unwrap().status.code(), Some(replayed), "{step}");
     }
 }
@@ -178,7 +179,7 @@ fn an_interactive_command_reads_the_terminal_and_gets_ctrl_c_once() {
         // the outer shell gets the terminal back.
         let outer =
             "trap : INT; \"$0\" serve --port 0 -- sh -c \"$1\"; read last; echo \"last $last\"";
-        let mut command = Command::new("setsid");
+        let mut command = clean_command("setsid");
         command.args(["--ctty", "--wait", "sh", "-c", outer, SIM, &script]);
         let mut terminal = TerminalProgram::start(&group, &mut command, false).unwrap();
         if !reads.is_empty() {

@@ -8,7 +8,7 @@ mod versions;
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::ops::ControlFlow;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
@@ -26,10 +26,11 @@ use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Wall};
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::size::{sample, scaled};
 
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
+    sim_command().args(args).output().unwrap()
 }
 
 fn scenario(name: &str) -> Plan {
@@ -259,7 +260,7 @@ fn unanswerable_questions_get_a_hint() {
     }
     if cfg!(target_os = "linux") {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut command = sim_command();
         let output = command.args(["why", file, "7001 state fail"]).stdout(full).output().unwrap();
         assert_eq!(output.status.code(), Some(2));
     }

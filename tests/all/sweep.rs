@@ -2,9 +2,10 @@
 //! errors.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::size::{sample, scaled};
 
 /// Steps that kill a master and restart it.
@@ -14,11 +15,7 @@ const FAILOVER: &str =
 const MASTER_DIES: &str = "scenarios/master_dies.toml";
 
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim"))
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(args)
-        .output()
-        .unwrap()
+    sim_command().current_dir(env!("CARGO_MANIFEST_DIR")).args(args).output().unwrap()
 }
 
 fn path(name: &str) -> PathBuf {

@@ -1,13 +1,15 @@
 //! Tests for `sim tradeoff` and the playground's timeout experiment.
 
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use redis_cluster_sim::playground::answer;
 use serde_json::{Value, json};
 
+use crate::support::process::sim_command;
+
 fn sim(args: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).args(args.split(' ')).output().unwrap()
+    sim_command().args(args.split(' ')).output().unwrap()
 }
 
 fn stdout(args: &str) -> String {
@@ -57,7 +59,7 @@ fn printed_scenarios_replay_the_measured_runs() {
     let events = |name: &str| {
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("tradeoff-{name}.toml"));
         std::fs::write(&path, stdout(&format!("{command} --print-scenario {name}"))).unwrap();
-        let mut timeline = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut timeline = sim_command();
         let output = timeline.args(["timeline", "--format", "json"]).arg(path).output().unwrap();
         records(&String::from_utf8(output.stdout).unwrap(), "turn")
     };

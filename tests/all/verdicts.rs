@@ -8,10 +8,11 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::{Value, json};
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::served::wait_until;
 
 fn command(directory: &Path, options: &str, words: &[&str]) -> Command {
-    let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut sim = sim_command();
     sim.current_dir(directory).env("TMPDIR", directory).arg("serve").args(options.split(' '));
     sim.args(["--set", "config.cluster-node-timeout=500", "--"]).args(words);
     sim
@@ -140,7 +141,7 @@ mod wall_clock {
         assert!(table.contains("freeze: the command ended before the fault"), "{table}");
         let log = fs::read_to_string(directory.path().join("runs/freeze.log")).unwrap();
         assert!(log.contains("fault: freeze"), "{log}");
-        let mut timeline = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut timeline = sim_command();
         let timeline = timeline.arg("timeline").arg(directory.path().join("runs/freeze.toml"));
         let timeline = String::from_utf8(timeline.output().unwrap().stdout).unwrap();
         assert!(timeline.contains("Real clients: 2 connections"), "{timeline}");

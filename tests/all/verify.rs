@@ -2,9 +2,8 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
@@ -12,11 +11,12 @@ use rustix::process::{Pid, test_kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::support::process::{sim_command, write_script};
 use crate::support::real::Binaries;
 use crate::support::served::wait_until;
 
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).arg("verify").args(args).output().unwrap()
+    sim_command().arg("verify").args(args).output().unwrap()
 }
 
 fn stderr_of_failure(args: &[&str]) -> String {
@@ -34,8 +34,7 @@ fn mock_server(dir: &TempDir, script: &str) -> PathBuf {
     let text = format!(
         "#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; exit; fi\n{script}\n"
     );
-    fs::write(&path, text).unwrap();
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&path, &text);
     fs::write(dir.path().join("redis-cli"), "").unwrap();
     path
 }
@@ -75,7 +74,7 @@ fn unsupported_step_is_rejected_with_its_line() {
 fn server_startup_failure_shows_its_output() {
     let dir = tempfile::tempdir().unwrap();
     let server = mock_server(&dir, "echo 'Bad directive or wrong number of arguments'; exit 1");
-    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+    let output = sim_command()
         .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)
         .env("TMPDIR", dir.path())
@@ -110,7 +109,7 @@ fn nothing_is_left_running_if_the_program_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let pid_file = dir.path().join("pid");
     let server = mock_server(&dir, r#"echo $$ >"${0%/*}/pid"; exec sleep 300"#);
-    let mut program = Command::new(env!("CARGO_BIN_EXE_sim"))
+    let mut program = sim_command()
         .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)
         .env("TMPDIR", dir.path())

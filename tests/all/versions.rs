@@ -6,6 +6,7 @@ use sim_runner::runner::record::Ending;
 use sim_store::rules::{Rule, Version};
 
 use crate::common;
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// A test case for a rule: the rule, `[masters, replicas per master]`, and a script that only
@@ -542,7 +543,7 @@ fn run_whatif(lines: &str, options: &[&str]) -> (String, String) {
     let dir = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
     let file = tempfile::Builder::new().tempfile_in(dir).unwrap();
     std::fs::write(file.path(), format!("{lines}\n{nodes}")).unwrap();
-    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut program = sim_command();
     program
         .arg("whatif")
         .arg(file.path())
@@ -589,7 +590,7 @@ fn the_manual_lists_all_versions_and_rules() {
         let row = format!("| `{name}` | {} |", version.title());
         assert!(manual.contains(&row), "{row}");
     }
-    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut program = sim_command();
     let printed = String::from_utf8(program.arg("versions").output().unwrap().stdout).unwrap();
     let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     for rule in Rule::ALL.iter().filter(|rule| !rule.is_retired()) {

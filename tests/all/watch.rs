@@ -1,7 +1,7 @@
 //! Tests for `sim watch`, mostly through the text frames that `--at` prints.
 
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use redis_cluster_sim::scenario::shipped::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
@@ -12,10 +12,13 @@ use sim_runner::story::timeline::Line;
 use sim_runner::story::{Act, Story, StoryEvent, Timeline};
 use sim_store::slot::SLOTS;
 
+#[cfg(unix)]
+use crate::support::process::clean_command;
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 fn watch(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim")).arg("watch").args(args).output().unwrap()
+    sim_command().arg("watch").args(args).output().unwrap()
 }
 
 fn frames(args: &[&str]) -> String {
@@ -266,7 +269,7 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     let group = ProcessGroup::new(None).unwrap();
     let script =
         format!("stty rows 24 cols 80; TERM=xterm \"$0\" {args}; echo ended with $?; stty -a");
-    let mut shell = Command::new("sh");
+    let mut shell = clean_command("sh");
     shell.args(["-c", &script, env!("CARGO_BIN_EXE_sim")]);
     let mut program = TerminalProgram::start(&group, &mut shell, false).unwrap();
     for (text, key) in keys {

@@ -3,10 +3,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use super::{blocks, pages};
 use crate::common;
+use crate::support::process::clean_command;
 use crate::support::project::{Finished, Project};
 
 /// The pages whose examples are fast enough for an unoptimised build.
@@ -59,7 +59,7 @@ fn check_page(path: &Path) -> usize {
 fn copy_of_example_files() -> Project {
     let project = Project::with(&[]);
     let directories = ["examples", "scenarios", "snapshots"].map(common::path);
-    Finished::of(Command::new("cp").arg("-R").args(directories).arg(project.path("")))
+    Finished::of(clean_command("cp").arg("-R").args(directories).arg(project.path("")))
         .assert(0, &[]);
     project
 }
@@ -72,7 +72,7 @@ fn run(project: &Project, command: &str) -> String {
     };
 
     let script = format!("sim() {{ \"$SIM\" \"$@\"; }}\n{command}");
-    let mut shell = Command::new("sh");
+    let mut shell = clean_command("sh");
     shell.args(["-c", &script]).env("SIM", env!("CARGO_BIN_EXE_sim"));
     let finished = Finished::of(shell.current_dir(project.path("")));
 

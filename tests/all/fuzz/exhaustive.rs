@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use crate::support::process::sim_command;
 
 /// A search of three schedules, which are too short to cause a failover.
 const BRIEF: &str =
@@ -22,7 +23,7 @@ fn scratch_dir(name: &str) -> PathBuf {
 /// Runs `sim`, checks its exit code, and returns its standard output and standard error.
 #[track_caller]
 fn sim(dir: &Path, args: &str, code: i32) -> (String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.args(args.split(' ')).current_dir(dir).output().unwrap();
     assert_eq!(output.status.code(), Some(code), "{args}: {output:?}");
     (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())

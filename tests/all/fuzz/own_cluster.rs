@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::kind::FaultKind;
@@ -15,6 +14,7 @@ use sim_scenario::source::Source;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// Uneven shards on three hosts, with a dead replica and a master without slots.
@@ -218,7 +218,7 @@ fn fuzz(name: &str, files: &[(&str, &str)], args: &str) -> (i32, String) {
     for (name, text) in files {
         fs::write(dir.join(name), text).unwrap();
     }
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     let output = command.arg("fuzz").args(args.split(' ')).current_dir(dir).output().unwrap();
     let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
     (output.status.code().unwrap(), text)

@@ -18,6 +18,8 @@ use sim_store::time::Span;
 use textwrap::core::display_width;
 
 use crate::common;
+#[cfg(unix)]
+use crate::support::process::clean_command;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
@@ -277,7 +279,7 @@ fn printed_commands_replay_their_findings() {
     let program = std::path::Path::new(env!("CARGO_BIN_EXE_sim"));
     let shell = |script: &str| {
         let path = format!("{}:/usr/bin:/bin", program.parent().unwrap().display());
-        let mut shell = std::process::Command::new("/bin/sh");
+        let mut shell = clean_command("/bin/sh");
         shell.args(["-c", script]).env("PATH", path).current_dir(project.path(""));
         crate::support::project::Finished::of(&mut shell)
     };

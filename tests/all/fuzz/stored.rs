@@ -8,11 +8,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::Value;
 
 use crate::common;
+use crate::support::process::sim_command;
 
 const LABEL: &str = "stored results of an earlier version of sim";
 
@@ -32,7 +33,7 @@ fn fixtures(name: &str) -> PathBuf {
 }
 
 fn fuzz(root: &Path, args: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut command = sim_command();
     command.arg("fuzz").args(args.split(' ')).current_dir(root).output().unwrap()
 }
 

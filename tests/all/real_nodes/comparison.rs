@@ -1,12 +1,12 @@
 //! `sim fuzz --on-server --baseline`.
 
 use std::os::unix::fs::symlink;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::real_nodes::run::{with_fake_server, with_real_servers};
 use crate::real_nodes::search::{with_aof_mutant, write_mutant, write_wrapper};
+use crate::support::process::clean_command;
 use crate::support::project::{Finished, Project};
 
 /// A cheap scenario, which fails on a server that runs with [`NO_COVERAGE_CHECK`].
@@ -22,7 +22,7 @@ fn shell(project: &Project, script: &str) -> Finished {
         symlink(env!("CARGO_BIN_EXE_sim"), project.path("sim")).unwrap();
     }
     let script = format!("PATH=$PWD:$PATH\n{script}");
-    Finished::of(Command::new("sh").args(["-ec", &script]).current_dir(project.path("")))
+    Finished::of(clean_command("sh").args(["-ec", &script]).current_dir(project.path("")))
 }
 
 fn records(finished: &Finished) -> Vec<Value> {

@@ -1,13 +1,12 @@
 //! The conformance suite on unmodified servers.
 
-use std::process::Command;
-
 use crate::common;
 use crate::real_nodes::servers;
+use crate::support::process::sim_command;
 use crate::support::project::Finished;
 
 fn sim(args: &[&str]) -> Finished {
-    Finished::of(Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(common::path("")))
+    Finished::of(sim_command().args(args).current_dir(common::path("")))
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::real_nodes::servers;
+use crate::support::process::clean_command;
 use crate::support::project::Project;
 
 /// Returns a project with a passing and a failing scenario, and a wrapper script for the server.
@@ -17,7 +17,7 @@ fn project(server: &Path, prelude: &str) -> Project {
         ("text", &format!("#!/bin/sh\n{prelude}\nexec '{}' \"$@\"\n", server.display())),
     ]);
     // If this process wrote the script, a fork in another test could keep it open (ETXTBSY).
-    let mut install = Command::new("install");
+    let mut install = clean_command("install");
     assert!(
         install.args(["text", "server"].map(|it| project.path(it))).status().unwrap().success()
     );

@@ -3,9 +3,9 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
 
 use crate::real_nodes::servers;
+use crate::support::process::clean_command;
 use crate::support::project::{Finished, Project};
 
 const FAILOVER: &str = "seed = 2
@@ -25,7 +25,7 @@ fn project(scenario: &str, server: &Path) -> Project {
 /// Runs `sim ARGS --server ./server` after a shell command.
 fn sim_after(project: &Project, prelude: &str, args: &str) -> Finished {
     let script = format!("{prelude}\nexec \"$0\" {args} --server ./server");
-    let mut shell = Command::new("sh");
+    let mut shell = clean_command("sh");
     shell.args(["-ec", &script, env!("CARGO_BIN_EXE_sim")]).current_dir(project.path(""));
     Finished::of(&mut shell)
 }
@@ -34,7 +34,7 @@ fn sim_after(project: &Project, prelude: &str, args: &str) -> Finished {
 fn with_mock(behaviour: &str, flags: &[&str]) -> Project {
     let scenario = "limit = '5s'\ncluster.masters = 1\nscript.steps = ['start 7000']";
     let project = Project::with(&[("a.toml", scenario)]);
-    let mut gcc = Command::new("gcc");
+    let mut gcc = clean_command("gcc");
     gcc.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/crates/servers/tests/lockstep"));
     gcc.args(["mock.c", "instrumented.c", "-g", "-pthread", "-rdynamic"]).args(flags);
     gcc.arg(format!("-Wl,--defsym=behaviour={behaviour}")).arg("-o").arg(project.path("server"));

@@ -2,6 +2,7 @@
 
 use crate::real_nodes::run::{scenario, with_fake_server, with_real_servers};
 use crate::real_nodes::servers;
+use crate::support::process::clean_command;
 
 const TABLES: &str = "[config]\ncluster-node-timeout = 3000\nappendonly = 'yes'\n\
                       [cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
@@ -54,7 +55,7 @@ fn pod_events(transcript: &str) -> Vec<&str> {
 fn pod_steps_end_as_in_the_model() {
     let (project, links) = with_real_servers("");
     for (link, server) in links.iter().zip(servers()) {
-        let line = std::process::Command::new(server).arg("--version").output().unwrap().stdout;
+        let line = clean_command(server).arg("--version").output().unwrap().stdout;
         let line = String::from_utf8(line).unwrap();
         let number = line.split(' ').find_map(|word| word.strip_prefix("v=")).unwrap();
         let product = if line.starts_with("Valkey") { "valkey" } else { "redis" };

@@ -3,11 +3,12 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::real_nodes::servers;
+use crate::support::process::clean_command;
 use crate::support::project::Project;
 use crate::support::served::wait_until;
 
@@ -32,7 +33,7 @@ int main(int argc, char **argv) {
 /// Creates a project with `a.toml` and the program `./fake`.
 pub fn with_fake_server(text: &str) -> Project {
     let project = Project::with(&[("a.toml", text), ("fake.c", FAKE_SERVER)]);
-    let mut cc = Command::new("cc");
+    let mut cc = clean_command("cc");
     assert!(
         cc.args(["fake.c", "-o", "fake"]).current_dir(project.path("")).status().unwrap().success()
     );

@@ -1,15 +1,16 @@
 //! Tests for `sim timeline` and `sim page` on real servers.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::Value;
 
 use crate::common;
 use crate::real_nodes::servers;
+use crate::support::process::sim_command;
 
 fn sim(command: &str, scenario: &str, server: &Path, more: &[&str]) -> Output {
-    let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let mut sim = sim_command();
     sim.arg(command).arg(common::path(scenario)).arg("--server").arg(server);
     sim.args(more).output().unwrap()
 }

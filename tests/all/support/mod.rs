@@ -3,6 +3,7 @@
 pub mod glibc_rand;
 pub mod masking;
 pub mod operator;
+pub mod process;
 pub mod project;
 pub mod real;
 pub mod served;

@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use tempfile::TempDir;
+
+use crate::support::process::sim_command;
 
 pub struct Project(TempDir);
 
@@ -44,12 +46,10 @@ impl Project {
         self.path(name).exists()
     }
 
-    /// Builds the command `sim ARGS` to run in this directory. CI-related environment variables are
-    /// removed.
+    /// Builds the command `sim ARGS` to run in this directory.
     pub fn command(&self, args: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-        command.args(args.split_whitespace()).current_dir(self.0.path()).stdin(Stdio::null());
-        command.env_remove("CI").env_remove("INSTA_UPDATE");
+        let mut command = sim_command();
+        command.args(args.split_whitespace()).current_dir(self.0.path());
         command
     }
 

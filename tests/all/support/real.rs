@@ -4,12 +4,13 @@
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::tcp_host::CliOutput;
+use crate::support::process::clean_command;
 use rustix::process::Signal;
 use sim_servers::real::client::RespClient;
 use sim_servers::real::group::ProcessGroup;
@@ -52,7 +53,7 @@ impl Binaries {
     }
 
     fn run(&self, words: &[&str], interact: impl FnOnce(&mut Child, &Collected)) -> CliOutput {
-        let mut command = Command::new(self.path("redis-cli"));
+        let mut command = clean_command(self.path("redis-cli"));
         command.args(words).env("TERM", "dumb");
         let mut child = command
             .stdin(Stdio::piped())

@@ -12,6 +12,7 @@ use sim_runner::runner::record::Ending;
 use sim_store::resp::{Reply, args};
 
 use crate::common;
+use crate::support::process::sim_command;
 
 /// The limit on every wait. It only ends a test that hangs.
 pub const HANG_GUARD: Duration = Duration::from_secs(120);
@@ -31,7 +32,7 @@ pub fn serve(words: &[&str]) -> Served {
 
 /// Starts `sim serve` with exactly these arguments, so the caller chooses the ports.
 pub fn serve_at(words: &[&str]) -> Served {
-    launch(Command::new(env!("CARGO_BIN_EXE_sim")).arg("serve").args(words))
+    launch(sim_command().arg("serve").args(words))
 }
 
 /// Starts a `sim serve` command line and waits until it is ready.

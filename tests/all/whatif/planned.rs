@@ -1,13 +1,13 @@
 //! Tests the `sim whatif` report for planned maintenance and host-level faults.
 
 use std::path::Path;
-use std::process::Command;
 
 use sim_advice::whatif::{Advice, FaultOutcome, Reason, WhatifQuestion};
 use sim_scenario::draft;
 use sim_store::time::Span;
 
 use super::{A_DEAD_PROCESS, THREE_HOSTS, answer, hit, question, render};
+use crate::support::process::sim_command;
 
 /// Builds a question with a node timeout of two seconds to keep the run short.
 fn of(listing: &str, fault: &str) -> WhatifQuestion<'static> {
@@ -85,7 +85,7 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
 fn each_host_gets_an_answer_although_a_process_is_dead() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/a-dead-process.txt");
     let options = ["--runs", "1", "--set", "config.cluster-node-timeout=2000"];
-    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+    let output = sim_command()
         .args(["whatif", listing, "kill", "each", "host"])
         .args(options)
         .output()
@@ -102,7 +102,7 @@ fn each_host_gets_an_answer_although_a_process_is_dead() {
 fn run_whatif(name: &str, listing: &str, faults: &[&str]) -> String {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::write(&path, listing).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+    let output = sim_command()
         .arg("whatif")
         .arg(path)
         .args(faults)

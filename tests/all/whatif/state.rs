@@ -2,7 +2,6 @@
 //! faults and equivalent hosts.
 
 use std::fmt::Write as _;
-use std::process::Command;
 
 use sim_advice::whatif::{
     Advice, Answer, CredentialError, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
@@ -11,6 +10,7 @@ use sim_scenario::draft;
 use sim_store::time::Span;
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};
+use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// Three masters with a replica each, on six hosts.
@@ -168,7 +168,7 @@ fn advice_for_kubernetes_uses_kubectl() {
     ];
     for (fault, format, command) in sample(1, cases) {
         let options = ["--runs", "1", "--rate", "20", "--format", format, "--set", SHORT_TIMEOUT];
-        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let mut sim = sim_command();
         let output = sim.args(["whatif", listing, fault]).args(options).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(text.contains(command) && !text.contains("redis-cli -h"), "{fault}: {text}");
