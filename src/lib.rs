@@ -85,13 +85,14 @@
 //! # Stability
 //!
 //! - The items in this documentation are stable. They keep their names and signatures. A type gains
-//!   fields or variants only if it is `#[non_exhaustive]` or already has private or hidden ones.
+//!   fields or variants only if it is `#[non_exhaustive]` or already has private fields.
 //! - Earlier releases also exposed internal items, such as the module `scenario`. These are hidden,
 //!   and no paths are added to them. Their paths and members keep their names, but **a hidden type
 //!   may gain fields, variants and methods**, because it grows with the scenario format. An
 //!   exhaustive `match` or a struct literal for such a type can therefore stop compiling.
 //! - The `sim-*` crates that implement this one have no stable interface.
 //! - Error messages may be reworded, and a correction to the model may change a seed's results.
+//!   `sim help upgrading` lists the corrections, and the edits that older programs need.
 
 mod api;
 #[doc(hidden)]
