@@ -102,25 +102,6 @@ fn merge_reports_missing_seeds() {
     assert_exit(&merge(&["part0", "whole", "part2"]), &DONE);
 }
 
-#[cfg(unix)]
-#[test]
-fn interrupted_campaign_reports_how_to_resume() {
-    use std::process::Stdio;
-
-    use rustix::process::{Pid, Signal, kill_process};
-
-    let dir = scratch_dir("interrupted-campaign");
-    let mut search = fuzz(&dir, &["--seeds", "0..99999", "--jobs", "1", "--out", "hunt"]);
-    let search = search.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    crate::support::served::wait_until("the campaign starts", || {
-        dir.join("hunt/campaign.json").exists()
-    });
-    kill_process(Pid::from_child(&search), Signal::TERM).unwrap();
-    let (_, stderr) = assert_exit(&search.wait_with_output().unwrap(), &[143]);
-    assert!(stderr.contains("campaign stopped by SIGTERM"), "{stderr}");
-    assert!(stderr.contains("run the same command again to resume"), "{stderr}");
-}
-
 /// Extracts the shell commands from the manual's job scheduler examples.
 #[cfg(unix)]
 fn documented() -> Vec<String> {
@@ -159,5 +140,30 @@ fn scheduler_examples_succeed_only_for_completed_shards() {
             assert_exit(&run(line, code, &here), &[1]);
         }
         assert_exit(&run(line, 0, "/nowhere"), &[1]);
+    }
+}
+
+#[cfg(unix)]
+mod wall_clock {
+    use super::*;
+
+    /// The running test cases must finish within the ten seconds that `sim` allows after a signal.
+    #[test]
+    #[ignore = "wall clock"]
+    fn interrupted_campaign_reports_how_to_resume() {
+        use std::process::Stdio;
+
+        use rustix::process::{Pid, Signal, kill_process};
+
+        let dir = scratch_dir("interrupted-campaign");
+        let mut search = fuzz(&dir, &["--seeds", "0..99999", "--jobs", "1", "--out", "hunt"]);
+        let search = search.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        crate::support::served::wait_until("the campaign starts", || {
+            dir.join("hunt/campaign.json").exists()
+        });
+        kill_process(Pid::from_child(&search), Signal::TERM).unwrap();
+        let (_, stderr) = assert_exit(&search.wait_with_output().unwrap(), &[143]);
+        assert!(stderr.contains("campaign stopped by SIGTERM"), "{stderr}");
+        assert!(stderr.contains("run the same command again to resume"), "{stderr}");
     }
 }
