@@ -102,6 +102,9 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
     let command = args::command().term_width(terminal::width().columns());
     let matches =
         command.try_get_matches_from(manual::with_pages(whatif::with_kubectl_flags(args)))?;
+    if let Some(note) = args::single_seed_note(&matches) {
+        input::note(&note);
+    }
     CliArgs::from_arg_matches(&matches)
 }
 

@@ -142,7 +142,7 @@ fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<Comparison> {
 
     if args.without_each {
         let version = load_text(&args.file, scenario, &common)?.version();
-        let rule_name = match args.format {
+        let rule_name = match args.format() {
             SweepFormat::Table | SweepFormat::Svg => Rule::display_name,
             SweepFormat::Csv | SweepFormat::Json => Rule::name,
         };
@@ -307,7 +307,7 @@ fn print(
         let values = cases.iter().map(|(value, _)| value.clone());
         let cases: Vec<VariedCase> = values.zip(results.iter().cloned()).collect();
         let report = VariedReport { title, seeds, key, cases: &cases };
-        return match args.format {
+        return match args.format() {
             SweepFormat::Table => report.table(out),
             SweepFormat::Csv => report.csv(out),
             SweepFormat::Json => report.json(out),
@@ -317,7 +317,7 @@ fn print(
 
     let Some(results) = results.first() else { return Ok(()) };
     let report = SweepReport { title, seeds, results };
-    match args.format {
+    match args.format() {
         SweepFormat::Table => report.table(out),
         SweepFormat::Csv => report.csv(out),
         SweepFormat::Json => report.json(out),

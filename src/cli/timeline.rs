@@ -5,6 +5,7 @@ use std::io;
 use crate::cli::args::{TimelineArgs, TimelineFormat};
 use crate::cli::error::{CliError, CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
+use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
@@ -18,6 +19,16 @@ use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
 use sim_servers::real_runner::RealFinished;
 use sim_store::time::{Span, Time};
+
+/// `--output` may overwrite an earlier timeline, in any format.
+const TIMELINES: OutputKind = OutputKind {
+    name: "a timeline",
+    matches: |text| {
+        text.starts_with(r#"{"type":"timeline""#)
+            || text.starts_with("<svg ")
+            || text.contains("\nSeconds since ")
+    },
+};
 
 pub(super) fn run(
     args: &TimelineArgs,
@@ -33,23 +44,30 @@ pub(super) fn run(
     // Validate the options before running the scenario.
     time("--since", args.since.as_ref(), &plan)?;
     time("--until", args.until.as_ref(), &plan)?;
-    if args.format == TimelineFormat::Svg && plan.nodes.len() > SVG_NODES_MAX {
+    if args.format() == TimelineFormat::Svg && plan.nodes.len() > SVG_NODES_MAX {
         let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
         return Err(CliError::usage(message, "`sim page` shows larger clusters"));
     }
+    let output = args.output.as_ref().map(|path| OutputFile::at(path, TIMELINES)).transpose()?;
 
     let options = Options { without_logs: true, ..Options::default() };
     let story = if let Some(real) = &real {
         let progress = &Progress::of_run(&plan, None);
         record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
-    } else if args.format == TimelineFormat::Svg {
+    } else if args.format() == TimelineFormat::Svg {
         with_deliveries(&plan)
     } else {
         let needs_losses = false;
         record(&plan, &options, &RecordingOptions::default(), needs_losses)
     };
 
-    print_timeline(args, &story, out)?;
+    if let Some(output) = output {
+        let mut plain = anstream::StripStream::new(Vec::new());
+        print_timeline(args, &story, &mut plain)?;
+        output.write(|file| file.write_all(&plain.into_inner()))?;
+    } else {
+        print_timeline(args, &story, out)?;
+    }
     if let Some(failure) = &story.summary.failure {
         out.flush()?;
         print_failure(err, &plan, failure);
@@ -69,7 +87,7 @@ fn print_timeline(
         story,
         timeline: &timeline,
     };
-    match args.format {
+    match args.format() {
         TimelineFormat::Text => report.text_within(width(), out)?,
         TimelineFormat::Json => report.json(out)?,
         TimelineFormat::Svg => report.svg(out)?,

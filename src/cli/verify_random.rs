@@ -29,7 +29,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
         let message = format!("`--seed {first_seed}` is too large");
         return Err(CliError::usage(message, "choose a smaller seed"));
     };
-    let directory = args.random.out.as_deref();
+    let directory = args.keep.as_deref();
     if let Some(directory) = directory {
         output::check_unused(directory)?;
     }

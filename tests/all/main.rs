@@ -30,6 +30,7 @@ mod failure_causes;
 mod faults;
 mod fidelity;
 mod file_access;
+mod flags;
 mod fuzz;
 mod generated_docs;
 mod golden_logs;

@@ -130,3 +130,12 @@ fn occupied_port_is_an_error() {
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&output.stderr).contains("cannot listen on 127.0.0.1"));
 }
+
+#[test]
+fn overrides_reach_the_page() {
+    let server = PlaygroundProcess::start(&["@master_dies", "--seed", "77", "--as", "valkey-9.1"]);
+    let text: String = serde_json::from_str(&server.send("GET /scenario", OWN, "").1).unwrap();
+    let plan = sim_scenario::load("scenario", text.as_bytes(), &[]).unwrap();
+    assert_eq!(plan.header.seed.0, 77);
+    assert!(plan.servers().starts_with("Valkey 9.1"), "{text}");
+}

@@ -32,7 +32,7 @@ pub(in crate::cli) struct FaultArgs {
 
     /// Keep the output and the session of each run in this directory [default: a temporary one,
     /// unless all runs pass].
-    #[arg(long, value_name = "DIR", requires = "faults")]
+    #[arg(long, visible_alias = "out", value_name = "DIR", requires = "faults")]
     pub(in crate::cli) keep: Option<PathBuf>,
 
     /// The output format.

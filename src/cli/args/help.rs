@@ -39,6 +39,7 @@ Exit codes:
        unknown
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
+  `sim fuzz` fails for a new violation, but not for a known finding.
   `sim serve -- COMMAND` exits with COMMAND's exit code.";
 
 /// Returns the command-line definition with grouped help.
@@ -96,6 +97,34 @@ mod tests {
             found.entry(long.to_owned()).or_default().push((command.get_name().to_owned(), form));
         }
         command.get_subcommands().for_each(|subcommand| options(subcommand, found));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn out_and_keep_are_interchangeable() {
+        use clap::Parser as _;
+
+        for line in [
+            "sim fuzz --out dir",
+            "sim fuzz merge a --out dir",
+            "sim man --out dir",
+            "sim verify a.toml --server program --out dir",
+            "sim verify --random 1 --server program --out dir",
+            "sim serve --faults kill --out dir -- program",
+        ] {
+            let [out, keep] = [line, &line.replace("--out", "--keep")]
+                .map(|line| format!("{:?}", CliArgs::try_parse_from(line.split(' ')).unwrap()));
+            assert_eq!(out, keep);
+        }
+    }
+
+    #[test]
+    fn every_option_of_fuzz_has_a_heading() {
+        let command = command();
+        for option in command.find_subcommand("fuzz").unwrap().get_arguments() {
+            let has_heading = option.get_help_heading().is_some();
+            assert!(has_heading || option.is_positional(), "{}", option.get_id());
+        }
     }
 
     #[test]

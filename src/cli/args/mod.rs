@@ -14,7 +14,7 @@ mod tradeoff;
 #[cfg(unix)]
 mod verify;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum};
 
@@ -28,7 +28,7 @@ pub(super) use scenario::{
 };
 pub(super) use seeds::{
     ComparisonStage, ExhaustiveArgs, FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs,
-    SearchArgs, ShrinkArgs, SweepArgs, SweepFormat,
+    SearchArgs, ShrinkArgs, SweepArgs, SweepFormat, single_seed_note,
 };
 pub(super) use tradeoff::{TradeoffArgs, TradeoffFormat};
 
@@ -190,6 +190,19 @@ pub(super) struct PlaygroundArgs {
     #[arg(value_name = "SCENARIO")]
     pub(super) scenario: Option<PathBuf>,
 
+    /// The random seed of the scenario.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "scenario")]
+    pub(super) seed: Option<u64>,
+
+    /// The server version to simulate in the scenario, for example `valkey-9.1` (see
+    /// `sim versions`).
+    #[arg(long = "as", value_name = "VERSION", requires = "scenario")]
+    pub(super) version: Option<String>,
+
+    /// Override a setting of the scenario, for example `network.latency=5ms`.
+    #[arg(long, value_name = "KEY=VALUE", requires = "scenario")]
+    pub(super) set: Vec<String>,
+
     /// The port on 127.0.0.1 [default: the first free port from 8379].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) port: Option<u16>,
@@ -199,8 +212,19 @@ pub(super) struct PlaygroundArgs {
     pub(super) no_browser: bool,
 
     /// Write a self-contained HTML file instead of serving. This needs a build with WebAssembly.
-    #[arg(long, short, value_name = "FILE", conflicts_with_all = ["scenario", "port", "no_browser"])]
+    #[arg(long, short, value_name = "FILE", conflicts_with_all = ["scenario", "seed", "version", "set", "port", "no_browser"])]
     pub(super) output: Option<PathBuf>,
+}
+
+impl PlaygroundArgs {
+    pub(super) fn scenario(&self) -> Option<ScenarioArgs> {
+        Some(ScenarioArgs {
+            file: self.scenario.clone()?,
+            seed: self.seed,
+            version: self.version.clone(),
+            set: self.set.clone(),
+        })
+    }
 }
 
 #[derive(Debug, clap::Args)]
@@ -269,7 +293,7 @@ pub(super) struct ManArgs {
     pub(super) page: Vec<PathBuf>,
 
     /// Write man pages for all commands to this directory.
-    #[arg(long, value_name = "DIR", conflicts_with = "page")]
+    #[arg(long, alias = "keep", value_name = "DIR", conflicts_with = "page")]
     pub(super) out: Option<PathBuf>,
 }
 
@@ -288,6 +312,16 @@ impl Color {
             Color::Never => anstream::ColorChoice::Never,
         }
     }
+}
+
+/// Returns the format that the extension of an output file names, if the command has that format.
+fn format_of_file<F: ValueEnum>(path: Option<&Path>) -> Option<F> {
+    let name = match path?.extension()?.to_str()? {
+        "jsonl" | "ndjson" => "json",
+        extension => extension,
+    };
+    let ignore_case = true;
+    F::from_str(name, ignore_case).ok()
 }
 
 #[cfg(test)]

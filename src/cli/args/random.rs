@@ -1,7 +1,5 @@
 //! Arguments of `sim verify --random`.
 
-use std::path::PathBuf;
-
 use clap::builder::ArgPredicate;
 
 #[derive(Debug, clap::Args)]
@@ -18,13 +16,9 @@ pub(in crate::cli) struct RandomArgs {
         id = "random",
         value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000),
-        conflicts_with_all = ["file", "cli", "runs", "seeds", "keep", "backend", "against"]
+        conflicts_with_all = ["file", "cli", "runs", "seeds", "backend", "against"]
     )]
     pub(in crate::cli) count: Option<u32>,
-
-    /// Write a scenario file for each disagreement or crash to this directory, which must be empty.
-    #[arg(long, value_name = "DIR", requires = "random", conflicts_with = "file")]
-    pub(in crate::cli) out: Option<PathBuf>,
 
     /// Report the scenarios as they were generated, without shrinking them.
     #[arg(long, requires = "random", conflicts_with = "file")]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-use crate::cli::args::JobsArgs;
+use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
 
 #[derive(Debug, clap::Args)]
@@ -106,12 +106,22 @@ pub(in crate::cli) struct TimelineArgs {
     #[arg(long, alias = "to", value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
-    /// The output format.
-    #[arg(long, value_enum, default_value_t = TimelineFormat::Text)]
-    pub(in crate::cli) format: TimelineFormat,
+    /// The output format [default: the extension of `--output`, or text].
+    #[arg(long, value_enum)]
+    format: Option<TimelineFormat>,
+
+    /// Write to this file instead of standard output.
+    #[arg(long, short, value_name = "FILE")]
+    pub(in crate::cli) output: Option<PathBuf>,
 
     #[command(flatten)]
     pub(in crate::cli) servers: ServerArgs,
+}
+
+impl TimelineArgs {
+    pub(in crate::cli) fn format(&self) -> TimelineFormat {
+        self.format.or(format_of_file(self.output.as_deref())).unwrap_or(TimelineFormat::Text)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{Subcommand, ValueEnum};
+use clap::{ArgMatches, Subcommand, ValueEnum};
 
-use crate::cli::args::JobsArgs;
+use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
 use sim_fuzz::exhaustive::{
     PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
@@ -35,9 +35,9 @@ pub(in crate::cli) struct SweepArgs {
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 
-    /// The output format.
-    #[arg(long, value_enum, default_value_t = SweepFormat::Table)]
-    pub(in crate::cli) format: SweepFormat,
+    /// The output format [default: the extension of `--output`, or text].
+    #[arg(long, value_enum)]
+    format: Option<SweepFormat>,
 
     /// Write to this file instead of standard output.
     #[arg(long, short, value_name = "FILE")]
@@ -60,6 +60,31 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, conflicts_with_all = ["vary", "server"])]
     pub(in crate::cli) without_each: bool,
 }
+
+impl SweepArgs {
+    pub(in crate::cli) fn format(&self) -> SweepFormat {
+        self.format.or(format_of_file(self.output.as_deref())).unwrap_or(SweepFormat::Table)
+    }
+}
+
+/// Returns a note if `--seeds N` selects one seed, although it can be read as a number of seeds.
+pub(in crate::cli) fn single_seed_note(matches: &ArgMatches) -> Option<String> {
+    let (_, options) = matches.subcommand()?;
+    let seeds = options.try_get_one::<Seeds>("seeds").ok()??;
+    let number: u64 = options.get_raw("seeds")?.next()?.to_str()?.parse().ok()?;
+    if seeds.count() > 1 || !(2..=Seeds::COUNT_MAX).contains(&number) {
+        return None;
+    }
+    Some(format!(
+        "`--seeds {number}` runs only seed {number}; for {number} seeds, write `--seeds 1..{number}`"
+    ))
+}
+
+// The headings of `sim fuzz --help`.
+const TEST_CASES: &str = "Test cases";
+const BUDGET: &str = "Budget";
+const RESULTS: &str = "Results";
+const REAL_SERVERS: &str = "Real servers";
 
 const FUZZ_EXAMPLES: &str = "\
 Examples:
@@ -99,79 +124,79 @@ pub(in crate::cli) struct SearchArgs {
     pub(in crate::cli) scenario: Option<PathBuf>,
 
     /// Override a setting of the scenario, for example `config.cluster-node-timeout=5000`.
-    #[arg(long, value_name = "KEY=VALUE", requires = "scenario")]
+    #[arg(long, value_name = "KEY=VALUE", requires = "scenario", help_heading = TEST_CASES)]
     pub(in crate::cli) set: Vec<String>,
 
     /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
     /// fuzz`).
-    #[arg(long, value_name = "PROFILE", default_value = "default")]
+    #[arg(long, value_name = "PROFILE", default_value = "default", help_heading = TEST_CASES)]
     pub(in crate::cli) profile: String,
 
     /// Print the test case of a seed, or the shrunk scenario of a finding, and exit. With `--out`,
     /// the campaign is read from that directory.
-    #[arg(long, value_name = "SEED|ID", conflicts_with_all = ["seeds", "time", "shard"])]
+    #[arg(long, value_name = "SEED|ID", conflicts_with_all = ["seeds", "time", "shard"], help_heading = RESULTS)]
     pub(in crate::cli) show: Option<String>,
 
     /// Print every finding and the complete coverage, instead of one screen.
-    #[arg(long, conflicts_with_all = ["show", "with_each"])]
+    #[arg(long, conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
     pub(in crate::cli) full: bool,
 
     /// The output format.
-    #[arg(long, value_enum, default_value_t = FuzzFormat::Text, conflicts_with_all = ["show", "with_each"])]
+    #[arg(long, value_enum, default_value_t = FuzzFormat::Text, conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
     pub(in crate::cli) format: FuzzFormat,
 
     /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
     /// `sim versions`).
-    #[arg(long = "as", value_name = "VERSION")]
+    #[arg(long = "as", value_name = "VERSION", help_heading = TEST_CASES)]
     pub(in crate::cli) version: Option<String>,
 
     /// Report only new bugs by simulating servers in which the known protocol bugs are fixed.
-    #[arg(long, value_name = "BUGS", value_parser = ["known"])]
+    #[arg(long, value_name = "BUGS", value_parser = ["known"], help_heading = TEST_CASES)]
     pub(in crate::cli) without: Option<String>,
 
     /// Toggle each version-specific behaviour in turn and report how many violations each change
     /// fixes or introduces. Uses the first 200 test cases unless `--seeds` is given.
-    #[arg(long, conflicts_with_all = ["time", "out", "shard"])]
+    #[arg(long, conflicts_with_all = ["time", "out", "shard"], help_heading = TEST_CASES)]
     pub(in crate::cli) with_each: bool,
 
     /// The inclusive range of seeds, for example `0..9999`.
-    #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
+    #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true, help_heading = BUDGET)]
     pub(in crate::cli) seeds: Option<Seeds>,
 
     /// How long to search and shrink, for example `10m`. If neither `--for` nor `--seeds` is given, the first
     /// 10,000 seeds are tested.
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME", help_heading = BUDGET)]
     pub(in crate::cli) time: Option<String>,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = BUDGET)]
     pub(in crate::cli) jobs: JobsArgs,
 
     /// Save the campaign, its findings and the full report in this directory. If it already contains a campaign,
     /// resume it.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, alias = "keep", value_name = "DIR", help_heading = RESULTS)]
     pub(in crate::cli) out: Option<PathBuf>,
 
-    /// Replay each finding on this `redis-server` or `valkey-server`, and record the result in the
-    /// finding's scenario file. Can be repeated.
+    /// Replay the model's findings on this `redis-server` or `valkey-server`, and record the results
+    /// in their scenario files. Can be repeated. To search on a server, use `--on-server`.
     #[cfg(unix)]
-    #[arg(long, value_name = "PROGRAM", requires = "out", conflicts_with = "on_server")]
+    #[arg(long, value_name = "PROGRAM", requires = "out", conflicts_with = "on_server", help_heading = REAL_SERVERS)]
     pub(in crate::cli) server: Vec<PathBuf>,
 
     /// Search on this `redis-server` or `valkey-server` instead of the model, on virtual time
     /// (Linux only). Findings are also shrunk on it.
-    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["version", "without", "with_each"])]
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["version", "without", "with_each"], help_heading = REAL_SERVERS)]
     pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// Split the seeds into shards and run only one, for example `0/4` for the first of four. If
     /// the index is omitted (`/4`), it is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or
     /// JOB_COMPLETION_INDEX.
-    #[arg(long, value_name = "I/N")]
+    #[arg(long, value_name = "I/N", help_heading = BUDGET)]
     pub(in crate::cli) shard: Option<String>,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Exhaustive search")]
     pub(in crate::cli) schedules: ExhaustiveArgs,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Comparison of two builds")]
     pub(in crate::cli) comparison: ComparisonArgs,
 }
 
@@ -261,7 +286,7 @@ pub(in crate::cli) struct MergeArgs {
     pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// The directory for the merged campaign.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, alias = "keep", value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
 
     /// Print every finding and the complete coverage, instead of one screen.

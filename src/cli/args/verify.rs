@@ -44,8 +44,9 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, value_name = "FIRST..LAST", default_value = "1..200", value_parser = seeds)]
     pub(in crate::cli) seeds: Seeds,
 
-    /// Keep the servers' configuration, logs and data in this directory.
-    #[arg(long, value_name = "DIR")]
+    /// Keep the servers' configuration, logs and data in this directory, which must be empty. With
+    /// `--random`, it gets a scenario file for each disagreement or crash instead.
+    #[arg(long, visible_alias = "out", value_name = "DIR")]
     pub(in crate::cli) keep: Option<PathBuf>,
 
     /// The output format.

@@ -21,8 +21,8 @@ const HOW_TO_BUILD: &str = "\
 this in a clone of the sources:
     rustup target add wasm32-unknown-unknown
     web/build
-and open target/playground/playground.html. This takes about ten minutes. To embed
-that file in `sim`, also run
+and open target/playground/playground.html. This takes about five minutes. To
+embed that file in `sim`, also run
     PLAYGROUND=\"$PWD/target/playground/playground.html\" \\
         cargo install --locked --path . --features playground";
 

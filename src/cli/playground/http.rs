@@ -6,6 +6,7 @@
 use std::io::{self, Read};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use oxhttp::model::header::{self, HeaderName};
 use oxhttp::model::{Body, Request, Response, StatusCode};
@@ -19,6 +20,9 @@ const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/playground.html"));
 /// The first free one of these ports is the default, so that links usually survive a restart.
 const PORTS: RangeInclusive<u16> = 8379..=8478;
 const CONNECTIONS_MAX: usize = 128;
+/// The time after which a silent connection gives up its place. It is long, because oxhttp then
+/// sends an error, which a browser that has connected in advance could take for its response.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The largest request. It leaves room for the JSON escapes in the largest scenario.
 const BODY_MAX: usize = 4 << 20;
 
@@ -30,6 +34,7 @@ const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) fn listen(
     port: Option<u16>,
     scenario: Option<&str>,
+    idle_timeout: Duration,
 ) -> CliResult<(ListeningServer, SocketAddr)> {
     let ports = port.map_or(PORTS, |port| port..=port);
     let mut address = SocketAddr::from((Ipv4Addr::LOCALHOST, *ports.start()));
@@ -37,6 +42,7 @@ pub(super) fn listen(
         let site = PlaygroundSite::new(scenario);
         let server = Server::new(move |request| site.respond(request))
             .bind(address)
+            .with_global_timeout(idle_timeout)
             .with_max_concurrent_connections(CONNECTIONS_MAX);
         let error = match server.spawn() {
             Ok(server) => return Ok((server, address)),
@@ -125,4 +131,19 @@ fn response(status: StatusCode, content_type: &str, body: impl Into<Body>) -> Re
         .header(header::X_FRAME_OPTIONS, "DENY")
         .body(body.into())
         .expect("the headers are valid")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpStream;
+
+    use super::*;
+
+    #[test]
+    fn idle_connection_is_closed() {
+        let (_server, address) = listen(None, None, Duration::from_millis(1)).unwrap();
+        let mut idle = TcpStream::connect(address).unwrap();
+        idle.set_read_timeout(Some(IDLE_TIMEOUT)).unwrap();
+        assert!(idle.read_to_end(&mut Vec::new()).is_ok());
+    }
 }

@@ -7,7 +7,7 @@ mod workers;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use crate::cli::args::PlaygroundArgs;
+use crate::cli::args::{PlaygroundArgs, ScenarioArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::{ScenarioFiles, note};
 use crate::cli::load;
@@ -19,9 +19,9 @@ pub(super) fn run(args: &PlaygroundArgs, out: &mut dyn io::Write) -> CliResult {
         return export::run(path);
     }
 
-    let scenario = args.scenario.as_deref().map(self_contained).transpose()?;
+    let scenario = args.scenario().as_ref().map(self_contained).transpose()?;
     let fragment = if scenario.is_some() { "#given=scenario" } else { "" };
-    let (server, address) = http::listen(args.port, scenario.as_deref())?;
+    let (server, address) = http::listen(args.port, scenario.as_deref(), http::IDLE_TIMEOUT)?;
 
     let url = format!("http://{address}/{fragment}");
     writeln!(out, "The playground is at {url}\nPress Ctrl-C to stop it.")?;
@@ -40,17 +40,20 @@ fn open_browser(url: &str) {
     }
 }
 
-/// Returns the text of a scenario with the files that it refers to, because requests read no files.
-fn self_contained(path: &Path) -> CliResult<String> {
+/// Returns the text of a scenario with its overrides and the files that it refers to, because
+/// requests read no files.
+fn self_contained(scenario: &ScenarioArgs) -> CliResult<String> {
+    let path = &scenario.file;
+    let overrides = scenario.overrides();
     let name = load::name(path);
     let bytes = load::text(path)?;
-    let plan = load::load_text(path, &bytes, &[])?;
+    let plan = load::load_text(path, &bytes, &overrides)?;
     let too_large = |error| CliError::usage(format!("{name}: {error}"), "use `sim run` instead");
     limits::check_plan(&plan).map_err(too_large)?;
 
     let mut text = plan.source.file().text.to_string();
-    if sim_scenario::load(&name, text.as_bytes(), &[]).is_err() {
-        text = with_embedded_files(path, &bytes).ok_or_else(|| {
+    if !overrides.is_empty() || sim_scenario::load(&name, text.as_bytes(), &[]).is_err() {
+        text = with_embedded_files(path, &bytes, &overrides).ok_or_else(|| {
             let message = format!("{name} refers to files that the playground cannot embed");
             CliError::usage(message, "use `sim page` to view its run in a browser")
         })?;
@@ -60,8 +63,8 @@ fn self_contained(path: &Path) -> CliResult<String> {
     Ok(text)
 }
 
-fn with_embedded_files(path: &Path, bytes: &[u8]) -> Option<String> {
-    let file = sim_scenario::parse("scenario", bytes, &[]).ok()?;
+fn with_embedded_files(path: &Path, bytes: &[u8], overrides: &[String]) -> Option<String> {
+    let file = sim_scenario::parse("scenario", bytes, overrides).ok()?;
     let text = embed_files(file, &ScenarioFiles::of(path))?.to_toml().ok()?;
     sim_scenario::load("scenario", text.as_bytes(), &[]).ok()?;
     Some(text)
