@@ -6,6 +6,9 @@ use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read, warn};
+use crate::cli::servers::ServerArgs;
+use sim_runner::sweep::Seeds;
+use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
 
 /// Loads a scenario with the overrides given on the command line.
@@ -52,6 +55,7 @@ fn is_server_log(text: &[u8]) -> bool {
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
     print_notes(&plan.notes);
+    print_notes(revision_note(plan).as_slice());
     for warning in plan.ignored_directives().iter().chain(&plan.retired_rules()) {
         warn(warning);
     }
@@ -82,6 +86,26 @@ pub(super) fn load_changed(
     overrides.push(change.to_owned());
     let changed = load_text(&args.file, &text, &overrides)?;
     Ok([unchanged, changed])
+}
+
+/// Rejects an override of the seed or the version that `--seeds` or `--server` would replace.
+pub(super) fn reject_ignored_override(
+    pair: &str,
+    seeds: Option<Seeds>,
+    servers: &ServerArgs,
+) -> CliResult<()> {
+    let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    let key = key.replace(['"', '\'', ' '], "");
+    if key == "cluster.version" && servers.is_given() {
+        let message = format!("`{pair}` has no effect, because `--server` selects the version");
+        return Err(CliError::usage(message, "run the command once for each program"));
+    }
+    if key == "seed" && seeds.is_some() {
+        let message = format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
+        let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
+        return Err(CliError::Usage(message, hint));
+    }
+    Ok(())
 }
 
 /// Reads the text of a scenario from a file, standard input or the built-in collection.

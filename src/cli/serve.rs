@@ -29,6 +29,7 @@ use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
+use sim_scenario::plan::recording::SESSION_END;
 use sim_servers::real::RealError;
 use sim_servers::verify::foreign_addresses;
 
@@ -321,10 +322,8 @@ fn server_error(error: ServerError) -> CliError {
 }
 
 /// Recorded sessions are recognised by their last step, which is always this comment.
-const RECORDINGS: OutputKind = OutputKind {
-    name: "a recorded session",
-    matches: |text| text.contains("# the end of the session"),
-};
+const RECORDINGS: OutputKind =
+    OutputKind { name: "a recorded session", matches: |text| text.contains(SESSION_END) };
 
 fn save(file: &OutputFile, session: &LiveSession<'_>) -> CliResult<()> {
     let Some(text) = session.scenario(true) else {

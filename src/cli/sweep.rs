@@ -7,7 +7,7 @@ use crate::cli::args::{SweepArgs, SweepFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_error, print_failure};
 use crate::cli::input::note;
 use crate::cli::jobs;
-use crate::cli::load::{load_text, text};
+use crate::cli::load::{load_text, reject_ignored_override, text};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{RealServers, replay_command, run_error};
@@ -30,7 +30,9 @@ const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: 
 /// Runs `sim sweep`. After a signal, it still reports the runs that have finished.
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     // Check all inputs and the output file before the first run.
-    reject_ignored_overrides(args)?;
+    for pair in args.set.iter().chain(&args.vary) {
+        reject_ignored_override(pair, Some(args.seeds), &args.servers)?;
+    }
     // Standard input cannot be read again for each case.
     let scenario = text(&args.file)?;
     let comparison = comparison(args, &scenario)?;
@@ -168,26 +170,6 @@ fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<Comparison> {
 
 fn with_override(common: &[String], extra: String) -> Vec<String> {
     [common, &[extra]].concat()
-}
-
-/// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`, and the
-/// model's version on real servers.
-fn reject_ignored_overrides(args: &SweepArgs) -> CliResult<()> {
-    for pair in args.set.iter().chain(&args.vary) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let key = key.replace(['"', '\'', ' '], "");
-        if key == "cluster.version" && args.servers.is_given() {
-            let message = format!("`{pair}` has no effect, because `--server` selects the version");
-            return Err(CliError::usage(message, "run one sweep for each program"));
-        }
-        if key == "seed" {
-            let message =
-                format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
-            let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
-            return Err(CliError::Usage(message, hint));
-        }
-    }
-    Ok(())
 }
 
 /// Returns the requested measures. The default is every measure that applies to the scenario.

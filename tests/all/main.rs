@@ -56,6 +56,7 @@ mod real_story;
 mod redis_words;
 mod replies;
 mod resp3;
+mod revisions;
 mod scenarios;
 mod searches;
 mod serve;

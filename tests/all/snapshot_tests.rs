@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::common;
 use crate::support::project::{Finished, Project};
+use sim_scenario::revision::MODEL_REVISION;
 
 const CRASH: &str = r#"
 config.cluster-node-timeout = 1000
@@ -35,10 +36,11 @@ fn a_snapshot_is_created_compared_and_updated() {
     let proposed = project.read(pending);
 
     project.sim("test --update").assert(0, &["... created snapshots/a/crash.snap"]);
+    let info = format!("info:\n  model_revision: {MODEL_REVISION}");
     let transcript = project.sim("run scenarios/a/crash.toml").stdout.replace('\r', "");
     assert_eq!(
         project.read(snapshot),
-        format!("---\nsource: scenarios/a/crash.toml\n---\n{transcript}")
+        format!("---\nsource: scenarios/a/crash.toml\n{info}\n---\n{transcript}")
     );
     assert_eq!(project.read(snapshot), proposed);
     assert!(!project.has(pending));
@@ -176,7 +178,7 @@ fn a_scenario_can_expect_a_failure_or_be_ignored() {
     project.sim("test passes.toml -u").assert(1, &["ended with exit code 0, expected 1"]);
     project
         .sim("test slow.toml")
-        .assert(0, &["... ignored, takes a day", "0 passed; 0 failed; 1 ignored"]);
+        .assert(0, &["... ignored, takes a day", "no scenario ran. 0 passed; 0 failed; 1 ignored"]);
     project.sim("test slow.toml --include-ignored").assert(1, &["does not exist"]);
     project.sim("check wrong.toml").assert(2, &["invalid `exit-code` 2", "`only` is empty"]);
 }
@@ -292,4 +294,61 @@ fn a_snapshot_from_before_patch_releases_were_modelled_passes() {
     project.sim("test a.toml").assert(0, &[]);
     project.write("a.toml", &scenario("redis-7.0"));
     project.sim("test a.toml").assert(1, &["Redis 7.0.15"]);
+}
+
+#[test]
+fn a_snapshot_may_start_with_a_byte_order_mark() {
+    let project = Project::with(&[("a.toml", &with_step("ping one"))]);
+    project.sim("test a.toml -u").assert(0, &[]);
+    project.write("snapshots/a.snap", &format!("\u{feff}{}", project.read("snapshots/a.snap")));
+    project.sim("test a.toml").assert(0, &["... ok"]);
+
+    project.write("a.toml", &with_step("ping two"));
+    project.sim("test a.toml").assert(1, &["-\"one\""]).assert_lacks("revision");
+    project.sim("test a.toml -u").assert(0, &["1 updated"]);
+}
+
+#[test]
+fn insta_update_selects_the_files_to_write() {
+    let scenario = with_step("ping current");
+    for (value, code, expected) in [
+        ("no", 1, ""),
+        ("auto", 1, "missing.snap.new outdated.snap.new"),
+        ("new", 1, "missing.snap.new outdated.snap.new"),
+        ("unseen", 1, "missing.snap outdated.snap.new"),
+        ("always", 0, "missing.snap outdated.snap"),
+        ("force", 0, "matching.snap missing.snap outdated.snap"),
+        ("allways", 2, ""),
+    ] {
+        let project = Project::with(&[
+            ("matching.toml", &(with_step("wait 1s") + "test.stable = true")),
+            ("snapshots/matching.snap", "---\nsource: matching.toml\n---\n# wait 1s\n"),
+            ("missing.toml", &scenario),
+            ("outdated.toml", &scenario),
+            ("snapshots/outdated.snap", "---\nsource: outdated.toml\n---\nformer\n"),
+        ]);
+        Finished::of(project.command("test .").env("INSTA_UPDATE", value)).assert(code, &[]);
+
+        let entries = fs::read_dir(project.path("snapshots")).unwrap();
+        let mut written: Vec<String> =
+            entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        written.retain(|name| project.read(&format!("snapshots/{name}")).contains("revision"));
+        written.sort();
+        assert_eq!(written.join(" "), expected, "{value}");
+    }
+}
+
+#[test]
+fn output_with_overrides_is_compared_but_never_stored() {
+    let project = Project::with(&[("a.toml", &(with_step("cluster info") + "test.stable = true"))]);
+    project.sim("test a.toml -u").assert(0, &[]);
+    project.sim("test a.toml --set network.latency=5ms").assert(0, &[]);
+
+    let larger = "test a.toml --set cluster.masters=4";
+    project.sim(larger).assert(1, &["+cluster_size:4"]).assert_lacks("--update");
+    assert!(!project.has("snapshots/a.snap.new"));
+    Finished::of(project.command(larger).env("INSTA_UPDATE", "always")).assert(1, &["ignored"]);
+    project.sim(&format!("{larger} -u")).assert(2, &["cannot be used with"]);
+    project.sim(&format!("{larger} --seeds 0..1")).assert(1, &["--seed 0 --set cluster.masters=4"]);
+    project.sim("test a.toml --set seed=5 --seeds 0..1").assert(2, &["has no effect"]);
 }

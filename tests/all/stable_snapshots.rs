@@ -148,3 +148,32 @@ fn workloads_and_errors_have_no_times() {
     project.write("a.toml", &scenario);
     project.sim("test a.toml --seeds 7").assert(3, &["seed 7: the run ended with exit code 3"]);
 }
+
+#[test]
+fn filtered_logs_have_no_process_ids_or_times() {
+    let project = with_steps(&[
+        "kill 7002",
+        "wait until 7005 is master",
+        "log 7005 | grep won",
+        "cat 7005/redis.log | grep won | grep -n election",
+        "log all | grep won",
+        // Assertions still receive the whole line.
+        "expect output contains 'May 2021'",
+    ]);
+    assert_shared(&project, &["\nFailover election", "\n1:Failover election", "\n7005: Failover"]);
+}
+
+#[test]
+fn a_version_uses_the_shared_snapshot_until_it_has_its_own() {
+    let project = with_steps(&["cluster nodes"]);
+    project.sim("test a.toml --update").assert(0, &[]);
+    project.sim("test a.toml --as valkey-9.1").assert(0, &["... ok"]);
+
+    let project = with_steps(&["redis-server --version"]);
+    project.sim("test a.toml --update").assert(0, &[]);
+    project.sim("test a.toml --as valkey-9.1").assert(1, &["differs from snapshots/a.snap"]);
+    assert!(project.has("snapshots/a@valkey-9.1.snap.new") && !project.has("snapshots/a.snap.new"));
+    project.sim("test a.toml --as valkey-9.1 -u").assert(0, &["created snapshots/a@valkey-9.1"]);
+    project.sim("test a.toml --as valkey-9.1").assert(0, &[]);
+    project.sim("test a.toml").assert(0, &[]);
+}

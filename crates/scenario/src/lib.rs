@@ -27,6 +27,7 @@ pub mod phrases;
 pub mod plan;
 mod redis_conf;
 pub mod relocate;
+pub mod revision;
 pub mod roster;
 pub mod schema;
 mod shape;

@@ -15,8 +15,11 @@ mod tradeoff;
 mod verify;
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use clap::{Parser, Subcommand, ValueEnum};
+
+use sim_scenario::revision::MODEL_REVISION;
 
 pub(super) use cluster::{DiagnoseArgs, DiagnoseFormat, NewArgs, WhatifArgs, WhatifFormat};
 #[cfg(unix)]
@@ -37,13 +40,16 @@ pub(super) use serve::{ServeArgs, ServeSpeed};
 #[cfg(unix)]
 pub(super) use verify::{VerifyArgs, VerifyBackend, VerifyFormat, VerifyReference};
 
-const VERSION: &str =
-    concat!(env!("CARGO_PKG_VERSION"), ", a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1");
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (model revision {MODEL_REVISION})", env!("CARGO_PKG_VERSION")));
+static LONG_VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{}, a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1", *VERSION));
 
 /// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding
 /// in virtual time.
 #[derive(Debug, Parser)]
-#[command(name = "sim", version, long_version = VERSION, after_help = help::AFTER_HELP, max_term_width = 100)]
+#[command(name = "sim", version = VERSION.as_str(), long_version = LONG_VERSION.as_str())]
+#[command(after_help = help::AFTER_HELP, max_term_width = 100)]
 pub(super) struct CliArgs {
     #[command(subcommand)]
     pub(super) command: CliCommand,
@@ -341,7 +347,7 @@ mod tests {
             let (major, minor, _) = version.release().number();
             let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-8.2");
             let number = format!(" {major}.{minor}");
-            assert_eq!(super::VERSION.contains(&number), is_outer, "{name}");
+            assert_eq!(super::LONG_VERSION.contains(&number), is_outer, "{name}");
         }
     }
 }

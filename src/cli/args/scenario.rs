@@ -61,17 +61,22 @@ pub(in crate::cli) struct TestArgs {
     pub(in crate::cli) paths: Vec<PathBuf>,
 
     /// Create missing snapshots and update outdated ones.
-    #[arg(long, short, conflicts_with = "server")]
+    #[arg(long, short, conflicts_with_all = ["server", "set"])]
     pub(in crate::cli) update: bool,
 
     /// Run only the scenarios whose path contains this text. Can be repeated.
     #[arg(long, short = 'k', value_name = "TEXT")]
     pub(in crate::cli) filter: Vec<String>,
 
-    /// The server version to simulate, for example `valkey-9.1`. Each version has its own
-    /// snapshots.
+    /// The server version to simulate, for example `valkey-9.1`. A version without a snapshot of
+    /// its own uses the shared one, if that is stable.
     #[arg(long = "as", value_name = "VERSION", conflicts_with = "server")]
     pub(in crate::cli) version: Option<String>,
+
+    /// Override a setting in every scenario, for example `network.latency=5ms`. The output is
+    /// compared with the usual snapshots, and never stored.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(in crate::cli) set: Vec<String>,
 
     #[command(flatten)]
     pub(in crate::cli) servers: ServerArgs,

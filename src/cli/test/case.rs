@@ -16,11 +16,13 @@ use crate::cli::test::layout::SnapshotPath;
 use crate::cli::test::real;
 use crate::cli::test::seeds::{self, FailedSeeds};
 use crate::cli::test::snap_file::{self, StoredSnapshot};
+use crate::cli::test::update::UpdateMode;
 use sim_runner::report::snapshot::{self, SnapshotRun};
 use sim_runner::runner::{self, Options};
 use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
 use sim_scenario::plan::Plan;
+use sim_scenario::revision::{self, MODEL_REVISION};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
@@ -32,9 +34,10 @@ pub(super) struct TestMode<'a> {
     /// The modelled version that `--as` selects.
     pub(super) version: Option<&'static str>,
     pub(super) seeds: Option<Seeds>,
-    pub(super) update: bool,
+    /// The overrides of `--set`.
+    pub(super) set: &'a [String],
+    pub(super) update: UpdateMode,
     pub(super) include_ignored: bool,
-    pub(super) writes_pending: bool,
 }
 
 impl TestMode<'_> {
@@ -55,7 +58,9 @@ pub(super) struct TestCase<'a> {
 struct ReadyCase {
     plan: Plan,
     stored: Option<StoredSnapshot>,
-    /// The snapshot file to write. Only set with `--update`.
+    /// The file of `stored`, if `--as` has fallen back to the snapshot that all versions share.
+    shared_file: Option<PathBuf>,
+    /// The snapshot file to write, if the output is to be stored.
     output: Option<OutputFile>,
 }
 
@@ -127,6 +132,8 @@ pub(super) struct CaseResult {
     pub(super) name: String,
     /// The path of the snapshot, for messages.
     pub(super) snapshot: String,
+    /// An explanation if another revision of the model has stored the snapshot.
+    pub(super) revision_note: Option<String>,
     pub(super) outcome: CaseOutcome,
     pub(super) elapsed: Duration,
 }
@@ -180,7 +187,7 @@ impl<'a> TestCase<'a> {
                 Some(servers) => real::load(servers, path, is_named, mode),
                 None => load_for_model(path, is_named, mode),
             };
-            let ready = plan.and_then(|plan| ReadyCase::load(plan, &snapshot, mode));
+            let ready = plan.and_then(|plan| ReadyCase::load(plan, path, &snapshot, mode));
             cases.push(TestCase { name, snapshot, mode, ready });
         }
         Ok(cases)
@@ -197,9 +204,13 @@ impl<'a> TestCase<'a> {
             }),
             Err(outcome) => outcome.clone(),
         };
+
+        let ready = self.ready.as_ref().ok();
+        let shared_file = ready.and_then(|ready| ready.shared_file.as_ref());
         CaseResult {
             name: self.name.clone(),
-            snapshot: display_name(&self.snapshot.file),
+            snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
+            revision_note: ready.and_then(ReadyCase::revision_note),
             outcome,
             elapsed: stopwatch.elapsed(),
         }
@@ -213,12 +224,14 @@ impl<'a> TestCase<'a> {
             return self.check_seeds(ready, self.mode.seeds.unwrap_or(Seeds::from(own_seed)));
         }
         if let Some(seeds) = self.mode.seeds
-            && !self.mode.update
+            && ready.output.is_none()
         {
             return self.check_seeds(ready, seeds);
         }
 
-        snap_file::discard_pending(&self.snapshot.file);
+        if self.mode.set.is_empty() {
+            snap_file::discard_pending(&self.snapshot.file);
+        }
         let text = self.output(plan, own_seed)?;
 
         // A snapshot that only some of the seeds produce must not be stored.
@@ -279,24 +292,28 @@ impl<'a> TestCase<'a> {
 
     fn compare_or_store(&self, ready: &ReadyCase, text: String) -> CliResult<CaseOutcome> {
         let ReadyCase { stored, output, .. } = ready;
-        let new = StoredSnapshot { source: self.snapshot.source.clone(), text };
+        let new = StoredSnapshot {
+            source: self.snapshot.source.clone(),
+            revision: Some(MODEL_REVISION),
+            text,
+        };
         let is_same = stored.as_ref().is_some_and(|stored| is_same_output(&stored.text, &new.text));
 
-        // The header is ignored in the comparison, but `--update` still rewrites it if the scenario
-        // was renamed.
+        // A matching snapshot keeps its revision, so that an upgrade does not touch every file.
+        let is_renamed = stored.as_ref().is_some_and(|stored| stored.source != new.source);
         if let Some(output) = output
-            && stored.as_ref() != Some(&new)
+            && (!is_same || is_renamed || self.mode.update == UpdateMode::Force)
         {
             snap_file::write(output, &new)?;
         }
         if is_same {
             return Ok(CaseOutcome::Passed);
         }
-        if self.mode.update {
+        if output.is_some() {
             return Ok(if stored.is_some() { CaseOutcome::Updated } else { CaseOutcome::Created });
         }
 
-        if self.mode.writes_pending {
+        if self.mode.update != UpdateMode::No {
             // Ignore write errors, so that the mismatch is still reported in a read-only checkout.
             let pending = snap_file::prepare(&snap_file::pending(&self.snapshot.file));
             let _ = pending.and_then(|pending| snap_file::write(&pending, &new));
@@ -311,25 +328,54 @@ impl<'a> TestCase<'a> {
 impl ReadyCase {
     fn load(
         plan: Plan,
+        scenario: &Path,
         snapshot: &SnapshotPath,
         mode: TestMode<'_>,
     ) -> Result<ReadyCase, CaseOutcome> {
-        if !mode.uses_snapshot(&plan) {
-            return Ok(ReadyCase { plan, stored: None, output: None });
+        let mut ready = ReadyCase { plan, stored: None, shared_file: None, output: None };
+        if !mode.uses_snapshot(&ready.plan) {
+            return Ok(ready);
+        }
+        ready.stored = read_snapshot(&ready.plan, snapshot, mode)?;
+
+        // An exact snapshot names its version, so only a stable one can be shared.
+        let may_share = mode.version.is_some() && ready.plan.test.is_stable;
+        if ready.stored.is_none() && may_share && !mode.update.replaces() {
+            let shared = SnapshotPath::of(scenario, None);
+            ready.stored = read_snapshot(&ready.plan, &shared, TestMode { version: None, ..mode })?;
+            if ready.stored.is_some() {
+                ready.shared_file = Some(shared.file);
+            }
         }
 
-        // The header may name another scenario, which is harmless if that one has been renamed.
-        let stored = snap_file::read(&snapshot.file)?;
-        if let Some(StoredSnapshot { source, .. }) = &stored
-            && *source != snapshot.source
-            && is_owner(&snapshot.root.join(source), snapshot, mode)
-        {
-            return Err(shared_snapshot(&snapshot.source, source, snapshot).into());
+        if mode.update.replaces() || (mode.update == UpdateMode::Unseen && ready.stored.is_none()) {
+            ready.output = Some(snap_file::prepare(&snapshot.file)?);
         }
-
-        let output = if mode.update { Some(snap_file::prepare(&snapshot.file)?) } else { None };
-        Ok(ReadyCase { plan, stored, output })
+        Ok(ready)
     }
+
+    fn revision_note(&self) -> Option<String> {
+        revision::describe_difference("The snapshot", self.stored.as_ref()?.revision)
+    }
+}
+
+/// Reads a scenario's snapshot, in the form that this release would store.
+fn read_snapshot(
+    plan: &Plan,
+    path: &SnapshotPath,
+    mode: TestMode<'_>,
+) -> CliResult<Option<StoredSnapshot>> {
+    let Some(mut stored) = snap_file::read(&path.file)? else { return Ok(None) };
+
+    // The header may name another scenario, which is harmless if that one has been renamed.
+    if stored.source != path.source && is_owner(&path.root.join(&stored.source), path, mode) {
+        return Err(shared_snapshot(&path.source, &stored.source, path));
+    }
+
+    if plan.test.is_stable && stored.revision.is_none() {
+        stored.text = snap_file::normalise(&snapshot::migrate_stable_form(&stored.text));
+    }
+    Ok(Some(stored))
 }
 
 /// Loads a scenario for the model. One that `--seeds` cannot check is an error if the command line
@@ -337,10 +383,11 @@ impl ReadyCase {
 fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Plan, CaseOutcome> {
     let text = text(path)?;
     if let Some(version) = mode.version {
-        check_applies_to(version, &text)?;
+        check_applies_to(version, &text, mode.set)?;
     }
 
-    let overrides: Vec<String> = mode.version.map(version_key).into_iter().collect();
+    let mut overrides = mode.set.to_vec();
+    overrides.extend(mode.version.map(version_key));
     let plan = load_text(path, &text, &overrides)?;
     if let Some(reason) = &plan.test.ignore
         && !mode.include_ignored
@@ -360,9 +407,13 @@ fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Pla
 }
 
 /// Skips a scenario whose `test.versions` excludes `version`.
-pub(super) fn check_applies_to(version: &str, text: &[u8]) -> Result<(), CaseOutcome> {
+pub(super) fn check_applies_to(
+    version: &str,
+    text: &[u8],
+    overrides: &[String],
+) -> Result<(), CaseOutcome> {
     // Syntax errors are reported when the scenario is loaded.
-    let file = sim_scenario::parse("", text, &[]).unwrap_or_default();
+    let file = sim_scenario::parse("", text, overrides).unwrap_or_default();
     match file.test.and_then(|test| test.reason_to_skip(version)) {
         Some(reason) => Err(CaseOutcome::Ignored(reason)),
         None => Ok(()),

@@ -24,10 +24,18 @@ pub(super) struct TestFailure {
 /// Describes why a test failed and what to do next, or returns `None` if it did not fail.
 pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFailure> {
     let TestFailure { summary, mut details } = describe(&result.outcome, &result.snapshot)?;
+    if let Some(note) = &result.revision_note
+        && is_changed_result(&result.outcome)
+    {
+        details += &format!("{note}.\n");
+    }
 
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
     let update = format!("sim test {}{version} --update", Visible(&shell::quote(&result.name)));
     match &result.outcome {
+        CaseOutcome::Missing(_) | CaseOutcome::Mismatch { .. } if !mode.set.is_empty() => {
+            details += "To store this output, move the settings of `--set` into the scenario.\n";
+        }
         CaseOutcome::Missing(_) => {
             details += &format!("If this output is correct, create the snapshot: {update}\n");
         }
@@ -43,12 +51,22 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
                 details += &list_seeds(failed, seeds.count());
             }
             let servers = mode.real.map_or("", RealServers::options);
-            let replay = replay_command(Path::new(&result.name), servers, failed.seeds[0], &[]);
+            let replay =
+                replay_command(Path::new(&result.name), servers, failed.seeds[0], mode.set);
             details += &format!("To replay the run: {replay}{version}\n");
         }
         _ => {}
     }
     Some(TestFailure { summary, details })
+}
+
+/// Returns true for a failure that a correction of the model can cause.
+fn is_changed_result(outcome: &CaseOutcome) -> bool {
+    match outcome {
+        CaseOutcome::Mismatch { .. } | CaseOutcome::WrongExit { .. } => true,
+        CaseOutcome::Seeds(failed) => is_changed_result(&failed.first),
+        _ => false,
+    }
 }
 
 fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {

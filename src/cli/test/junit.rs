@@ -7,6 +7,7 @@ use crate::cli::error::ExitStatus;
 use crate::cli::output::OutputKind;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::failure::failure;
+use crate::cli::test::print::EXIT_CODE_ONLY;
 use sim_runner::report::xml::Escaped;
 
 pub(super) const REPORTS: OutputKind =
@@ -36,10 +37,15 @@ pub(in crate::cli) enum JunitOutcome {
 
 impl JunitOutcome {
     fn of(result: &CaseResult, mode: TestMode<'_>) -> JunitOutcome {
-        if let CaseOutcome::Ignored(reason) = &result.outcome {
-            return JunitOutcome::Skipped(reason.clone());
-        }
-        let Some(failure) = failure(result, mode) else { return JunitOutcome::Passed(None) };
+        let remark = match &result.outcome {
+            CaseOutcome::Ignored(reason) => return JunitOutcome::Skipped(reason.clone()),
+            CaseOutcome::ExitCodePassed => Some(EXIT_CODE_ONLY.to_owned()),
+            CaseOutcome::Created | CaseOutcome::Updated => {
+                Some(format!("stored {}", result.snapshot))
+            }
+            _ => None,
+        };
+        let Some(failure) = failure(result, mode) else { return JunitOutcome::Passed(remark) };
 
         let details = anstream::adapter::strip_str(&failure.details).to_string();
         let summary = failure.summary;

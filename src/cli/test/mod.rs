@@ -10,6 +10,7 @@ mod print;
 mod real;
 mod seeds;
 mod snap_file;
+mod update;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,24 +22,29 @@ use rayon::iter::{ParallelBridge as _, ParallelIterator as _};
 use crate::cli::args::TestArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::jobs;
+use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::{Stopwatch, note_slow_build_for};
 use crate::cli::test::case::{CaseResult, TestCase, TestMode};
 use crate::cli::test::print::TestPrinter;
+use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
 use sim_runner::sweep::Seeds;
 
 pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();
     let version = args.version.as_deref().map(versions::named).transpose()?.map(|(name, _)| name);
+    for pair in &args.set {
+        reject_ignored_override(pair, args.seeds, &args.servers)?;
+    }
     let real = args.servers.probe()?;
     let mode = TestMode {
         real: real.as_ref(),
         version,
         seeds: args.seeds,
-        update: args.update,
+        set: &args.set,
+        update: UpdateMode::of(args)?,
         include_ignored: args.include_ignored,
-        writes_pending: writes_pending(),
     };
 
     let found = discover::scenarios(&args.paths)?;
@@ -110,15 +116,4 @@ fn run_in_order(
         }
     });
     results
-}
-
-/// Returns true if a mismatch should write a `.snap.new` file for `cargo insta review`. As in
-/// insta, this is disabled in CI.
-#[expect(clippy::disallowed_methods, reason = "the variables do not affect a run")]
-fn writes_pending() -> bool {
-    match std::env::var("INSTA_UPDATE").as_deref() {
-        Ok("no") => false,
-        Ok("new") => true,
-        _ => std::env::var("CI").map_or(true, |ci| matches!(ci.as_str(), "" | "0" | "false")),
-    }
 }

@@ -18,6 +18,8 @@ const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
 const NOTICE: Style = AnsiColor::Yellow.on_default();
 
+pub(super) const EXIT_CODE_ONLY: &str = "exit code only (`test.stable` is not set)";
+
 /// Prints test results. It stores the first write error instead of returning it, so that the
 /// remaining tests still run.
 pub(super) struct TestPrinter<'o> {
@@ -54,9 +56,7 @@ impl<'o> TestPrinter<'o> {
     pub(super) fn line(&mut self, result: &CaseResult) {
         let (style, word, detail) = match &result.outcome {
             CaseOutcome::Passed => (GOOD, "ok", String::new()),
-            CaseOutcome::ExitCodePassed => {
-                (GOOD, "ok", ", exit code only (`test.stable` is not set)".to_owned())
-            }
+            CaseOutcome::ExitCodePassed => (GOOD, "ok", format!(", {EXIT_CODE_ONLY}")),
             CaseOutcome::Created => (NOTICE, "created", format!(" {}", result.snapshot)),
             CaseOutcome::Updated => (NOTICE, "updated", format!(" {}", result.snapshot)),
             CaseOutcome::Ignored(reason) => (NOTICE, "ignored", format!(", {reason}")),
@@ -96,24 +96,37 @@ impl<'o> TestPrinter<'o> {
         let failed = results.iter().filter(|result| result.status() != ExitStatus::Success).count();
         let mut ignored = 0;
         let mut updated = 0;
+        let mut not_compared = 0;
         for result in results {
             match result.outcome {
                 CaseOutcome::Ignored(_) => ignored += 1,
                 CaseOutcome::Created | CaseOutcome::Updated => updated += 1,
+                CaseOutcome::ExitCodePassed => not_compared += 1,
                 _ => {}
             }
         }
         let passed = results.len() - failed - ignored;
 
         let mut counts = format!("{passed} passed; {failed} failed");
-        let optional = [(ignored, "ignored"), (updated, "updated"), (filtered_out, "filtered out")];
+        let optional = [
+            (ignored, "ignored"),
+            (updated, "updated"),
+            (not_compared, "not compared with a snapshot"),
+            (filtered_out, "filtered out"),
+        ];
         for (count, label) in optional {
             if count > 0 {
                 counts += &format!("; {count} {label}");
             }
         }
 
-        let (style, word) = if failed == 0 { (GOOD, "ok") } else { (BAD, "FAILED") };
+        let (style, word) = if failed > 0 {
+            (BAD, "FAILED")
+        } else if passed == 0 {
+            (NOTICE, "no scenario ran")
+        } else {
+            (GOOD, "ok")
+        };
         self.print(format_args!(
             "\ntest result: {style}{word}{style:#}. {counts}; finished in {:.2}s\n",
             elapsed.as_secs_f64()

@@ -1,12 +1,18 @@
 //! Reads and writes insta's `.snap` format: a YAML header between `---` lines, then the text.
 
+use std::error::Error;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::{OutputFile, OutputKind};
 use sim_engine::invariants::migrate_violation_messages;
+
+/// Some editors put this at the start of a file.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+/// The key under `info`, which is the part of the header that insta leaves to its users.
+const REVISION_KEY: &str = "model_revision:";
 
 const SNAPSHOT_FILES: OutputKind = OutputKind {
     name: "a snapshot",
@@ -18,12 +24,14 @@ const SNAPSHOT_FILES: OutputKind = OutputKind {
 pub(super) struct StoredSnapshot {
     /// The path of the scenario that produced the snapshot.
     pub(super) source: String,
+    /// The revision of the model that produced it, if the header has one.
+    pub(super) revision: Option<u32>,
     /// The normalised transcript.
     pub(super) text: String,
 }
 
 fn has_header(text: &str) -> bool {
-    text.lines().next() == Some("---")
+    text.trim_start_matches(BYTE_ORDER_MARK).lines().next() == Some("---")
 }
 
 /// Normalises line endings and trailing whitespace. Servers and some checkouts use CRLF, and
@@ -51,10 +59,29 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
 
-    let snapshot = insta::Snapshot::from_file(path).map_err(|error| invalid(error.to_string()))?;
+    let snapshot = parse(path, &contents).map_err(|error| invalid(error.to_string()))?;
     let text = snapshot.as_text().ok_or_else(|| invalid("it is binary".to_owned()))?;
     let source = snapshot.metadata().source().unwrap_or_default().to_owned();
-    Ok(Some(StoredSnapshot { source, text: migrate(&normalise(&text.to_string())) }))
+    let revision = revision_text(&contents).map(str::parse).transpose();
+    let revision =
+        revision.map_err(|_| invalid("its model revision is not a number".to_owned()))?;
+    Ok(Some(StoredSnapshot { source, revision, text: migrate(&normalise(&text.to_string())) }))
+}
+
+fn parse(path: &Path, contents: &str) -> Result<insta::Snapshot, Box<dyn Error>> {
+    let Some(unmarked) = contents.strip_prefix(BYTE_ORDER_MARK) else {
+        return insta::Snapshot::from_file(path);
+    };
+    // insta only parses files, and does not recognise a header after the mark.
+    let mut copy = tempfile::NamedTempFile::new()?;
+    copy.write_all(unmarked.as_bytes())?;
+    insta::Snapshot::from_file(copy.path())
+}
+
+/// Finds the revision in the header. insta has no public accessor for `info`.
+fn revision_text(contents: &str) -> Option<&str> {
+    let mut header = contents.lines().skip(1).map(str::trim).take_while(|line| *line != "---");
+    header.find_map(|line| line.strip_prefix(REVISION_KEY)).map(str::trim)
 }
 
 /// Updates the wording of a final error. A title may quote the old wording, and must not change.
@@ -76,12 +103,14 @@ pub(super) fn prepare(path: &Path) -> CliResult<OutputFile> {
 }
 
 pub(super) fn write(file: &OutputFile, snapshot: &StoredSnapshot) -> CliResult<()> {
-    let StoredSnapshot { source, text } = snapshot;
+    let StoredSnapshot { source, revision, text } = snapshot;
     let is_plain =
         source.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));
     // A JSON string is also a YAML string.
     let source = if is_plain { source.clone() } else { serde_json::json!(source).to_string() };
-    file.write(|out| write!(out, "---\nsource: {source}\n---\n{text}"))
+    let info =
+        revision.map_or(String::new(), |number| format!("info:\n  {REVISION_KEY} {number}\n"));
+    file.write(|out| write!(out, "---\nsource: {source}\n{info}---\n{text}"))
 }
 
 /// Returns the path at which `cargo insta review` looks for a proposed change.
@@ -118,7 +147,11 @@ mod tests {
         let path = directory.path().join("new/a.snap");
         for source in ["scenarios/a.toml", "a: b #\"ü\".toml"] {
             for text in ["# a\n\n---\nb\n", "\n  indented\n", ""] {
-                let snapshot = StoredSnapshot { source: source.to_owned(), text: normalise(text) };
+                let snapshot = StoredSnapshot {
+                    source: source.to_owned(),
+                    revision: Some(7),
+                    text: normalise(text),
+                };
                 write(&prepare(&path).unwrap(), &snapshot).unwrap();
                 assert_eq!(read(&path).unwrap(), Some(snapshot));
             }

@@ -94,6 +94,12 @@ pub fn have_same_stable_form(one: &str, other: &str) -> bool {
     stable::rewrite(one, &names) == stable::rewrite(other, &names)
 }
 
+/// Converts a stable snapshot without a model revision to the current stable form.
+#[must_use]
+pub fn migrate_stable_form(stored: &str) -> String {
+    stable::finish(stored.lines().map(str::to_owned).collect())
+}
+
 struct Phrase<'p> {
     text: &'p Located<String>,
     words: Vec<String>,

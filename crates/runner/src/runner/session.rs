@@ -466,7 +466,7 @@ impl<'a> LiveSession<'a> {
                     .any(|later| !later.is_unmet && later.line == step.line);
             !is_superseded
         })?;
-        Some(text(&file))
+        Some(sim_scenario::plan::recording::with_revision(&text(&file)))
     }
 
     /// Builds a plan that replays the session so far, with `then` as an optional final step.

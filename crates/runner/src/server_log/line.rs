@@ -75,7 +75,7 @@ pub fn parse(line: &str) -> Option<ServerLine<'_>> {
 
 /// Parses `1:M 04 May 2026 03:12:21.410 * message`, and also returns the text before it. The pid,
 /// the role and the year are optional.
-fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
+pub(crate) fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
     // The prefix is arbitrary, so look for a level mark between spaces and parse backwards from it.
     let bytes = line.as_bytes();
     for (mark_index, mark) in bytes.iter().enumerate().skip(2) {

@@ -14,6 +14,9 @@
 //! replies.
 
 mod bytes;
+mod label;
+
+pub use label::{SESSION_END, revision_note, with_revision};
 
 use std::fmt::Write as _;
 use std::sync::Arc;

@@ -18,15 +18,16 @@ use sim_fuzz::tally::Tally;
 use sim_fuzz::{Signature, harm};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
+use sim_scenario::revision::MODEL_REVISION;
 use sim_store::rules::Version;
 
-/// The format version of the file. Increase it whenever a test case can get another verdict: older
+/// The format version of the file. It follows the model revision, of which 2 wrote version 6. Older
 /// versions are still accepted, but their results are kept apart (see `fuzz::earlier`). Version 1
 /// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
 /// the faults that overlapped it.
 /// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
 /// Up to version 5, several checks had false alarms, and a finding had the harm of its whole run.
-pub(super) const VERSION: u32 = 6;
+pub(super) const VERSION: u32 = MODEL_REVISION + 4;
 /// The last format version whose exhaustive searches use [`Numbering::Original`].
 const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
 /// The program version. Seeds and results are not comparable across versions.

@@ -1,6 +1,8 @@
 //! The stable form of the output of `redis-cli --cluster`, which lists nodes in the random order of
 //! CLUSTER NODES and prints two lines for each slot that it moves.
 
+use crate::report::masking::replace_ids;
+
 pub(super) fn rewrite(lines: Vec<String>) -> Vec<String> {
     let mut rewritten = Vec::new();
     let mut rest = lines.as_slice();
@@ -18,6 +20,48 @@ pub(super) fn rewrite(lines: Vec<String>) -> Vec<String> {
         rest = &rest[consumed..];
     }
     rewritten
+}
+
+/// Removes progress marks and the random IDs of migration tasks.
+pub(super) fn rewrite_progress(mut lines: Vec<String>) -> Vec<String> {
+    drop_progress_marks(&mut lines);
+
+    let mut rewritten = Vec::new();
+    let mut rest = lines.as_slice();
+    while let Some(line) = rest.first() {
+        let mut consumed = 1;
+        if PrintedMove::parse(line).is_some() {
+            // valkey-cli 9.1 prints a mark before these lines, so they can only be merged now.
+            consumed = collapse_moves(rest, &mut rewritten);
+        } else if line.starts_with("Waiting for migration task ") {
+            rewritten.push(replace_ids(line, |_| Some("[id]".to_owned())));
+        } else {
+            rewritten.push(line.clone());
+        }
+        rest = &rest[consumed..];
+    }
+    rewritten
+}
+
+/// Removes the `#` that redis-cli prints for each slot after a `Moving …` line.
+fn drop_progress_marks(lines: &mut Vec<String>) {
+    // The steps of the script can appear between that line and the marks of a background command.
+    let mut expects_marks = false;
+    for mut line in std::mem::take(lines) {
+        let has_marks = line.starts_with('#') && !line.starts_with("# ");
+        if expects_marks && has_marks {
+            expects_marks = false;
+            line = line.trim_start_matches('#').to_owned();
+            if line.is_empty() {
+                continue;
+            }
+        }
+
+        if line.starts_with("Moving ") && line.contains(" from ") {
+            expects_marks = true;
+        }
+        lines.push(line);
+    }
 }
 
 /// Returns true if the second line has one dot for each second that the nodes took to join.

@@ -7,6 +7,7 @@
 mod cluster_info;
 mod cluster_manager;
 mod cluster_nodes;
+mod log_lines;
 mod names;
 mod observer;
 mod records;
@@ -28,5 +29,13 @@ pub(super) fn rewrite(transcript: &str, names: &StableNames) -> String {
     cluster_info::drop_statistics(&mut lines);
     let lines = cluster_manager::rewrite(lines);
 
-    lines.iter().map(|line| names.replace_ids(line) + "\n").collect()
+    finish(lines.iter().map(|line| names.replace_ids(line)).collect())
+}
+
+/// Applies the rules that stable snapshots without a model revision lack. They come last, so that
+/// applying them to such a snapshot gives the current form.
+pub(super) fn finish(mut lines: Vec<String>) -> String {
+    log_lines::drop_prefixes(&mut lines);
+    let lines = cluster_manager::rewrite_progress(lines);
+    lines.into_iter().map(|line| line + "\n").collect()
 }

@@ -47,3 +47,19 @@ fn only_durations_are_masked() {
     let masked = mask_durations("at +1m2.5s: 7000 has \"5s\" and 3 keys (20ms)");
     assert_eq!(masked, "at +[time]: 7000 has \"5s\" and 3 keys ([time])");
 }
+
+#[test]
+fn only_progress_marks_are_removed() {
+    let moving = "Moving 3 slots from a:1 to b:1\n";
+    assert_eq!(stable(&format!("{moving}# wait\n###\n##\n")), format!("{moving}# wait\n##\n"));
+    assert_eq!(stable(&format!("{moving}#*** failed\n")), format!("{moving}*** failed\n"));
+}
+
+#[test]
+fn reshards_of_newer_versions_are_stable() {
+    let marked = "Moving slot 1 from a:1 to b:1\n#Moving slot 2 from a:1 to b:1\n#\n";
+    assert_eq!(stable(marked), "Moving slots 1-2 from a:1 to b:1\n");
+
+    let waiting = |id: &str| format!("Waiting for migration task {id} to complete.\n");
+    assert_eq!(stable(&waiting(&"a".repeat(40))), waiting("[id]"));
+}

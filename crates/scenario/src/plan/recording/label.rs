@@ -1,0 +1,30 @@
+//! The model revision of a recorded session. It is a TOML comment, so that it changes no transcript
+//! and earlier releases still open the file.
+
+use crate::plan::Plan;
+use crate::revision::{MODEL_REVISION, describe_difference};
+
+const LABEL: &str = "# Recorded with model revision ";
+
+/// The start of the last step of every recorded session, even one without clients.
+pub const SESSION_END: &str = "# the end of the session";
+
+/// Labels the scenario of a session with the current revision.
+#[must_use]
+pub fn with_revision(scenario: &str) -> String {
+    format!("{LABEL}{MODEL_REVISION}\n{scenario}")
+}
+
+/// Returns a note if the plan replays a session that another revision has recorded.
+#[must_use]
+pub fn revision_note(plan: &Plan) -> Option<String> {
+    let file = plan.source.file();
+    let revision = file.text.lines().find_map(|line| line.strip_prefix(LABEL)?.trim().parse().ok());
+    let is_recorded = revision.is_some()
+        || !plan.recording.is_empty()
+        || plan.steps.iter().any(|step| step.text.starts_with(SESSION_END));
+    if !is_recorded {
+        return None;
+    }
+    describe_difference(&format!("the recording {}", file.name), revision)
+}

@@ -1,0 +1,88 @@
+//! Tests of snapshots and recordings from other revisions of the model.
+//!
+//! The snapshots in `tests/data/revisions` must not be regenerated. Revision 1 stored `pause.snap`,
+//! and revision 2 stored `stable.snap`.
+
+use std::fs;
+
+use crate::common;
+use crate::support::project::{Finished, Project};
+use sim_scenario::revision::MODEL_REVISION;
+
+const SNAPSHOT: &str = "snapshots/stable.snap";
+const CORRECTED: &str = "corrected since, so results can differ; see `sim help upgrading`";
+
+fn stored(name: &str) -> Project {
+    let project = Project::with(&[]);
+    for file in [format!("{name}.toml"), format!("snapshots/{name}.snap")] {
+        let path = common::path("tests/data/revisions").join(&file);
+        project.write(&file, &fs::read_to_string(path).unwrap());
+    }
+    project
+}
+
+#[test]
+fn the_version_has_the_revision() {
+    for flag in ["-V", "--version"] {
+        Project::with(&[]).sim(flag).assert(0, &[&format!("(model revision {MODEL_REVISION})")]);
+    }
+}
+
+#[test]
+fn the_upgrade_page_has_the_current_revision() {
+    let page = fs::read_to_string(common::path("docs/upgrading.md")).unwrap();
+    let mentions = [format!("revision {MODEL_REVISION}"), format!("\n| {MODEL_REVISION} |")];
+    assert!(mentions.iter().any(|text| page.contains(text)), "list the corrected results");
+}
+
+#[test]
+fn a_corrected_result_points_to_the_upgrade_page() {
+    stored("pause").sim("test pause.toml").assert(1, &["has no model revision", CORRECTED]);
+}
+
+#[test]
+fn a_difference_names_the_revision_of_the_snapshot() {
+    let scenario = "cluster = { masters = 1, formed = true }\nscript.steps = ['ping']";
+    let project = Project::with(&[("stable.toml", &format!("{scenario}\ntest.stable = true"))]);
+    let test = |revision: &str, options: &str| {
+        let header = format!("source: stable.toml\ninfo:\n  model_revision: {revision}");
+        project.write(SNAPSHOT, &format!("---\n{header}\n---\nother\n"));
+        project.sim(&format!("test stable.toml {options}"))
+    };
+
+    test("2", "").assert(1, &["from model revision 2", CORRECTED]);
+    test("2", "--seeds 0..1").assert(1, &[CORRECTED]);
+    test(&MODEL_REVISION.to_string(), "").assert(1, &[]).assert_lacks("revision");
+    test("999", "").assert(1, &["revision 999", "upgrade sim"]).assert_lacks("corrected");
+    test("new", "").assert(2, &["its model revision is not a number"]);
+}
+
+#[test]
+fn an_earlier_stable_form_passes_and_is_left_alone() {
+    let project = stored("stable");
+    let before = project.read(SNAPSHOT);
+    project.sim("test stable.toml --update").assert(0, &["... ok"]).assert_lacks("revision");
+    assert_eq!(project.read(SNAPSHOT), before);
+
+    Finished::of(project.command("test stable.toml").env("INSTA_UPDATE", "force")).assert(0, &[]);
+    for noise in ["May 2021", "##"] {
+        assert!(before.contains(noise) && !project.read(SNAPSHOT).contains(noise), "{noise}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_replay_notes_a_recording_of_another_revision() {
+    let project = Project::with(&[]);
+    project.sim("serve --port 0 --save a.toml -- true").assert(0, &[]);
+    let recorded = project.read("a.toml");
+    let (label, scenario) = recorded.split_once('\n').unwrap();
+    assert_eq!(label, format!("# Recorded with model revision {MODEL_REVISION}"));
+    let replay = project.sim("run a.toml");
+    replay.assert(0, &[]).assert_lacks("revision");
+
+    for (label, note) in [("", CORRECTED), ("# Recorded with model revision 999", "upgrade sim")] {
+        project.write("a.toml", &format!("{label}\n{scenario}"));
+        assert_eq!(project.sim("run a.toml").assert(0, &[note]).stdout, replay.stdout);
+    }
+}
