@@ -1,28 +1,90 @@
-//! `sim check`: validates scenario files without running them.
+//! `sim check`: validates scenario files and prints their warnings.
+
+mod trial;
 
 use std::io;
+use std::path::{Path, PathBuf};
 
 use crate::cli::args::CheckArgs;
+use crate::cli::check::trial::{EarlyStop, NODES_MAX, WORK_MAX};
 use crate::cli::error::{CliResult, ExitStatus};
+use crate::cli::input::note;
 use crate::cli::load::{load, name};
-use sim_scenario::units::plural;
+use crate::cli::test::discover;
+use crate::cli::warnings::ScenarioWarnings;
+use sim_scenario::plan::Plan;
+use sim_scenario::units::{human, plural};
 use sim_scenario::visible::Visible;
 
 pub(super) fn run(args: &CheckArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    let mut outcome = ExitStatus::Success;
-    for path in &args.files {
-        match load(path, &[]) {
-            Ok(plan) => {
-                let name = name(path);
-                let nodes = plural(plan.nodes.len(), "node");
-                let steps = plural(plan.steps.len(), "step");
-                writeln!(out, "{}: ok, {nodes}, {steps}", Visible(&name))?;
+    let mut status = ExitStatus::Success;
+    for path in &args.paths {
+        match scenario_files(path) {
+            Ok(files) => {
+                for file in files {
+                    status = status.max(check_file(&file, args, out, err)?);
+                }
             }
             Err(error) => {
                 error.report(err);
-                outcome = ExitStatus::Invalid;
+                status = ExitStatus::Invalid;
             }
         }
     }
-    Ok(outcome)
+    Ok(status)
+}
+
+fn scenario_files(path: &Path) -> CliResult<Vec<PathBuf>> {
+    let paths = vec![path.to_owned()];
+    if path.is_dir() { Ok(discover::scenarios(&paths)?.files) } else { Ok(paths) }
+}
+
+fn check_file(
+    path: &Path,
+    args: &CheckArgs,
+    out: &mut dyn io::Write,
+    err: &mut dyn io::Write,
+) -> CliResult {
+    let plan = match load(path, &[]) {
+        Ok(plan) => plan,
+        Err(error) => {
+            error.report(err);
+            return Ok(ExitStatus::Invalid);
+        }
+    };
+
+    let (early_stop, run_warnings) = trial::run(&plan, WORK_MAX);
+    let mut warnings = ScenarioWarnings::on_model(&plan);
+    warnings.add_run(plan.header.seed, run_warnings);
+    let status = warnings.report(&plan, args.warnings, err);
+    if let Some(stop) = early_stop {
+        note(&describe_stop(&plan, &stop));
+    }
+
+    if status == ExitStatus::Success {
+        let nodes = plural(plan.nodes.len(), "node");
+        let steps = plural(plan.steps.len(), "step");
+        writeln!(out, "{}: ok, {nodes}, {steps}", Visible(&name(path)))?;
+    }
+    Ok(status)
+}
+
+fn describe_stop(plan: &Plan, stop: &EarlyStop) -> String {
+    let name = &plan.source.file().name;
+    match stop {
+        EarlyStop::TooManyNodes => format!(
+            "{name} has more than {NODES_MAX} nodes and was not simulated; `sim run` may show more warnings"
+        ),
+        EarlyStop::OverBudget(elapsed) => format!(
+            "{name} was only simulated up to +{}; `sim run` may show more warnings",
+            human(*elapsed)
+        ),
+        EarlyStop::Failed(failure) => {
+            let place = plan.source.location(failure.span.start);
+            format!(
+                "{}:{}: `sim run` stops here with an error: {}",
+                place.name, place.line, failure.message
+            )
+        }
+    }
 }

@@ -73,20 +73,21 @@ fn is_same_file(input: &Path, file: &Handle) -> bool {
 
 /// Prints a note on stderr, unless it has been printed before. Many commands load a scenario more than once.
 pub(super) fn note(text: &str) {
-    print_once("note", text);
+    print_once(&format!("note: {}", Visible(text)));
 }
 
 /// Prints a warning on stderr, unless it has been printed before.
 pub(super) fn warn(text: &str) {
-    print_once("warning", text);
+    print_once(&format!("warning: {}", Visible(text)));
 }
 
-fn print_once(label: &str, text: &str) {
+/// Prints text that is already escaped on stderr, unless it has been printed before.
+pub(super) fn print_once(text: &str) {
     let is_new =
         PRINTED_NOTES.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned());
     if is_new {
         // A note that cannot be written does not affect the result.
-        let _ = writeln!(io::stderr(), "{label}: {}", Visible(text));
+        let _ = writeln!(anstream::stderr(), "{text}");
     }
 }
 

@@ -5,8 +5,9 @@ use std::path::Path;
 use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
-use crate::cli::input::{ScenarioFiles, is_stdin, note, read, warn};
+use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
 use crate::cli::servers::ServerArgs;
+use crate::cli::warnings::ScenarioWarnings;
 use sim_runner::sweep::Seeds;
 use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
@@ -21,20 +22,14 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
     load_text(path, &text(path)?, overrides)
 }
 
-/// Loads the text of the scenario at `path`, and prints its notes.
+/// Loads the text of the scenario at `path`, and prints its notes and warnings.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     let plan = load_quietly(path, text, overrides)?;
     print_diagnostics(&plan);
-    let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
-    if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {
-        note(
-            "the `server` key only takes effect with `--server`; simulated nodes follow `version`",
-        );
-    }
     Ok(plan)
 }
 
-/// Like [`load_text`], but does not print the scenario's notes.
+/// Like [`load_text`], but prints no notes or warnings.
 pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     match sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path)) {
         Ok(plan) => Ok(plan),
@@ -54,10 +49,19 @@ fn is_server_log(text: &[u8]) -> bool {
 
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
+    print_model_notes(plan);
+    ScenarioWarnings::on_model(plan).print(plan);
+}
+
+/// Prints the notes of a scenario that runs on the model, on stderr.
+pub(super) fn print_model_notes(plan: &Plan) {
     print_notes(&plan.notes);
     print_notes(revision_note(plan).as_slice());
-    for warning in plan.ignored_directives().iter().chain(&plan.retired_rules()) {
-        warn(warning);
+    let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
+    if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {
+        note(
+            "the `server` key only takes effect with `--server`; simulated nodes follow `version`",
+        );
     }
 }
 

@@ -45,6 +45,7 @@ mod verify;
 #[cfg(unix)]
 mod verify_random;
 mod versions;
+mod warnings;
 mod watch;
 mod weaknesses;
 mod whatif;
@@ -68,6 +69,8 @@ use sim_scenario::visible::sanitised;
 pub fn main() -> ExitCode {
     let Ok(args) = parse(std::env::args_os().collect()) else { return print_usage() };
     let color = args.color.choice();
+    // Loading a scenario prints its warnings without access to `err`.
+    color.write_global();
     let mut out = ClosablePipe::new(AutoStream::new(io::stdout().lock(), color));
     let mut err = ClosablePipe::new(AutoStream::new(io::stderr(), color));
 
@@ -125,7 +128,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
     }
     match &args.command {
         CliCommand::Run(args) => run::run(args, out, err),
-        CliCommand::Test(args) => test::run(args, out),
+        CliCommand::Test(args) => test::run(args, out, err),
         CliCommand::Timeline(args) => timeline::run(args, out, err),
         CliCommand::Watch(args) => watch::run(args, color, out, err),
         CliCommand::Why(args) => why::run(args, out),

@@ -11,13 +11,16 @@ use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, ProgressSink, Stopwatch};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
+use crate::cli::warnings::ScenarioWarnings;
 use sim_engine::invariants::Report;
 use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Sink};
+use sim_runner::runner::warnings::collect;
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
+use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
 use sim_servers::real_runner::{DebuggerStop, RealFinished, Repetition, run_with_stop};
@@ -31,10 +34,14 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let options = options(args, &plan)?;
 
     let stopwatch = Stopwatch::start();
-    let Finished { summary, report, .. } =
+    let (Finished { summary, report, .. }, run_warnings) =
         execute(args, &plan, &options, out, |sink| runner::run(&plan, &options, sink))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
+
+    let mut warnings = ScenarioWarnings::on_model(&plan);
+    warnings.add_run(plan.header.seed, run_warnings);
+    let warning_status = warnings.report(&plan, args.warnings, err);
 
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
@@ -45,7 +52,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     if args.stats {
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
     }
-    Ok(status)
+    Ok(status.max(warning_status))
 }
 
 /// Prints the report of `--check`, if there is one, and returns the exit status of the run.
@@ -82,13 +89,17 @@ fn run_real(
     let breakpoint = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
 
     let stopwatch = Stopwatch::start();
-    let result = execute(args, &plan, &options, out, |sink| {
+    let (result, run_warnings) = execute(args, &plan, &options, out, |sink| {
         run_with_stop(&plan, real.servers(), &options, breakpoint, sink)
     })?;
     let RealFinished { summary, crashed, recording, report, .. } =
         result.map_err(|error| run_error(&plan, error))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
+
+    let mut warnings = ScenarioWarnings::on_servers(&plan);
+    warnings.add_run(plan.header.seed, run_warnings);
+    let warning_status = warnings.report(&plan, args.warnings, err);
 
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
@@ -113,7 +124,7 @@ fn run_real(
             .map_err(|error| run_error(&plan, error))?;
         report_repetition(args, &plan, real, repetition)?;
     }
-    Ok(status)
+    Ok(status.max(warning_status))
 }
 
 fn needs_second_run(args: &RunArgs, ending: Ending) -> bool {
@@ -188,25 +199,25 @@ fn options(args: &RunArgs, plan: &Plan) -> CliResult<Options> {
     })
 }
 
-/// Calls `run` with the sink for the requested output format.
+/// Calls `run` with the sink for the requested output format. Also returns the run's warnings.
 fn execute<T>(
     args: &RunArgs,
     plan: &Plan,
     options: &Options,
     out: &mut dyn io::Write,
     run: impl FnOnce(&mut dyn Sink) -> T,
-) -> io::Result<T> {
+) -> io::Result<(T, Vec<Diagnostic>)> {
     let progress = &Progress::of_run(plan, options.until);
     let out = progress.above(out);
     if args.quiet {
-        return Ok(run(&mut ProgressSink { sink: Silence, progress }));
+        return Ok(collect(&mut ProgressSink { sink: Silence, progress }, run));
     }
 
     match args.format {
         RunFormat::Text => {
             let mut progress_sink =
                 ProgressSink { sink: Transcript::new(out).within(width()), progress };
-            let finished = run(&mut progress_sink);
+            let finished = collect(&mut progress_sink, run);
             progress_sink.sink.finish()?;
             Ok(finished)
         }
@@ -214,7 +225,7 @@ fn execute<T>(
             let sink = JsonLines::new(out, plan);
             let sink = if args.servers.is_given() { sink.without_bus_counters() } else { sink };
             let mut progress_sink = ProgressSink { sink, progress };
-            let finished = run(&mut progress_sink);
+            let finished = collect(&mut progress_sink, run);
             progress_sink.sink.finish()?;
             Ok(finished)
         }

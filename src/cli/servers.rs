@@ -7,6 +7,7 @@ use crate::cli::args::{ScenarioArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::note;
 use crate::cli::load::{load_quietly, name, print_notes, text};
+use crate::cli::warnings::ScenarioWarnings;
 use sim_runner::report::shell;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
@@ -111,6 +112,7 @@ impl RealServers {
         let plan = self.load_unchecked(path, text, overrides)?;
         real_runner::preflight(&plan, &self.servers)
             .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
+        ScenarioWarnings::on_servers(&plan).print(&plan);
         for label in self.servers.unused_labels(&plan) {
             note(&format!(
                 "no node or `upgrade` step in {} selects `--server {label}=…`",

@@ -31,18 +31,12 @@ fn ignored_directives_are_reported_with_their_location() {
     for command in ["check a.toml", "run a.toml"] {
         let finished = project.sim(command);
         let lines = finished.assert(0, &[]).stderr.lines();
-        let places: Vec<&str> =
-            lines.map(|it| it.split(" has no effect").next().unwrap()).collect();
-        assert_eq!(
-            places,
-            [
-                "warning: redis.conf:2: `maxmemory`",
-                "warning: a.toml:13: `tcp-keepalive`",
-                "warning: a.toml:16: `active-expire-effort`",
-                "warning: a.toml:17: `cluster-ping-interval`",
-            ],
-            "{command}"
-        );
+        let places: Vec<&str> = lines.filter_map(|line| line.trim().strip_prefix("--> ")).collect();
+        assert_eq!(places, ["a.toml:13:12", "a.toml:16:4", "a.toml:17:4", "redis.conf:2:1"]);
+        for name in ["tcp-keepalive", "active-expire-effort", "cluster-ping-interval", "maxmemory"]
+        {
+            finished.assert(0, &[&format!("warning: `{name}` has no effect")]);
+        }
     }
 }
 

@@ -82,6 +82,7 @@ mod upstream;
 mod verdicts;
 mod verify;
 mod versions;
+mod warning_reports;
 mod watch;
 mod whatif;
 mod workloads;

@@ -100,7 +100,8 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
          {version_line}\
          nodes = '''\n{}'''\n\n\
          [test] # `sim test` omits node IDs, times and counters\n\
-         stable = true\n\n\
+         stable = true\n\
+         deny-warnings = true # fail if a step may not do what it seems to\n\n\
          [script] # shell commands, faults and assertions\n\
          steps = [\n{steps}]\n",
         cluster
@@ -151,7 +152,7 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) 
         "wait 5s".to_owned(),
         format!("kill {victim_name}"),
         format!("wait until {witness_name} sees {victim_name} fail within 1m"),
-        "wait until cluster ok within 1m".to_owned(),
+        "wait until cluster recovers within 1m".to_owned(),
         format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),
     ];
 

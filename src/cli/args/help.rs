@@ -32,7 +32,8 @@ Examples:
 Exit codes:
   0    success
   1    an assertion failed, a snapshot did not match, a safety invariant was
-       violated, or `diagnose`, `verify` or `serve --faults` found a problem
+       violated, a warning was denied, or `diagnose`, `verify` or
+       `serve --faults` found a problem
   2    invalid arguments or input, a step that cannot run, or an I/O error
   3    the scenario timed out, or a liveness invariant was violated
   4    a `fuzz` campaign is incomplete, or a verdict of `serve --faults` is

@@ -73,7 +73,7 @@ pub(super) enum CliCommand {
     Test(TestArgs),
     /// Create a new scenario file.
     New(NewArgs),
-    /// Check scenario files for errors without running them.
+    /// Check scenario files for errors and warnings.
     Check(CheckArgs),
     /// List the built-in scenarios, or print one.
     Examples(ExamplesArgs),

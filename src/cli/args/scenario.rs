@@ -7,6 +7,7 @@ use clap::ValueEnum;
 
 use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
+use crate::cli::warnings::WarningArgs;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct RunArgs {
@@ -20,7 +21,7 @@ pub(in crate::cli) struct RunArgs {
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
-    /// Print only errors.
+    /// Print only warnings and errors.
     #[arg(long, short)]
     pub(in crate::cli) quiet: bool,
 
@@ -31,6 +32,9 @@ pub(in crate::cli) struct RunArgs {
     /// Check all invariants and print violations to stderr (see `sim help invariants`).
     #[arg(long)]
     pub(in crate::cli) check: bool,
+
+    #[command(flatten)]
+    pub(in crate::cli) warnings: WarningArgs,
 
     /// The output format.
     #[arg(long, value_enum, default_value_t = RunFormat::Text)]
@@ -89,6 +93,9 @@ pub(in crate::cli) struct TestArgs {
     /// Also run scenarios marked with `ignore` in `[test]`.
     #[arg(long)]
     pub(in crate::cli) include_ignored: bool,
+
+    #[command(flatten)]
+    pub(in crate::cli) warnings: WarningArgs,
 
     /// Write the results to this file as JUnit XML.
     #[arg(long, value_name = "FILE")]
@@ -276,8 +283,15 @@ pub(in crate::cli) enum RunFormat {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Some warnings only arise in a run, so each scenario is also simulated briefly. A failed \
+    assertion does not fail the check: use `sim run` or `sim test` for that."
+)]
 pub(in crate::cli) struct CheckArgs {
-    /// The scenario files to check, or `-` for standard input.
-    #[arg(required = true, value_name = "FILE")]
-    pub(in crate::cli) files: Vec<PathBuf>,
+    /// The scenario files or directories to check, or `-` for standard input.
+    #[arg(required = true, value_name = "PATH")]
+    pub(in crate::cli) paths: Vec<PathBuf>,
+
+    #[command(flatten)]
+    pub(in crate::cli) warnings: WarningArgs,
 }

@@ -527,7 +527,7 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
     let text = load::text(&args.file)?;
     // Validate the original text first, so that errors point into the user's file.
-    load::load_quietly(&args.file, &text, &[])?;
+    load::load_text(&args.file, &text, &[])?;
 
     let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
     let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);

@@ -63,6 +63,13 @@ impl ScenarioOrigin {
         let mut file =
             sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
 
+        // Warnings must quote the user's text. Errors are reported once all options are applied.
+        if let Some(path) = &args.file
+            && let Ok(plan) = load::load_quietly(path, &bytes, &overrides)
+        {
+            load::print_diagnostics(&plan);
+        }
+
         // Remember which key each option sets, so that errors can point to the option.
         let mut options = Vec::new();
         for address in &args.real {

@@ -2,23 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::cli::args::version_key;
-use crate::cli::cause;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::{load_text, text};
+use crate::cli::load::{load_quietly, print_model_notes, text};
 use crate::cli::output::OutputFile;
 use crate::cli::progress::Stopwatch;
 use crate::cli::servers::RealServers;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
+use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use crate::cli::test::real;
-use crate::cli::test::seeds::{self, FailedSeeds};
+use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
+use crate::cli::warnings::{ScenarioWarnings, WarningArgs};
 use sim_runner::report::snapshot::{self, SnapshotRun};
-use sim_runner::runner::{self, Options};
+use sim_runner::runner::{self, Options, warnings};
 use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
 use sim_scenario::plan::Plan;
@@ -38,6 +39,7 @@ pub(super) struct TestMode<'a> {
     pub(super) set: &'a [String],
     pub(super) update: UpdateMode,
     pub(super) include_ignored: bool,
+    pub(super) warnings: WarningArgs,
 }
 
 impl TestMode<'_> {
@@ -62,106 +64,8 @@ struct ReadyCase {
     shared_file: Option<PathBuf>,
     /// The snapshot file to write, if the output is to be stored.
     output: Option<OutputFile>,
-}
-
-#[derive(Debug, Clone)]
-pub(super) enum CaseOutcome {
-    Passed,
-    /// The exit code on real servers is right. The snapshot is not stable, so it was not compared.
-    ExitCodePassed,
-    /// `--update` created the snapshot.
-    Created,
-    /// `--update` replaced the snapshot.
-    Updated,
-    /// The scenario was skipped for the given reason.
-    Ignored(String),
-    /// No snapshot exists. Holds the actual output.
-    Missing(String),
-    Mismatch {
-        stored: String,
-        actual: String,
-    },
-    /// With `--update`, a seed's output differs from that of the scenario's own seed.
-    Disagreement {
-        own_seed: Seed,
-        expected: String,
-        actual: String,
-    },
-    /// Some of the runs that `--seeds` or `--server` requested have failed.
-    Seeds(FailedSeeds),
-    /// The exit code differs from the one that the scenario declares. `error` is the rendered
-    /// diagnostic.
-    WrongExit {
-        expected: u8,
-        actual: ExitStatus,
-        error: Option<String>,
-    },
-    /// A real server crashed. Holds the rendered diagnostic.
-    Crashed(String),
-    /// The scenario or its snapshot could not be loaded. Holds the rendered error.
-    Invalid(String),
-}
-
-impl CaseOutcome {
-    /// Appends the cause to the error of a simulated run. Of several seeds, only the one whose error
-    /// is shown is replayed.
-    fn add_cause(&mut self, plan: &Plan, seed: Seed) {
-        match self {
-            CaseOutcome::Seeds(failed) => failed.first.add_cause(plan, failed.seeds[0]),
-            CaseOutcome::WrongExit { error: Some(error), .. } => {
-                for line in cause::describe_run(plan, seed).lines() {
-                    error.push('\n');
-                    error.push_str(line);
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
-impl From<CliError> for CaseOutcome {
-    fn from(error: CliError) -> CaseOutcome {
-        let mut text = Vec::new();
-        error.report(&mut text);
-        CaseOutcome::Invalid(String::from_utf8_lossy(&text).into_owned())
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct CaseResult {
-    pub(super) name: String,
-    /// The path of the snapshot, for messages.
-    pub(super) snapshot: String,
-    /// An explanation if another revision of the model has stored the snapshot.
-    pub(super) revision_note: Option<String>,
-    pub(super) outcome: CaseOutcome,
-    pub(super) elapsed: Duration,
-}
-
-impl CaseResult {
-    pub(super) fn status(&self) -> ExitStatus {
-        self.outcome.status()
-    }
-}
-
-impl CaseOutcome {
-    fn status(&self) -> ExitStatus {
-        match self {
-            CaseOutcome::Passed
-            | CaseOutcome::ExitCodePassed
-            | CaseOutcome::Created
-            | CaseOutcome::Updated
-            | CaseOutcome::Ignored(_) => ExitStatus::Success,
-            CaseOutcome::Missing(_)
-            | CaseOutcome::Crashed(_)
-            | CaseOutcome::Mismatch { .. }
-            | CaseOutcome::Disagreement { .. }
-            | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
-            CaseOutcome::WrongExit { actual, .. } => *actual,
-            CaseOutcome::Seeds(failed) => failed.first.status(),
-            CaseOutcome::Invalid(_) => ExitStatus::Invalid,
-        }
-    }
+    /// The warnings so far. Seeds run in parallel.
+    warnings: Mutex<ScenarioWarnings>,
 }
 
 impl<'a> TestCase<'a> {
@@ -212,14 +116,14 @@ impl<'a> TestCase<'a> {
             snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
             revision_note: ready.and_then(ReadyCase::revision_note),
             outcome,
+            warnings: ready.map_or(Vec::new(), |ready| ready.warnings().render(&ready.plan)),
             elapsed: stopwatch.elapsed(),
         }
     }
 
     /// Runs the case. `Err` is the outcome of a failure that ends the check early.
     fn check(&self, ready: &ReadyCase) -> Result<CaseOutcome, CaseOutcome> {
-        let plan = &ready.plan;
-        let own_seed = plan.header.seed;
+        let own_seed = ready.plan.header.seed;
         if self.mode.real.is_some() {
             return self.check_seeds(ready, self.mode.seeds.unwrap_or(Seeds::from(own_seed)));
         }
@@ -232,18 +136,19 @@ impl<'a> TestCase<'a> {
         if self.mode.set.is_empty() {
             snap_file::discard_pending(&self.snapshot.file);
         }
-        let text = self.output(plan, own_seed)?;
+        let text = self.output(ready, own_seed)?;
 
         // A snapshot that only some of the seeds produce must not be stored.
         if let Some(seeds) = self.mode.seeds {
             seeds::check_each(seeds, |seed| {
-                let actual = self.output(plan, seed)?;
+                let actual = self.output(ready, seed)?;
                 if actual == text {
                     return Ok(());
                 }
                 Err(CaseOutcome::Disagreement { own_seed, expected: text.clone(), actual })
             })?;
         }
+        self.check_warnings(ready)?;
         Ok(self.compare_or_store(ready, text)?)
     }
 
@@ -251,31 +156,44 @@ impl<'a> TestCase<'a> {
     fn check_seeds(&self, ready: &ReadyCase, seeds: Seeds) -> Result<CaseOutcome, CaseOutcome> {
         let ReadyCase { plan, stored, .. } = ready;
         if !self.mode.uses_snapshot(plan) {
-            seeds::check_each(seeds, |seed| self.output(plan, seed).map(drop))?;
+            seeds::check_each(seeds, |seed| self.output(ready, seed).map(drop))?;
+            self.check_warnings(ready)?;
             return Ok(CaseOutcome::ExitCodePassed);
         }
         let Some(stored) = stored else {
-            return Err(CaseOutcome::Missing(self.output(plan, plan.header.seed)?));
+            return Err(CaseOutcome::Missing(self.output(ready, plan.header.seed)?));
         };
 
         seeds::check_each(seeds, |seed| {
-            let actual = self.output(plan, seed)?;
+            let actual = self.output(ready, seed)?;
             if is_same_output(&stored.text, &actual) {
                 return Ok(());
             }
             Err(CaseOutcome::Mismatch { stored: stored.text.clone(), actual })
         })?;
+        self.check_warnings(ready)?;
         Ok(CaseOutcome::Passed)
     }
 
+    fn check_warnings(&self, ready: &ReadyCase) -> Result<(), CaseOutcome> {
+        match self.mode.warnings.denial(&ready.plan, ready.warnings().count()) {
+            Some(message) => Err(CaseOutcome::WarningsDenied(message)),
+            None => Ok(()),
+        }
+    }
+
     /// Runs the scenario and returns the text of its snapshot, provided that it ends as expected.
-    fn output(&self, plan: &Plan, seed: Seed) -> Result<String, CaseOutcome> {
+    fn output(&self, ready: &ReadyCase, seed: Seed) -> Result<String, CaseOutcome> {
+        let plan = &ready.plan;
         let options = Options { seed: Some(seed), ..Options::default() };
-        let SnapshotRun { text, summary, unused_phrases } =
-            snapshot::capture(plan, |sink| match self.mode.real {
+        let SnapshotRun { text, summary, unused_phrases } = snapshot::capture(plan, |sink| {
+            let (summary, warnings) = warnings::collect(sink, |sink| match self.mode.real {
                 Some(servers) => real::run(servers, plan, &options, sink),
                 None => Ok(runner::run(plan, &options, sink).summary),
-            })?;
+            });
+            ready.warnings().add_run(seed, warnings);
+            summary
+        })?;
 
         let expected = plan.test.exit_code;
         let actual = ExitStatus::from(summary.ending);
@@ -332,7 +250,11 @@ impl ReadyCase {
         snapshot: &SnapshotPath,
         mode: TestMode<'_>,
     ) -> Result<ReadyCase, CaseOutcome> {
-        let mut ready = ReadyCase { plan, stored: None, shared_file: None, output: None };
+        let warnings = Mutex::new(match mode.real {
+            Some(_) => ScenarioWarnings::on_servers(&plan),
+            None => ScenarioWarnings::on_model(&plan),
+        });
+        let mut ready = ReadyCase { plan, stored: None, shared_file: None, output: None, warnings };
         if !mode.uses_snapshot(&ready.plan) {
             return Ok(ready);
         }
@@ -352,6 +274,10 @@ impl ReadyCase {
             ready.output = Some(snap_file::prepare(&snapshot.file)?);
         }
         Ok(ready)
+    }
+
+    fn warnings(&self) -> MutexGuard<'_, ScenarioWarnings> {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn revision_note(&self) -> Option<String> {
@@ -388,7 +314,8 @@ fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Pla
 
     let mut overrides = mode.set.to_vec();
     overrides.extend(mode.version.map(version_key));
-    let plan = load_text(path, &text, &overrides)?;
+    let plan = load_quietly(path, &text, &overrides)?;
+    print_model_notes(&plan);
     if let Some(reason) = &plan.test.ignore
         && !mode.include_ignored
     {

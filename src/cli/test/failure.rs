@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use crate::cli::servers::{RealServers, replay_command};
-use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
+use crate::cli::test::case::TestMode;
 use crate::cli::test::diff;
+use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use crate::cli::test::seeds::FailedSeeds;
 use sim_runner::report::shell;
 use sim_runner::report::snapshot::have_same_stable_form;
@@ -94,6 +95,7 @@ fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {
             format!("the run ended with exit code {}, expected {expected}", *actual as u8),
             error.as_ref().map_or(String::new(), |error| format!("{error}\n")),
         ),
+        CaseOutcome::WarningsDenied(message) => (Visible(message).to_string(), String::new()),
         CaseOutcome::Crashed(error) => ("a server crashed".to_owned(), error.clone()),
         CaseOutcome::Seeds(failed) => {
             let TestFailure { summary, details } = describe(&failed.first, snapshot)?;

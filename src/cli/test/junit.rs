@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::cli::error::ExitStatus;
 use crate::cli::output::OutputKind;
-use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
+use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
+use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use crate::cli::test::print::EXIT_CODE_ONLY;
 use sim_runner::report::xml::Escaped;
 
@@ -18,6 +19,8 @@ pub(in crate::cli) struct JunitCase {
     pub(in crate::cli) name: String,
     pub(in crate::cli) elapsed: Duration,
     pub(in crate::cli) outcome: JunitOutcome,
+    /// The rendered warnings, which become the standard error of the case.
+    pub(in crate::cli) warnings: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -82,7 +85,12 @@ pub(super) fn write(
     let mut cases = Vec::new();
     for result in results {
         let outcome = JunitOutcome::of(result, mode);
-        cases.push(JunitCase { name: result.name.clone(), elapsed: result.elapsed, outcome });
+        cases.push(JunitCase {
+            name: result.name.clone(),
+            elapsed: result.elapsed,
+            outcome,
+            warnings: result.warnings.clone(),
+        });
     }
     let suite = mode.version.map_or("sim".to_owned(), |version| format!("sim@{version}"));
     write_suite(&suite, &cases, elapsed, out)
@@ -114,11 +122,21 @@ pub(in crate::cli) fn write_suite(
     writeln!(out, r#"<?xml version="1.0" encoding="UTF-8"?>"#)?;
     writeln!(out, "<testsuites {totals}>")?;
     writeln!(out, r#"  <testsuite {totals} skipped="{skipped}">"#)?;
+    let warnings: usize = cases.iter().map(|case| case.warnings.len()).sum();
+    if warnings > 0 {
+        let property = format!(r#"<property name="warnings" value="{warnings}"/>"#);
+        writeln!(out, "    <properties>{property}</properties>")?;
+    }
     for case in cases {
         let name = Escaped(&case.name);
         let time = case.elapsed.as_secs_f64();
         write!(out, r#"    <testcase name="{name}" classname="{suite}" time="{time:.3}">"#)?;
-        writeln!(out, "{}</testcase>", case.outcome.to_xml())?;
+        write!(out, "{}", case.outcome.to_xml())?;
+        if !case.warnings.is_empty() {
+            let text = anstream::adapter::strip_str(&case.warnings.join("\n")).to_string();
+            write!(out, "<system-err>{}</system-err>", Escaped(&text))?;
+        }
+        writeln!(out, "</testcase>")?;
     }
     writeln!(out, "  </testsuite>\n</testsuites>")
 }

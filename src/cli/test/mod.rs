@@ -6,6 +6,7 @@ pub(super) mod discover;
 mod failure;
 pub(super) mod junit;
 mod layout;
+mod outcome;
 mod print;
 mod real;
 mod seeds;
@@ -25,13 +26,14 @@ use crate::cli::jobs;
 use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::{Stopwatch, note_slow_build_for};
-use crate::cli::test::case::{CaseResult, TestCase, TestMode};
+use crate::cli::test::case::{TestCase, TestMode};
+use crate::cli::test::outcome::CaseResult;
 use crate::cli::test::print::TestPrinter;
 use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
 use sim_runner::sweep::Seeds;
 
-pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
+pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();
     let version = args.version.as_deref().map(versions::named).transpose()?.map(|(name, _)| name);
     for pair in &args.set {
@@ -45,6 +47,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
         set: &args.set,
         update: UpdateMode::of(args)?,
         include_ignored: args.include_ignored,
+        warnings: args.warnings,
     };
 
     let found = discover::scenarios(&args.paths)?;
@@ -56,7 +59,13 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
 
     let mut printer = TestPrinter::new(out, mode);
     printer.start(cases.len());
-    let results = run_in_order(&cases, &pool, |result| printer.line(result));
+    let results = run_in_order(&cases, &pool, |result| {
+        for warning in &result.warnings {
+            // If stderr is closed, the summary still counts the warning.
+            let _ = writeln!(err, "{warning}");
+        }
+        printer.line(result);
+    });
     let stale = layout::stale_snapshots(&found.directories);
     let elapsed = stopwatch.elapsed();
 

@@ -8,9 +8,10 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 
 use crate::cli::error::ExitStatus;
-use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
+use crate::cli::test::case::TestMode;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::failure::{TestFailure, failure};
+use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
 
@@ -118,6 +119,10 @@ impl<'o> TestPrinter<'o> {
             if count > 0 {
                 counts += &format!("; {count} {label}");
             }
+        }
+        let warnings: usize = results.iter().map(|result| result.warnings.len()).sum();
+        if warnings > 0 {
+            counts += &format!("; {}", plural(warnings, "warning"));
         }
 
         let (style, word) = if failed > 0 {

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use crate::cli::load::text;
 use crate::cli::servers::{RealServers, run_error};
-use crate::cli::test::case::{CaseOutcome, TestMode, check_applies_to};
+use crate::cli::test::case::{TestMode, check_applies_to};
 use crate::cli::test::layout::SnapshotPath;
+use crate::cli::test::outcome::CaseOutcome;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Sink, Summary};
 use sim_scenario::diagnostic::render;

@@ -2,7 +2,7 @@
 
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
-use crate::cli::test::case::CaseOutcome;
+use crate::cli::test::outcome::CaseOutcome;
 use sim_runner::sweep::Seeds;
 use sim_store::rng::Seed;
 

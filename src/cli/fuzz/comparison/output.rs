@@ -125,7 +125,12 @@ impl<'a> ComparisonOutput<'a> {
             (_, CaseClass::Unconfirmed) => JunitOutcome::Skipped(format!("unconfirmed: {summary}")),
             _ => JunitOutcome::Skipped(summary),
         };
-        JunitCase { name: record.id.to_string(), elapsed: record.elapsed, outcome }
+        JunitCase {
+            name: record.id.to_string(),
+            elapsed: record.elapsed,
+            outcome,
+            warnings: Vec::new(),
+        }
     }
 }
 
@@ -139,5 +144,5 @@ fn verdict_case(results: &ComparisonResults, details: String) -> JunitCase {
             JunitOutcome::Passed(Some(details))
         }
     };
-    JunitCase { name: "verdict".to_owned(), elapsed: Duration::ZERO, outcome }
+    JunitCase { name: "verdict".to_owned(), elapsed: Duration::ZERO, outcome, warnings: Vec::new() }
 }

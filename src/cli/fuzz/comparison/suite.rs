@@ -6,6 +6,7 @@ use crate::cli::args::{ComparisonStage, SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use crate::cli::test::discover::{self, Discovered};
+use crate::cli::warnings::ScenarioWarnings;
 use crate::shipped::BuiltIn;
 use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase};
 use sim_scenario::plan::Plan;
@@ -76,6 +77,7 @@ impl Suite {
         }
 
         let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
+        ScenarioWarnings::on_servers(&new).print(&new);
         let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
         match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
             Some(reason) => self.skipped.push((id, reason)),

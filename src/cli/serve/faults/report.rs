@@ -191,6 +191,11 @@ impl FaultReport<'_> {
             FaultGrade::Unknown => JunitOutcome::Error { summary, details },
             FaultGrade::Fail => JunitOutcome::Failure { summary, details },
         };
-        JunitCase { name: verdict.run.fault.name(), elapsed: verdict.run.elapsed, outcome }
+        JunitCase {
+            name: verdict.run.fault.name(),
+            elapsed: verdict.run.elapsed,
+            outcome,
+            warnings: Vec::new(),
+        }
     }
 }

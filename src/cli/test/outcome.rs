@@ -1,0 +1,114 @@
+//! The outcome of a test case.
+
+use std::time::Duration;
+
+use crate::cli::cause;
+use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::test::seeds::FailedSeeds;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+
+#[derive(Debug, Clone)]
+pub(super) enum CaseOutcome {
+    Passed,
+    /// The exit code on real servers is right. The snapshot is not stable, so it was not compared.
+    ExitCodePassed,
+    /// `--update` created the snapshot.
+    Created,
+    /// `--update` replaced the snapshot.
+    Updated,
+    /// The scenario was skipped for the given reason.
+    Ignored(String),
+    /// No snapshot exists. Holds the actual output.
+    Missing(String),
+    Mismatch {
+        stored: String,
+        actual: String,
+    },
+    /// With `--update`, a seed's output differs from that of the scenario's own seed.
+    Disagreement {
+        own_seed: Seed,
+        expected: String,
+        actual: String,
+    },
+    /// Some of the runs that `--seeds` or `--server` requested have failed.
+    Seeds(FailedSeeds),
+    /// The exit code differs from the one that the scenario declares. `error` is the rendered
+    /// diagnostic.
+    WrongExit {
+        expected: u8,
+        actual: ExitStatus,
+        error: Option<String>,
+    },
+    /// The scenario has warnings, and they are denied. Holds the message.
+    WarningsDenied(String),
+    /// A real server crashed. Holds the rendered diagnostic.
+    Crashed(String),
+    /// The scenario or its snapshot could not be loaded. Holds the rendered error.
+    Invalid(String),
+}
+
+impl CaseOutcome {
+    /// Appends the cause to the error of a simulated run. Of several seeds, only the one whose error
+    /// is shown is replayed.
+    pub(super) fn add_cause(&mut self, plan: &Plan, seed: Seed) {
+        match self {
+            CaseOutcome::Seeds(failed) => failed.first.add_cause(plan, failed.seeds[0]),
+            CaseOutcome::WrongExit { error: Some(error), .. } => {
+                for line in cause::describe_run(plan, seed).lines() {
+                    error.push('\n');
+                    error.push_str(line);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl From<CliError> for CaseOutcome {
+    fn from(error: CliError) -> CaseOutcome {
+        let mut text = Vec::new();
+        error.report(&mut text);
+        CaseOutcome::Invalid(String::from_utf8_lossy(&text).into_owned())
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct CaseResult {
+    pub(super) name: String,
+    /// The path of the snapshot, for messages.
+    pub(super) snapshot: String,
+    /// An explanation if another revision of the model has stored the snapshot.
+    pub(super) revision_note: Option<String>,
+    pub(super) outcome: CaseOutcome,
+    /// The rendered warnings.
+    pub(super) warnings: Vec<String>,
+    pub(super) elapsed: Duration,
+}
+
+impl CaseResult {
+    pub(super) fn status(&self) -> ExitStatus {
+        self.outcome.status()
+    }
+}
+
+impl CaseOutcome {
+    fn status(&self) -> ExitStatus {
+        match self {
+            CaseOutcome::Passed
+            | CaseOutcome::ExitCodePassed
+            | CaseOutcome::Created
+            | CaseOutcome::Updated
+            | CaseOutcome::Ignored(_) => ExitStatus::Success,
+            CaseOutcome::Missing(_)
+            | CaseOutcome::WarningsDenied(_)
+            | CaseOutcome::Crashed(_)
+            | CaseOutcome::Mismatch { .. }
+            | CaseOutcome::Disagreement { .. }
+            | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
+            CaseOutcome::WrongExit { actual, .. } => *actual,
+            CaseOutcome::Seeds(failed) => failed.first.status(),
+            CaseOutcome::Invalid(_) => ExitStatus::Invalid,
+        }
+    }
+}
