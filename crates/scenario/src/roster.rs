@@ -227,6 +227,16 @@ impl Roster {
         self.groups.entry((kind, name.to_owned())).or_default().push(node);
     }
 
+    /// Removes a node from its zone or host.
+    pub(crate) fn leave(&mut self, kind: GroupKind, node: NodeNo) {
+        self.groups.retain(|(group_kind, _), nodes| {
+            if *group_kind == kind {
+                nodes.retain(|&other| other != node);
+            }
+            !nodes.is_empty()
+        });
+    }
+
     /// Returns the nodes in a zone or on a host. The slice is empty if the name is unknown.
     #[must_use]
     pub fn group(&self, kind: GroupKind, name: &str) -> &[NodeNo] {

@@ -1,5 +1,7 @@
 //! Parses TOML into a tree of spanned values, and applies command-line overrides to it.
 
+use std::borrow::Cow;
+
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
 
@@ -116,7 +118,43 @@ pub(super) fn apply_override<'t>(
     pair: &'t KeyOverride,
 ) -> Result<(), Diagnostic> {
     let (over, _) = DeTable::parse_recoverable(&pair.text);
-    merge(table, shift_spans(over.into_inner(), pair.start))
+    let over = shift_spans(over.into_inner(), pair.start);
+    add_member_tables(table, &over);
+    merge(table, over)
+}
+
+/// Adds a `[[node]]` with `member = true` for each port in an override such as `node.7001.zone=a`
+/// that has no table of its own.
+fn add_member_tables<'t>(root: &mut TreeTable<'t>, overrides: &TreeTable<'t>) {
+    let Some((key, by_port)) = overrides.get_key_value("node") else { return };
+    let Some(by_port) = by_port.get_ref().as_table() else { return };
+    if root.get("node").is_none() {
+        root.insert(key.clone(), Spanned::new(key.span(), DeValue::Array(DeArray::new())));
+    }
+    let Some(DeValue::Array(nodes)) = root.get_mut("node").map(Spanned::get_mut) else { return };
+
+    for port in by_port.keys() {
+        let has_table =
+            nodes.iter().any(|node| entry_name(node.get_ref()).as_deref() == Some(port.get_ref()));
+        if !has_table && let Some(table) = member_table(port) {
+            nodes.push(table);
+        }
+    }
+}
+
+/// Returns `{ port = PORT, member = true }`, or `None` if the key is not a number.
+fn member_table<'t>(port: &TreeKey<'t>) -> Option<TreeValue<'t>> {
+    let &Cow::Borrowed(digits) = port.get_ref() else { return None };
+    let number = DeValue::parse(digits).ok()?.into_inner();
+    if !number.is_integer() {
+        return None;
+    }
+
+    let mut table = TreeTable::new();
+    for (key, value) in [("port", number), ("member", DeValue::Boolean(true))] {
+        table.insert(Spanned::new(port.span(), key.into()), Spanned::new(port.span(), value));
+    }
+    Some(Spanned::new(port.span(), DeValue::Table(table)))
 }
 
 /// Shifts all spans in the table by `by` bytes.
@@ -180,6 +218,9 @@ fn merge_into_list<'t>(
         let Some(index) = names.iter().position(|known| known.as_deref() == Some(name)) else {
             let message = format!("unknown {list_name} `{name}`");
             let error = Diagnostic::new(message, key.span(), "not defined in this scenario");
+            if list_name == "node" {
+                return Err(error.hint("name the node by its port, as in `node.7001.zone=a`"));
+            }
             let names: Vec<String> = names.into_iter().flatten().collect();
             return Err(error.hint(format!("use one of: {}", names.join(", "))));
         };

@@ -395,14 +395,19 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Applies a `[[node]]` with `member = true` to the matching `[cluster]` node.
     fn change_member(&mut self, table: &NodeTable, address: SocketAddr, config: Config) {
-        let Some(member) = self.roster.at(address) else {
+        let mut member = self.roster.at(address);
+        // The nodes of a listing need not have the default IP address.
+        if member.is_none() && table.ip.is_none() {
+            member = self.roster.find(&address.port().to_string()).ok();
+        }
+        let Some(member) = member else {
             let message = format!("`[cluster]` has no node {address}");
-            let label = "`member = true` requires a node that `[cluster]` defines";
+            let label = "expected the port of a member, with `ip` if several have that port";
             self.reader.report(Diagnostic::new(message, table.port.span.clone(), label));
             return;
         };
 
-        let label = "not allowed with `member = true`";
+        let label = "only allowed for a node that `[[node]]` adds";
         if let Some(real) = table.real.as_ref().filter(|real| real.value) {
             let message = "a `[cluster]` node cannot be a real server";
             self.reader.report(Diagnostic::new(message, real.span.clone(), label));
@@ -416,6 +421,11 @@ impl<'a, 's> Builder<'a, 's> {
 
         let pids = self.pids(table);
         let clock_offset = self.clock_offset(table.clock_offset.as_ref());
+        for (kind, name) in [(GroupKind::Zone, &table.zone), (GroupKind::Host, &table.host)] {
+            if name.is_some() {
+                self.roster.leave(kind, member);
+            }
+        }
         self.join_groups(table, member);
         self.roster.configure(member, &config);
         let server = self.server(table, config.version);
