@@ -25,9 +25,29 @@ impl Config {
         RdbFormat::for_replica(master.version.release(), self.announced_release())
     }
 
-    /// Returns true if a replica with this configuration accepts the RDB version of `master`.
+    /// Returns true if a replica with this configuration can complete a sync from `master`.
     #[must_use]
     pub fn can_sync_from(&self, master: &Config) -> bool {
+        self.can_log_in_to(master) && self.accepts_rdb_of(master)
+    }
+
+    /// Returns true if `master`, which has only the default user when it starts, accepts the
+    /// credentials of a replica with this configuration.
+    #[must_use]
+    pub fn can_log_in_to(&self, master: &Config) -> bool {
+        let required = master.get("requirepass").unwrap_or_default();
+        let password = self.get("masterauth").unwrap_or_default();
+        let user = self.get("masteruser").unwrap_or_default();
+        if password.is_empty() || user.is_empty() {
+            return password == required;
+        }
+        // Unlike `AUTH PASSWORD`, `AUTH default PASSWORD` succeeds if no password is required.
+        user == "default" && (required.is_empty() || password == required)
+    }
+
+    /// Returns true if a replica with this configuration accepts the RDB version of `master`.
+    #[must_use]
+    pub fn accepts_rdb_of(&self, master: &Config) -> bool {
         self.rdb_loader().check_file(self.sync_format(master), &Keyspace::default()).is_ok()
     }
 }

@@ -204,7 +204,9 @@ impl<'a> RealCluster<'a> {
             let Some(mut client) = self.connect(node) else { return false };
             let Ok(reply) = client.call(&args(["INFO", "replication"])) else { return false };
             let info = reply.text().unwrap_or_default();
-            info.contains("role:master") || info.contains("master_link_status:up")
+            info.contains("role:master")
+                || info.contains("master_link_status:up")
+                || self.plan.cannot_sync(node)
         })
     }
 

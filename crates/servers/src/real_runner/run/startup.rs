@@ -202,7 +202,7 @@ impl VirtualRun<'_> {
         self.check()
     }
 
-    /// Returns true if every replica of a running master has its data.
+    /// Returns true if every replica of a running master has its data, or can never get it.
     fn is_synced(&self) -> bool {
         self.plan
             .masters
@@ -210,7 +210,7 @@ impl VirtualRun<'_> {
             .filter(|master| self.status(master.node) != ProcessStatus::Down)
             .flat_map(|master| &master.replicas)
             .filter(|&&replica| self.status(replica) != ProcessStatus::Down)
-            .all(|&replica| self.has_synced(replica))
+            .all(|&replica| self.plan.cannot_sync(replica) || self.has_synced(replica))
     }
 
     fn has_synced(&self, replica: NodeNo) -> bool {
