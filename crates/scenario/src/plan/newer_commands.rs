@@ -84,6 +84,10 @@ pub(super) fn sent_commands(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<St
 
     match step {
         Step::Command(Command::RedisCli(cli)) => {
+            if let Some(QueryTarget::Nodes(nodes)) = &cli.on_each {
+                return nodes.iter().map(|&node| (node, cli.command().to_vec())).collect();
+            }
+
             let node = match cli.manner {
                 CliRunMode::Direct(node) => node,
                 _ => roster.find(&cli.port().to_string()).ok(),

@@ -508,6 +508,14 @@ impl<'a> ScriptCheck<'a> {
             _ => {}
         }
 
+        if let Some(QueryTarget::Nodes(nodes)) = &cli.on_each
+            && !step.has_names
+        {
+            for &node in nodes {
+                self.require_started(node, step);
+            }
+        }
+
         if let Err(error) = prompts::check(cli, step, self.always_prompts(cli)) {
             self.errors.push(error);
         }

@@ -6,11 +6,11 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
+use crate::inquiry::QueryTarget;
 use crate::roster::DEFAULT_IP;
 use crate::step::{CliRunMode, Command, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};
-use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
 
@@ -22,19 +22,11 @@ pub(crate) fn is_redis_command(word: &str) -> bool {
     command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
 }
 
-/// Parses `on NODE COMMAND…`.
+/// Parses `on NODE… COMMAND…` or `on all COMMAND…`.
 pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagnostic> {
-    // `all` is accepted here only so that it gets the same error as a list of nodes.
-    let is_all = cursor.take_if("all").is_some();
-    let nodes = if is_all { Vec::new() } else { cursor.node_list()? };
-    let &[node] = nodes.as_slice() else {
-        let error = Diagnostic::new(
-            "redis-cli can only connect to one node",
-            cursor.last_span(),
-            "expected a single node",
-        );
-        let hint = "write a step for each node, or use `send on 7000 7001 COMMAND`, which does not print the replies";
-        return Err(error.hint(hint));
+    let target = match cursor.take_if("all") {
+        Some(_) => QueryTarget::Running,
+        None => QueryTarget::Nodes(cursor.node_list()?),
     };
 
     let name = cursor.peek().ok_or_else(|| cursor.missing("a Redis command"))?;
@@ -44,7 +36,7 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
         return Err(error.hint(format!("try `{} 7000 cluster nodes`", on.text)));
     }
     let no_options = [];
-    redis_cli(cursor, name, Some(node), &no_options)
+    redis_cli(cursor, name, Some(target), &no_options)
 }
 
 /// Parses a Redis command with no target node. The command must be one that any node can answer or
@@ -87,7 +79,7 @@ fn needs_node(cursor: &Cursor<'_>, name: &Word) -> Diagnostic {
 fn redis_cli(
     cursor: &mut Cursor<'_>,
     name: &Word,
-    node: Option<NodeNo>,
+    target: Option<QueryTarget>,
     options: &[&str],
 ) -> Result<Step, Diagnostic> {
     check_name(&name.text, name.span.clone())?;
@@ -98,11 +90,16 @@ fn redis_cli(
 
     // The line keeps the command as written, with its quotes and unexpanded ranges.
     let line = [&["redis-cli"], options, &[cursor.text_from(name)]].concat().join(" ");
+    let (node, on_each) = match target {
+        Some(QueryTarget::Nodes(nodes)) if nodes.len() == 1 => (Some(nodes[0]), None),
+        target => (None, target),
+    };
     let cli = RedisCli {
         line,
         words,
         typed: Vec::new(),
         manner: CliRunMode::Direct(node),
+        on_each,
         filters: Vec::new(),
     };
     Ok(Step::Command(Command::RedisCli(cli)))
@@ -127,6 +124,6 @@ impl RedisCli {
         words.extend(["-p".to_owned(), address.port().to_string()]);
         let line = format!("redis-cli {} {}", words.join(" "), self.command_text());
         words.extend_from_slice(command);
-        RedisCli { line, words, manner: CliRunMode::Whole, ..self.clone() }
+        RedisCli { line, words, manner: CliRunMode::Whole, on_each: None, ..self.clone() }
     }
 }

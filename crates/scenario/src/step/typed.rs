@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::files::NodeFile;
+use crate::inquiry::QueryTarget;
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::source::ByteSpan;
@@ -48,6 +49,8 @@ pub struct RedisCli {
     /// The lines of standard input.
     pub typed: Vec<TypedLine>,
     pub manner: CliRunMode,
+    /// The nodes on which a [direct](CliRunMode::Direct) command runs in turn, if it has several.
+    pub on_each: Option<QueryTarget>,
     /// The programs that the output is piped through. If empty, the output goes to the terminal.
     pub filters: Vec<Filter>,
 }
@@ -261,6 +264,7 @@ fn run(cursor: &mut Cursor<'_>, program: &Word, manner: CliRunMode) -> Result<St
         words: expand(words)?.into_iter().map(|word| word.text).collect(),
         typed: Vec::new(),
         manner,
+        on_each: None,
         filters: Vec::new(),
     })))
 }

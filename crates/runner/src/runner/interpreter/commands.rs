@@ -17,7 +17,7 @@ impl dyn Backend<'_> + '_ {
         if let Command::RedisCli(cli) = command {
             // A bare Redis command, such as `GET a`, is first given a node to connect to.
             if let Some(connected) = self.connect_direct(cli) {
-                return self.command(&Command::RedisCli(connected), text);
+                return self.run_in_turn(connected, text);
             }
             self.notify(ScriptEvent::RedisCli(cli))?;
         }
@@ -54,11 +54,27 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Fills in the target address for a bare Redis command (one without `redis-cli`).
-    pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
+    /// Runs each redis-cli, and keeps the output of all of them for `expect output`.
+    fn run_in_turn(&mut self, invocations: Vec<RedisCli>, text: &str) -> RunResult {
+        let mut output = String::new();
+        for cli in invocations {
+            self.command(&Command::RedisCli(cli), text)?;
+            output.push_str(&self.script().output);
+        }
+        self.script_mut().output = output;
+        Ok(())
+    }
+
+    /// Returns a redis-cli for each target of a bare Redis command (one without `redis-cli`).
+    pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<Vec<RedisCli>> {
         let CliRunMode::Direct(named) = cli.manner else { return None };
-        let node = named.or_else(|| self.first_running_node()).unwrap_or(NodeNo(0));
-        Some(cli.connected_to(self.view().address(node)))
+        let mut nodes =
+            cli.on_each.as_ref().map_or_else(Vec::new, |target| self.target_nodes(target));
+        // Even if no node is running, redis-cli runs once and reports the refused connection.
+        if nodes.is_empty() {
+            nodes.push(named.or_else(|| self.first_running_node()).unwrap_or(NodeNo(0)));
+        }
+        Some(nodes.into_iter().map(|node| cli.connected_to(self.view().address(node))).collect())
     }
 
     /// Returns the first running node, preferring members of the cluster.

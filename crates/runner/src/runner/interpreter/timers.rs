@@ -296,11 +296,10 @@ impl dyn Backend<'_> + '_ {
     }
 
     fn start_delayed_cli(&mut self, cli: &RedisCli, text: &str) -> RunResult {
-        let connected = self.connect_direct(cli);
-        let line = connected.as_ref().map_or(text, |cli| &cli.line);
-        self.emit_from_timer(RecordEvent::Step(line.to_owned(), StepDuration::default()))?;
-
-        let cli = connected.as_ref().unwrap_or(cli);
+        if let Some(connected) = self.connect_direct(cli) {
+            return connected.iter().try_for_each(|cli| self.start_delayed_cli(cli, &cli.line));
+        }
+        self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
         self.spawn_redis_cli(&self.with_password(cli))
     }
 

@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use crate::inquiry::QueryTarget;
 use crate::roster::{DEFAULT_IP, Roster};
 use crate::step::text::terminal::pipes;
 use crate::step::typed::client_options;
@@ -48,13 +49,25 @@ impl Renaming<'_> {
             CliRunMode::Direct(Some(node)) => CliRunMode::Direct(Some(self.node(node)?)),
             other => other,
         };
+        let mut on_each = cli.on_each.clone();
+        if let Some(QueryTarget::Nodes(nodes)) = &mut on_each {
+            for node in nodes {
+                *node = self.node(*node)?;
+            }
+        }
+
         let words = self.command_line(&cli.words)?;
         if words == cli.words {
-            return Some(RedisCli { manner, ..cli.clone() });
+            return Some(RedisCli { manner, on_each, ..cli.clone() });
         }
         let mut renamed = RedisCli::new(words, manner);
         renamed.line.push_str(&template::expand(&pipes(&cli.filters), |_| None).text);
-        Some(RedisCli { typed: cli.typed.clone(), filters: cli.filters.clone(), ..renamed })
+        Some(RedisCli {
+            on_each,
+            typed: cli.typed.clone(),
+            filters: cli.filters.clone(),
+            ..renamed
+        })
     }
 
     /// Renames the nodes in a line of redis-cli input.

@@ -1,5 +1,6 @@
 //! Writes terminal commands, such as redis-cli and `cat`.
 
+use crate::inquiry::QueryTarget;
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::{all_or, name, word};
@@ -13,7 +14,7 @@ impl RedisCli {
         let quoted = words.iter().map(|word| word::quote(word));
         let line: Vec<String> = std::iter::once("redis-cli".to_owned()).chain(quoted).collect();
         let line = line.join(" ");
-        RedisCli { line, words, typed: Vec::new(), manner, filters: Vec::new() }
+        RedisCli { line, words, typed: Vec::new(), manner, on_each: None, filters: Vec::new() }
     }
 }
 
@@ -49,7 +50,15 @@ fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     let line = word::with_braces(text, |_, inner| is_expanded_range(inner, cli));
 
     match cli.manner {
-        CliRunMode::Whole | CliRunMode::Direct(None) => line,
+        CliRunMode::Whole => line,
+        CliRunMode::Direct(None) => match &cli.on_each {
+            None => line,
+            Some(QueryTarget::Nodes(nodes)) => {
+                let names: Vec<String> = nodes.iter().map(|&node| name(node, roster)).collect();
+                format!("on {} {line}", names.join(" "))
+            }
+            Some(_) => format!("on all {line}"),
+        },
         CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
         CliRunMode::Aborted(requests) => format!("abort after {requests}: {line}"),
         CliRunMode::Background => format!("in background: {line}"),
