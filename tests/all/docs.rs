@@ -150,6 +150,16 @@ fn every_example_scenario_runs_to_completion() {
     }
 }
 
+#[test]
+fn example_scenarios_have_no_warnings() {
+    for (path, page) in pages() {
+        for example in blocks(&page, "toml").into_iter().filter(|block| block.contains("script")) {
+            let plan = sim_scenario::load("example", example.as_bytes(), &[]).unwrap();
+            assert_eq!([plan.warnings(), plan.model_warnings()].concat(), [], "{}", path.display());
+        }
+    }
+}
+
 /// Returns the contents of the fenced code blocks in the given language.
 fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
     let fence = format!("```{language}\n");

@@ -71,6 +71,7 @@ mod signals;
 mod slot_migration;
 mod snapshot_tests;
 mod stable_snapshots;
+mod static_warnings;
 mod story;
 mod streams;
 mod sweep;

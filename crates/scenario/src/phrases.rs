@@ -16,8 +16,9 @@
 //! | `NODES`, `PEERS` | a list of nodes, zones and hosts |
 //! | `PORTS` | the same, unless it starts with a bare IP address, which may be an argument |
 //! | `SUBJECT` | the nodes that a condition is about, with `not` before or after them |
-//! | `ANY` | as few words as possible |
+//! | `ANY`, `MORE` | as few words as possible |
 //! | `NOT` | an optional `not` |
+//! | `NEGATION` | `not` or `no`, except in `no longer` |
 //! | `EOL` | the end of the line |
 //! | `END` | the end of the line, a pipe, `for` or `within`, without consuming it |
 //! | other uppercase names | one word of a class; see `is_in_class` |
@@ -61,6 +62,23 @@ static CONDITION_SYNONYMS: LazyLock<SynonymTable> =
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
 pub(super) fn normalise_step(line: Line) -> Line {
     rewrite(&line, &STEP_SYNONYMS).unwrap_or(line)
+}
+
+/// Rewrites `isolate A from B` or `partition A from B` as `partition A | B`. Returns `None` for any
+/// other step.
+pub(super) fn as_two_sides(line: &Line) -> Option<Line> {
+    static TABLE: LazyLock<SynonymTable> = LazyLock::new(|| SynonymTable::new(&[steps::TWO_SIDES]));
+    rewrite_once(line, &TABLE).map(normalise_step)
+}
+
+/// Returns a warning if the author of a step may not expect its `canonical` form.
+pub(super) fn caution(written: &Line, canonical: &str) -> Option<Diagnostic> {
+    if written.text == canonical {
+        return None;
+    }
+    let advice = advise(written, steps::CAUTIONS)?;
+    let message = format!("this step means `{canonical}`");
+    Some(Diagnostic { message, span: written.whole(), ..advice })
 }
 
 /// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
@@ -287,7 +305,8 @@ impl<'a> PhraseMatch<'a> {
             filled.extend(self.capture(&piece[..end]).map(|part| part.text));
             filled.push_str(&piece[end..]);
         }
-        filled
+        // An empty capture leaves two spaces.
+        filled.replace("  ", " ")
     }
 }
 
@@ -303,7 +322,7 @@ fn possible_lengths(token: &PatternToken, words: &[Word]) -> Range<usize> {
     match &token.keywords {
         Some(keywords) if words.first().is_some_and(|word| keywords.matches(word)) => 1..2,
         Some(_) => NO_MATCH,
-        None if token.name == "ANY" => 0..words.len() + 1,
+        None if matches!(token.name, "ANY" | "MORE") => 0..words.len() + 1,
         None => length_of(token.name, words).map_or(NO_MATCH, |length| length..length + 1),
     }
 }
@@ -323,6 +342,10 @@ fn length_of(token: &str, words: &[Word]) -> Option<usize> {
 
         // The `not` is optional, so this always matches.
         "NOT" => Some(optional_not(words)),
+        "NEGATION" => {
+            let is_change = is_one_of(words.get(1), &["longer"]);
+            (is_one_of(first, &["not", "no"]) && !is_change).then_some(1)
+        }
         "PORTS" if is_ip(&first?.text) => None,
         "NODES" | "PEERS" | "PORTS" => node_list(words),
         "SUBJECT" => subject_length(words),
@@ -362,6 +385,10 @@ fn is_in_class(class: &str, word: &str) -> bool {
             word.split_once('='),
             Some(("-n" | "--namespace" | "--context" | "--kubeconfig", _))
         ),
+        // The flags that limit how long `kubectl rollout status` waits.
+        "WATCH" => word.starts_with("--timeout") || matches!(word, "--watch=false" | "-w=false"),
+        // The first word after `wait for`, unless that is already the canonical wording.
+        "CONDITION" => !matches!(word, "pods" | "redis-cli"),
         "POD" => step::split_pod_name(word).is_some(),
         "PIPE" => word.starts_with('|'),
         "PORT" => word.parse::<u16>().is_ok(),
@@ -429,14 +456,17 @@ mod tests {
     #[test]
     fn patterns_use_known_tokens_and_captures() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();
-        let advice = steps::ADVICE.iter().chain(conditions::ADVICE);
+        let advice = steps::ADVICE.iter().chain(steps::CAUTIONS).chain(conditions::ADVICE);
         let advice =
             advice.flat_map(|&(pattern, problem, hint)| [(pattern, problem), (pattern, hint)]);
         let word = Word { text: "x".into(), span: 0..0, at: 0, quoted: false, meant: Vec::new() };
         for (pattern, text) in synonyms.chain(advice) {
             let tokens = pattern.split(' ').map(|token| token.trim_matches(['[', ']']));
             let named: Vec<&str> = tokens.filter(|it| it.starts_with(char::is_uppercase)).collect();
-            for token in named.iter().filter(|token| !token.contains('=') && **token != "ANY") {
+            for token in named
+                .iter()
+                .filter(|token| !token.contains('=') && !["ANY", "MORE"].contains(token))
+            {
                 length_of(token, std::slice::from_ref(&word));
             }
             for reference in text.split('$').skip(1) {

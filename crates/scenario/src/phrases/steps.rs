@@ -2,6 +2,10 @@
 
 use crate::phrases::{Advice, Synonym};
 
+/// Reads `A from B` as a partition. `isolate` has this meaning only if the sides list every node.
+pub(super) const TWO_SIDES: Synonym =
+    ("partition|isolate NODES from PEERS END", "partition $NODES | $PEERS");
+
 pub(super) const SYNONYMS: &[Synonym] = &[
     ("VERB", "$verb"),
     // Time.
@@ -11,8 +15,9 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("wait [for] NUMBER UNIT EOL", "wait $NUMBER+$UNIT"),
     ("wait for DURATION EOL", "wait $DURATION"),
     ("wait for|until redis-cli", "wait for redis-cli"),
-    ("wait until pods [are] [ready] EOL", "wait for pods"),
-    ("wait for|till WORD", "wait until $WORD"),
+    ("wait for|until pods [are] [ready] EOL", "wait for pods"),
+    ("wait till WORD", "wait until $WORD"),
+    ("wait for CONDITION", "wait until $CONDITION"),
     ("wait FIRST=cluster|all|nodes|slot|not", "wait until $FIRST"),
     ("wait NODE NEXT=is|becomes|sees|knows|state|role|running", "wait until $NODE $NEXT"),
     ("await", "wait until"),
@@ -78,7 +83,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("isolate NODES END", "partition $NODES | rest"),
     ("isolate POD END", "partition $POD | rest"),
     ("partition|isolate NODES from [the] rest|others", "partition $NODES | rest"),
-    ("partition|isolate NODES from PEERS END", "partition $NODES | $PEERS"),
+    ("isolate NODES from PEERS END", "cut $NODES <-> $PEERS"),
+    TWO_SIDES,
     ("heal [the] all|network|partition|partitions EOL", "heal"),
     // Names.
     ("let WORD = any primary", "let $WORD = any master"),
@@ -105,18 +111,20 @@ pub(super) const SYNONYMS: &[Synonym] = &[
         "send $NUMBER times $way $NODES $KEYED $WORD $ANY",
     ),
     ("send KEYED WORD ANY WAY=on|via NODES EOL", "send $way $NODES $KEYED $WORD $ANY"),
+    ("send NUMBER times KEYED WORD ANY on all EOL", "send $NUMBER times on all $KEYED $WORD $ANY"),
+    ("send KEYED WORD ANY on all EOL", "send on all $KEYED $WORD $ANY"),
     ("send NUMBER times KEYED", "send $NUMBER times via any $KEYED"),
     ("send KEYED", "send via any $KEYED"),
     ("[cluster] failover [on] NODE [MODE=force|takeover] END", "on $NODE cluster failover $MODE"),
     ("failover MODE=force|takeover [on] NODE END", "on $NODE cluster failover $MODE"),
     ("NODE failover [MODE=force|takeover] END", "on $NODE cluster failover $MODE"),
-    ("NODE REDIS", "on $NODE $REDIS"),
+    ("NODES REDIS", "on $NODES $REDIS"),
     ("REDIS ANY on NODES END", "on $NODES $REDIS $ANY"),
     ("REDIS ANY on all END", "on all $REDIS $ANY"),
     // These commands take a node ID, so a port is replaced with that node's ID.
     (
-        "on NODE NAME=cluster SUB=forget|replicate|replicas PORT END",
-        "on $NODE $NAME $SUB {+$PORT+.id}",
+        "on SUBJECT NAME=cluster SUB=forget|replicate|replicas PORT END",
+        "on $SUBJECT $NAME $SUB {+$PORT+.id}",
     ),
     // These commands take no node argument, so a trailing node must be the target.
     (
@@ -128,6 +136,31 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NAME=ping PORTS END", "on $PORTS $NAME"),
     ("NAME=role|dbsize|shutdown|save|bgsave|flushall NODES END", "on $NODES $NAME"),
     ("NAME=debug SUB=segfault NODES END", "on $NODES $NAME $SUB"),
+];
+
+/// Valid phrases that get a warning, because their author may have meant something else.
+pub(super) const CAUTIONS: &[Advice] = &[
+    (
+        "partition NODES from PEERS END",
+        "also cuts both sides off from all other nodes",
+        "write `cut $NODES <-> $PEERS`, or `partition $NODES | $PEERS | rest` for three groups",
+    ),
+    (
+        "expect|assert ANY NEGATION MORE within WORD [UNIT] EOL",
+        "passes as soon as the condition holds once, which may be at once",
+        "write `expect $ANY $NEGATION $MORE for $WORD$UNIT` if it must hold throughout, or start the step with `wait until`",
+    ),
+    (
+        "expect|assert ANY not MORE stay|stays|remain|remains [a] WORD [of] [PEER] for",
+        "must be false for the whole period, not just at some point",
+        "write `wait until not … within DURATION`, or `expect not … is $WORD for DURATION`",
+    ),
+    ("kubectl|rollout ANY status MORE WATCH", "`$WATCH` is ignored", "write `wait for pods`"),
+    (
+        "info ANY FILLER=at|from|of|-p NODES END",
+        "`$FILLER` is sent as the name of a section",
+        "write `on $NODES` instead of `$FILLER $NODES`",
+    ),
 ];
 
 const MANAGER: &str = "this is a `redis-cli --cluster` command, not a step";

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::Roster;
-use crate::step;
+use crate::step::{self, Entry, Step};
 use crate::suggest;
 use crate::template::{self, BoundValue, TemplatePiece};
 use crate::words::Line;
@@ -15,6 +15,9 @@ use crate::words::Line;
 /// The minimum length of a placeholder that can be reported as a typo. Shorter hash tags often
 /// resemble a name by accident.
 const MIN_TYPO_LENGTH: usize = 4;
+
+/// Common names of loop counters, which are unlikely to be hash tags inside a loop.
+const COUNTER_NAMES: [&str; 6] = ["i", "N", "idx", "index", "iter", "iteration"];
 
 /// The placeholders that are in scope for a step.
 pub(super) struct PlaceholderScope<'a> {
@@ -55,10 +58,44 @@ impl PlaceholderScope<'_> {
         self.find(line, |inner| self.problem_in_step(inner))
     }
 
+    /// Returns a warning for the first pair of braces that looks like a loop counter, but is sent
+    /// as it is. `entry` is the parsed line.
+    pub(super) fn literal_counter(&self, line: &Line, entry: &Entry) -> Option<Diagnostic> {
+        let has_times = match entry {
+            Entry::Step {
+                step: Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _),
+                ..
+            } => query.counts,
+            _ => false,
+        };
+        let fix = if has_times {
+            "write `{n}` for the iteration of `times`"
+        } else if self.in_repeat {
+            "write `{round}` for the iteration of `repeat`"
+        } else {
+            "give the step a count, as in `send 100 times set key:{n} value`"
+        };
+
+        for piece in template::pieces(&line.text) {
+            let TemplatePiece::Pair(start, inner) = piece else { continue };
+            let is_stray = match inner {
+                "n" => !has_times,
+                _ => (has_times || self.in_repeat) && COUNTER_NAMES.contains(&inner),
+            };
+            if is_stray && !self.is_known(inner) {
+                let message = format!("`{{{inner}}}` is not replaced in this step");
+                let span = line.source_span(start..start + inner.len() + "{}".len());
+                let hint = format!("{fix}, or write `{{{{{inner}}}}}` for a hash tag");
+                return Some(Diagnostic::new(message, span, "this is literal text").hint(hint));
+            }
+        }
+        None
+    }
+
     /// Checks the placeholder `{inner}` in a step. Returns `None` if it is valid, or if it may be a
     /// Redis hash tag, which also uses braces.
     fn problem_in_step(&self, inner: &str) -> Option<Problem> {
-        // `{n}` is the repetition number of an `N times` query.
+        // `{n}` is the repetition number of an `N times` query. Elsewhere, it gets a warning.
         if self.is_known(inner) || inner == "n" {
             return None;
         }

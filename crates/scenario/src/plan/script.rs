@@ -7,18 +7,20 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
+use crate::phrases;
 use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
 use crate::source::{ByteSpan, Source};
 use crate::step::{
     self, AmbiguousComparison, AmbiguousWrite, Command, Context, Entry, LetValue, Sequence, Step,
-    TypedLine,
+    TypedLine, WrittenStep,
 };
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
 use sim_store::time::Wall;
 
 /// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
@@ -167,8 +169,8 @@ impl StepReader<'_, '_> {
     ) -> bool {
         let original_text = line.text.clone();
         let span = line.span.clone();
-        let line = match self.strip_prompt(line, steps) {
-            Ok(line) => line,
+        let (written, line) = match self.reword(line, steps) {
+            Ok(lines) => lines,
             Err(error) => {
                 self.reject(&original_text, &span, error);
                 return false;
@@ -188,6 +190,11 @@ impl StepReader<'_, '_> {
             self.parse(&line)
         };
         self.earlier_lines.push(line.text.clone());
+
+        if let Ok(entry) = &parsed {
+            let warnings = self.misreadings(&written, &line, entry, steps.last(), in_repeat);
+            self.reader.warnings.extend(warnings);
+        }
 
         match parsed {
             Ok(Entry::Step { at, after, lasts, begin, step }) => {
@@ -213,6 +220,54 @@ impl StepReader<'_, '_> {
                 false
             }
         }
+    }
+
+    /// Returns a line in its author's wording and in canonical form.
+    fn reword(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<(Line, Line), Diagnostic> {
+        let written = step::clean_line(line.clone())?;
+        if let Some(partition) = phrases::as_two_sides(&written)
+            && self.lists_every_node(&partition)
+        {
+            return Ok((partition.clone(), partition));
+        }
+        Ok((written, self.strip_prompt(line, steps)?))
+    }
+
+    fn lists_every_node(&self, partition: &Line) -> bool {
+        let Ok(Entry::Step { step, .. }) = step::parse(partition, self.context) else {
+            return false;
+        };
+        let faults = step.faults();
+        let [Fault::Partition(groups)] = faults.as_slice() else { return false };
+        groups.iter().map(Vec::len).sum::<usize>() == self.context.roster.len()
+    }
+
+    /// Returns the warnings about a valid line that may not mean what its author intended.
+    fn misreadings(
+        &self,
+        written: &Line,
+        canonical: &Line,
+        entry: &Entry,
+        previous: Option<&PlannedStep>,
+        in_repeat: bool,
+    ) -> Vec<Diagnostic> {
+        let mut warnings = Vec::new();
+        warnings.extend(self.scope(in_repeat).literal_counter(written, entry));
+
+        // The input of `redis-cli -x` is data, and cannot be quoted.
+        if let Entry::Typed(_) = entry
+            && let Some(PlannedStep { step: Step::Command(Command::RedisCli(cli)), .. }) = previous
+            && cli.reads_argument()
+        {
+            return warnings;
+        }
+
+        let expand =
+            |text: &str| template::expand(text, |name| self.sample_value(name, in_repeat)).text;
+        let step = WrittenStep { written, canonical, context: self.context, expand: &expand };
+        warnings.extend(step.warning(entry));
+        warnings.extend(phrases::caution(written, &canonical.text));
+        warnings
     }
 
     /// Parses a line, and records any remarks about its meaning.
@@ -350,13 +405,17 @@ impl StepReader<'_, '_> {
 
     /// Returns an error if the line contains an unknown placeholder.
     fn placeholder_error(&self, line: &Line, in_repeat: bool) -> Option<Diagnostic> {
-        let scope = PlaceholderScope {
+        let scope = self.scope(in_repeat);
+        if step::is_comment(line) { scope.in_comment(line) } else { scope.in_step(line) }
+    }
+
+    fn scope(&self, in_repeat: bool) -> PlaceholderScope<'_> {
+        PlaceholderScope {
             roster: self.context.roster,
             names: &self.names,
             all_names: &self.all_names,
             in_repeat,
-        };
-        if step::is_comment(line) { scope.in_comment(line) } else { scope.in_step(line) }
+        }
     }
 
     /// Returns a sample value for a placeholder, so that the step can be validated before the real

@@ -29,6 +29,7 @@ mod client;
 mod conjunction;
 mod direct;
 mod faults;
+mod misread;
 mod name;
 mod network;
 mod pasted;
@@ -47,7 +48,9 @@ pub(crate) use ambiguous::AmbiguousComparison;
 pub use ambiguous::{AmbiguousWrite, parse_again};
 pub use build::TimedStep;
 pub(crate) use direct::is_redis_command;
+pub(crate) use misread::WrittenStep;
 pub use name::{LetValue, Selector, ShardRole, slot_or_key};
+pub(crate) use pasted::clean_line;
 pub use pasted::{normalise_line, redis_prompt};
 pub use pattern::Pattern;
 pub use pods::{

@@ -31,7 +31,17 @@ pub struct RedisPrompt {
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.
-pub fn normalise_line(mut line: Line) -> Result<Line, Diagnostic> {
+pub fn normalise_line(line: Line) -> Result<Line, Diagnostic> {
+    let mut line = clean_line(line)?;
+    if !is_comment(&line) {
+        line = phrases::normalise_step(line);
+        straighten_words(&mut line);
+    }
+    Ok(line)
+}
+
+/// Cleans up a pasted line, but keeps its wording.
+pub(crate) fn clean_line(mut line: Line) -> Result<Line, Diagnostic> {
     join_lines(&mut line);
     if let Some(end) = shell_prompt(&line.text) {
         line = line.part(end..line.text.len());
@@ -40,8 +50,6 @@ pub fn normalise_line(mut line: Line) -> Result<Line, Diagnostic> {
     if !is_comment(&line) {
         straighten_quotes(&mut line)?;
         straighten_verb(&mut line);
-        line = phrases::normalise_step(line);
-        straighten_words(&mut line);
     }
     Ok(line)
 }

@@ -172,7 +172,7 @@ fn find_separator(line: &Line) -> Option<(usize, usize)> {
 }
 
 /// Skips a leading `and`, `then` or `and then`.
-fn skip_fillers(text: &str) -> &str {
+pub(super) fn skip_fillers(text: &str) -> &str {
     let mut rest = text.trim_start();
     for filler in ["and ", "then "] {
         rest = rest.strip_prefix(filler).unwrap_or(rest).trim_start();
@@ -200,7 +200,7 @@ fn contains_any(words: &[Word], keywords: &[&str]) -> bool {
     words.iter().any(|word| is_one_of(word, keywords))
 }
 
-fn starts_step(text: &str) -> bool {
+pub(super) fn starts_step(text: &str) -> bool {
     // `7001 info` is a step on its own, but after a comma it continues a node list.
     if text.split([' ', ',']).next().is_none_or(looks_like_node) {
         return false;
