@@ -64,7 +64,8 @@ fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
     let Step::ExpectReply(query) = &assertion.step.step else { return false };
     let follows_redirections =
         matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
-    follows_redirections && matches!(assertion.obstacle, Some(Condition::Running(..)))
+    let retries = follows_redirections && assertion.step.lasts.is_none();
+    retries && matches!(assertion.obstacle, Some(Condition::Running(..)))
 }
 
 /// Returns false for steps whose error already states all that a replay could find.
@@ -134,7 +135,10 @@ fn changed_just_before_end(story: &Story<'_>) -> bool {
 /// Returns true if no notice reports the changes of a condition, so that any cause would be a guess.
 fn is_untraceable(condition: &Condition) -> bool {
     match condition {
-        Condition::Key(..) | Condition::Output(_) | Condition::SlotCount(..) => true,
+        Condition::Healthy
+        | Condition::Key(..)
+        | Condition::Output(_)
+        | Condition::SlotCount(..) => true,
         Condition::Field(_, field, ..) => field.0.starts_with("cluster_stats_"),
         Condition::Sees(.., status) => {
             matches!(status, PeerStatus::Connected | PeerStatus::Disconnected)

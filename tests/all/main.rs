@@ -12,6 +12,7 @@ mod support;
 mod aliases;
 mod allowlist;
 mod api;
+mod assertions;
 mod bad_scenarios;
 mod budgets;
 mod catalogue;

@@ -1,6 +1,6 @@
 //! Conditions for `wait until` and `expect`, such as `7000 sees 7002 fail` or `cluster ok`.
 //!
-//! Conditions only inspect what the nodes report or store, never the simulator's global state. This
+//! Conditions inspect the processes, the network, and what the nodes report or store. This
 //! module has the canonical grammar; [`phrases`](crate::phrases) handles the alternative wordings.
 
 pub(super) mod fields;
@@ -41,7 +41,7 @@ pub enum Condition {
     Sees(NodeNo, NodeNo, PeerStatus),
     /// Compares a numeric field of the node's CLUSTER INFO.
     Field(NodeNo, Field, Comparison, Operand),
-    /// The node stores a key with this string value.
+    /// The node stores a key with this string value. `(nil)` also matches a missing key.
     Key(NodeNo, String, String),
     /// The output of the previous command contains this text.
     Output(String),
@@ -50,6 +50,9 @@ pub enum Condition {
     RangeOwner(Slot, Slot, Option<NodeNo>),
     /// Compares the number of slots that the node lists as its own.
     SlotCount(NodeNo, Comparison, u64),
+    /// Every running node reports `cluster_state:ok`, and every slot has an owner that is running
+    /// and reachable.
+    Healthy,
 }
 
 impl Condition {
@@ -74,6 +77,19 @@ impl Condition {
             }
             Condition::All(parts) => parts.iter().any(|part| part.contains(is_match)),
             _ => false,
+        }
+    }
+
+    /// Returns the parts that are not built from other conditions.
+    #[must_use]
+    pub fn elementary_parts(&self) -> Vec<&Condition> {
+        match self {
+            Condition::Not(inner) => inner.elementary_parts(),
+            Condition::Every(each) | Condition::Each(each) => {
+                each.iter().flat_map(|(_, part)| part.elementary_parts()).collect()
+            }
+            Condition::All(parts) => parts.iter().flat_map(Condition::elementary_parts).collect(),
+            elementary => vec![elementary],
         }
     }
 
@@ -177,6 +193,20 @@ pub enum PeerStatus {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field(pub String);
 
+impl Field {
+    /// Returns true if the failure of a master, or the resulting election, changes the field.
+    #[must_use]
+    pub fn reflects_failures(&self) -> bool {
+        matches!(
+            self.0.as_str(),
+            "cluster_slots_ok"
+                | "cluster_slots_pfail"
+                | "cluster_slots_fail"
+                | "cluster_current_epoch"
+        )
+    }
+}
+
 /// The right-hand side of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operand {
@@ -246,6 +276,9 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let word = cursor.take("a condition")?;
     match word.text.as_str() {
         "not" => negation(cursor),
+        "cluster" if cursor.peek_is("healthy") => {
+            cursor.keyword("healthy").map(|_| Condition::Healthy)
+        }
         "cluster" => Ok(Condition::Cluster(cursor.one_of("`ok` or `fail`", &STATES)?)),
         "nodes" => cursor.keyword("agree").map(|_| Condition::NodesAgree),
         "epochs" => cursor.keyword("differ").map(|_| Condition::EpochsDiffer),

@@ -122,6 +122,8 @@ pub enum ReplyCheck {
     Same,
     /// Every node returns a different reply.
     Different,
+    /// Every reply differs from this text, whereas a negated `Equal` needs only one that does.
+    NotEqual(ArgTemplate),
 }
 
 /// Returns true if the cursor is at the start of a query, optionally preceded by `not`.
@@ -347,6 +349,7 @@ fn binary_check(
 ) -> Result<Option<ReplyCheck>, Diagnostic> {
     let check = match operator.text.as_str() {
         "=" => ReplyCheck::Equal(expected_value(value, query)),
+        "!=" => ReplyCheck::NotEqual(expected_value(value, query)),
         "contains" => ReplyCheck::Contains(query.template(value)),
         "matches" => ReplyCheck::Matches(query.template(value)),
         other => {

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod advice;
+mod assertions;
 mod bus_packets;
 mod catalogue;
 mod comparison;

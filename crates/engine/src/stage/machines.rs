@@ -63,7 +63,7 @@ impl Machines for World {
 
 /// The pending faults. The owner calls [`Self::handle_exits`] after each event, and passes the
 /// scheduled faults to [`Self::apply`] when they are due.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct MachineActions {
     pub schedule: Schedule,
     /// The nodes to start as soon as their current process exits.
@@ -75,7 +75,7 @@ pub struct MachineActions {
 }
 
 /// The faults to schedule when a node's process exits, each with its delay.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct ExitAction {
     node: NodeNo,
     faults: Vec<(Span, Fault)>,

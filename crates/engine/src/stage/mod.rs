@@ -75,6 +75,20 @@ impl Stage {
         }
     }
 
+    /// Copies the world and its scheduled faults, but none of the clients.
+    #[must_use]
+    pub fn fork(&self) -> Stage {
+        Stage {
+            world: self.world.clone(),
+            tools: self.tools.successor(),
+            crew: ClientGroups::default(),
+            external: ExternalClients::default(),
+            actions: self.actions.clone(),
+            patterns: self.patterns.clone(),
+            rejected_faults: Vec::new(),
+        }
+    }
+
     #[must_use]
     pub fn now(&self) -> Time {
         self.world.now()

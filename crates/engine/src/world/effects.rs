@@ -318,6 +318,10 @@ impl<P: Program> World<P> {
     }
 
     pub(super) fn make_busy(&mut self, node: NodeNo, busy: Busy) {
+        // In all other states, the process still counts as running.
+        if matches!(busy, Busy::Crashing) {
+            self.activity.touch(node);
+        }
         if let Some(running) = &mut self.machines[node.index()].running {
             running.busy = busy;
         }

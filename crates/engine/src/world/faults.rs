@@ -266,6 +266,7 @@ impl<P: Program> World<P> {
     pub(super) fn begin_fault(&mut self, fault: &Fault) {
         let (tag, subject) = fault.fingerprint_key();
         self.begin_external(tag, subject);
+        self.activity.touch_everything();
         if self.observers.wants.faults {
             self.record(RecordPayload::Fault(fault));
         }

@@ -426,6 +426,7 @@ impl<P: Program> World<P> {
 
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
+        self.activity.touch(node);
 
         self.record_key_events(node);
         if !self.out.effects.is_empty() {

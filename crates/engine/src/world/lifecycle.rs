@@ -93,6 +93,7 @@ impl<P: Program> World<P> {
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         let program = P::start(boot, &mut ctx);
         machine.running = Some(Box::new(RunningProcess::new(program, pid, incarnation, loop_rng)));
+        self.activity.touch_everything();
 
         if self.observers.wants.faults {
             let mode = machine.setup.config.mode;
@@ -136,6 +137,7 @@ impl<P: Program> World<P> {
         let machine = &mut self.machines[node.index()];
         let Some(running) = &mut machine.running else { return };
         running.listening = true;
+        self.activity.touch(node);
 
         let setup = &machine.setup;
         if !setup.config.binds(setup.ip) {
@@ -178,6 +180,7 @@ impl<P: Program> World<P> {
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
+        self.activity.touch_everything();
 
         // Keep the files that survive, and record the keys that do not.
         if let Some(config) = running.program.config_file() {

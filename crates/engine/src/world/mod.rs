@@ -8,6 +8,7 @@
 //! *Architecture invariant:* the world does no formatting and does not depend on scenarios. Its
 //! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
+pub mod activity;
 mod addresses;
 mod audit;
 mod box_pool;
@@ -70,6 +71,7 @@ pub use crate::world::view::View;
 
 use crate::network::Network;
 use crate::network::graph::Paths;
+use crate::world::activity::Activity;
 use crate::world::audit::AuditSchedule;
 use crate::world::box_pool::BoxPool;
 use crate::world::clients::OpenClients;
@@ -137,6 +139,7 @@ pub struct World<P: Program = Node> {
     fingerprint: Fingerprint,
     /// The number of notices emitted so far, excluding view changes.
     notices: u64,
+    activity: Activity,
     audits: AuditSchedule,
 }
 
@@ -209,6 +212,7 @@ impl<P: Program> World<P> {
             stats: Stats::default(),
             fingerprint: Fingerprint::default(),
             notices: 0,
+            activity: Activity::START,
             audits: AuditSchedule::default(),
         };
 
@@ -327,6 +331,12 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats { time: self.now, ..self.stats }
+    }
+
+    #[must_use]
+    #[inline]
+    pub fn activity(&self) -> Activity {
+        self.activity
     }
 
     /// Returns the fingerprint of all events processed so far.

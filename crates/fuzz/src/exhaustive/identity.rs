@@ -125,7 +125,10 @@ fn is_anonymous(step: &Step) -> bool {
 
 fn is_cluster_wide(condition: &Condition) -> bool {
     match condition {
-        Condition::Cluster(_) | Condition::NodesAgree | Condition::EpochsDiffer => true,
+        Condition::Cluster(_)
+        | Condition::Healthy
+        | Condition::NodesAgree
+        | Condition::EpochsDiffer => true,
         Condition::Not(inner) => is_cluster_wide(inner),
         Condition::All(parts) => parts.iter().all(is_cluster_wide),
         _ => false,

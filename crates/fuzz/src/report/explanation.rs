@@ -114,7 +114,10 @@ fn question_for(promise: &Step) -> Option<Question> {
 
     match promise {
         Step::Expect(
-            condition @ (Condition::Cluster(_) | Condition::State(..) | Condition::SlotOwner(..)),
+            condition @ (Condition::Cluster(_)
+            | Condition::Healthy
+            | Condition::State(..)
+            | Condition::SlotOwner(..)),
         ) => Some(Question::WhyNot(Subject::Condition(condition.clone()))),
         Step::ExpectReply(_) => Some(Question::Lost(None)),
         Step::ExpectWorkload(_, assertion) => match assertion.figure {

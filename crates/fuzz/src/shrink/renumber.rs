@@ -207,6 +207,7 @@ fn renumber_condition(condition: &Condition, renaming: &Renaming<'_>) -> Option<
             Condition::Key(renaming.node(*node)?, key.clone(), value.clone())
         }
         Condition::Cluster(_)
+        | Condition::Healthy
         | Condition::NodesAgree
         | Condition::EpochsDiffer
         | Condition::SlotOwner(_, None)

@@ -35,7 +35,7 @@ impl Bus {
 
     /// Sets a node's config epoch and notifies observers.
     pub(super) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
-        self.table.peer_mut(ix).config_epoch = epoch;
+        self.table.set_config_epoch(ix, epoch);
         ctx.out.view_notice(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
     }
 

@@ -46,6 +46,7 @@ use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
+use crate::wire::packet::Epoch;
 use crate::wire::section::{Gossip, GossipSection};
 use sim_store::id::{EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::rng::Stream;
@@ -84,6 +85,8 @@ pub struct Table {
     shares_names: bool,
     /// The change counter returned by [`topology`](Table::topology).
     topology: u64,
+    /// The number of changes to addresses and config epochs.
+    edits: u64,
 }
 
 /// Truncates a time to the 32-bit seconds used in gossip entries (§0.3.3).
@@ -110,6 +113,7 @@ impl Table {
             replicas: 0,
             shares_names: false,
             topology: 0,
+            edits: 0,
         }
     }
 
@@ -176,7 +180,20 @@ impl Table {
     pub fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
         if self.endpoint(ix) != endpoint {
             self.names_mut().set_endpoint(ix, endpoint);
+            self.edits += 1;
         }
+    }
+
+    pub fn set_config_epoch(&mut self, ix: PeerIx, epoch: Epoch) {
+        self.peer_mut(ix).config_epoch = epoch;
+        self.edits += 1;
+    }
+
+    /// Returns a change counter like [`topology`](Table::topology) that also covers addresses and
+    /// config epochs.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.topology + self.edits
     }
 
     #[must_use]

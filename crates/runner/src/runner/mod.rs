@@ -24,9 +24,10 @@ pub use crate::runner::simulator::failure::{FailedAssertion, Outlook};
 pub use crate::runner::simulator::invariants::invariant_failure;
 pub use crate::runner::simulator::view::WorldView;
 
-use crate::runner::interpreter::WatchedCondition;
+use crate::runner::interpreter::{CheckedOutput, Patience, WatchedCondition};
 use crate::runner::record::{Ending, Silence, Sink, Summary};
-use crate::runner::simulator::{Runner, Suspended, query};
+use crate::runner::simulator::query::RunCopy;
+use crate::runner::simulator::{Runner, Suspended};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
@@ -226,24 +227,18 @@ pub fn run_until_violation(
 /// Returns true if a condition currently holds. `output` is the output of the last command.
 #[must_use]
 pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) -> bool {
-    WatchedCondition::new(plan, condition, output).holds(&WorldView(world))
+    WatchedCondition::new(plan, condition)
+        .with_output(CheckedOutput::of_text(output))
+        .for_observer()
+        .holds(&WorldView(world))
 }
 
 /// Returns true if a query would get the expected reply within one second. The command is executed
 /// on a clone of the `World`, so the run is not affected.
 #[must_use]
 pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
-    let within = world.now() + Span::secs(1);
-    let verdict = query::in_copy(
-        plan,
-        plan.header.seed,
-        plan.last_password(),
-        inquiry,
-        world.clone(),
-        Some(within),
-        None,
-    );
-    matches!(verdict, Ok(Some(Ok(()))))
+    let verdict = RunCopy::of_world(plan, world).probe(plan, inquiry, Patience::Probe, None);
+    matches!(verdict, Ok(Ok(_)))
 }
 
 /// The reason why a run ends early.

@@ -16,6 +16,8 @@ use std::rc::Rc;
 
 pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 
+use crate::runner::WorldView;
+use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
 use crate::runner::session::log_files::LogFiles;
@@ -411,7 +413,9 @@ impl<'a> LiveSession<'a> {
     pub fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
         let world = &self.stage().world;
         match plan.steps.last().map(|step| &step.step) {
-            Some(Step::Expect(condition)) => super::holds(plan, condition, "", world),
+            Some(Step::Expect(condition)) => {
+                WatchedCondition::new(plan, condition).holds(&WorldView(world))
+            }
             Some(Step::ExpectReply(inquiry)) => super::would_answer(plan, inquiry, world),
             _ => false,
         }

@@ -578,6 +578,7 @@ impl<'a> ScriptCheck<'a> {
                 }
             }
             Condition::Cluster(_)
+            | Condition::Healthy
             | Condition::NodesAgree
             | Condition::EpochsDiffer
             | Condition::Every(_)

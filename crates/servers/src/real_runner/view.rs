@@ -112,6 +112,14 @@ impl<'c> RealView<'c> {
         info_field(info, field) == Some(value)
     }
 
+    fn lacks_key(&self, node: NodeNo, key: &str) -> bool {
+        let slot = Slot::of_key(key.as_bytes()).to_string();
+        let command = args(["CLUSTER", "GETKEYSINSLOT", &slot, &i32::MAX.to_string()]);
+        let replies = self.source.call(node, &[command]).unwrap_or_default();
+        let Some(Reply::Array(keys)) = replies.first() else { return false };
+        keys.iter().all(|other| other.text() != Some(key))
+    }
+
     fn lines(&self, node: NodeNo) -> &[NodeLine] {
         self.snapshot(node).map_or(&[], |snapshot| &snapshot.lines)
     }
@@ -141,6 +149,8 @@ impl ClusterView for RealView<'_> {
                 KeyValue::Other
             }
             Reply::Nil => KeyValue::Missing,
+            // A node redirects reads in the slots of others, but still lists its keys in them.
+            _ if self.lacks_key(node, key) => KeyValue::Missing,
             reply => KeyValue::Unreadable(reply.error().unwrap_or("unexpected reply").to_owned()),
         })
     }

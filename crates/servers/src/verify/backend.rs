@@ -8,21 +8,18 @@ use crate::real_runner::TraceEvent;
 use crate::verify::cluster::{RealCluster, wall};
 use crate::verify::poller::NodePoller;
 use crate::verify::sockets::Sockets;
-use crate::verify::terminal::RealTerminal;
+use crate::verify::terminal::{FinishedCli, RealTerminal};
 use crate::verify::view::RealView;
 use crate::verify::workload::{RealWorkload, can_be_counted};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::runner::interpreter::{
-    Backend, ClusterView, InquiryResult, ScriptEvent, ScriptState, WaitGoal,
-};
+use sim_runner::runner::interpreter::{Backend, ClusterView, ScriptEvent, ScriptState, WaitGoal};
 use sim_runner::runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::files::NodeFile;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::RedisCli;
@@ -31,9 +28,6 @@ use sim_store::time::{Span, Time};
 
 /// The interval at which `wait until` queries the nodes.
 const PERIOD: Span = Span::millis(10);
-/// How long `expect` waits for a reply. The simulator instead waits until the scenario's time
-/// limit.
-const QUERY_TIMEOUT: Span = Span::secs(60);
 /// The job of every redis-cli that no step waits for.
 const DETACHED_JOB: Job = Job::Beside(0);
 
@@ -177,10 +171,10 @@ impl<'a, 's> RealRun<'a, 's> {
             return Ok(());
         };
         let terminal = self.terminals.remove(index).terminal;
-        let (text, code) = terminal.finish(&self.cluster.addresses)?;
+        let FinishedCli { cli, text, piped, code } = terminal.finish(&self.cluster.addresses)?;
 
         if !matches!(job, Job::Beside(_)) {
-            self.script.output.clone_from(&text);
+            self.script.set_cli_output(cli, text.clone(), &piped);
         }
         self.emit(RecordEvent::Output(job, Channel::Stdout, text))?;
         self.emit(RecordEvent::Exited(job, code))
@@ -305,13 +299,6 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn transport(&mut self) -> &mut dyn Transport {
         &mut self.sockets
-    }
-
-    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        match self.interpreter().inquire_with_timeout(inquiry, QUERY_TIMEOUT) {
-            Err(Halt::TimeUp) => Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked))),
-            other => other,
-        }
     }
 
     fn server_version(&self) -> String {

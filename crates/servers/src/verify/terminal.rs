@@ -20,6 +20,8 @@ use sim_store::time::{Span, Time};
 /// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
 pub(super) struct RealTerminal {
     cli: RedisCli,
+    /// The invocation with the scenario's addresses.
+    original: RedisCli,
     /// The location of the step in the scenario file.
     pub(super) span: ByteSpan,
     program: CheckedCli,
@@ -36,6 +38,14 @@ pub(super) struct RealTerminal {
     pub(super) is_running: bool,
 }
 
+pub(super) struct FinishedCli {
+    pub(super) cli: RedisCli,
+    pub(super) text: String,
+    /// The input of the pipeline.
+    pub(super) piped: String,
+    pub(super) code: u8,
+}
+
 impl RealTerminal {
     /// Starts redis-cli for the step at `span`. Each line of input takes `typing_time` to enter.
     pub(super) fn start(
@@ -44,6 +54,7 @@ impl RealTerminal {
         span: ByteSpan,
         typing_time: Span,
     ) -> Result<RealTerminal, RealError> {
+        let original = cli.clone();
         let mut cli = cluster.addresses.redis_cli(cli);
         Ok(RealTerminal {
             span,
@@ -56,6 +67,7 @@ impl RealTerminal {
             unanswered_prompt: None,
             is_running: true,
             cli,
+            original,
         })
     }
 
@@ -106,7 +118,7 @@ impl RealTerminal {
 
     /// Returns the output, translated to the scenario's addresses, and the exit code of the
     /// pipeline.
-    pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
+    pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<FinishedCli, Halt> {
         if let Some(question) = self.unanswered_prompt {
             let failure = Diagnostic::new("an answer is missing", self.span, question);
             return Err(Halt::Failed(Ending::Impossible, failure));
@@ -128,7 +140,8 @@ impl RealTerminal {
             code: ExitCode(code.unwrap_or(255)),
         };
         let filtered = run_pipeline(&self.cli.filters, unfiltered);
-        Ok((screen + &String::from_utf8_lossy(&filtered.output), filtered.code.0))
+        let text = screen + &String::from_utf8_lossy(&filtered.output);
+        Ok(FinishedCli { cli: self.original, text, piped, code: filtered.code.0 })
     }
 }
 

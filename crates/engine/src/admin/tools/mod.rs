@@ -162,6 +162,12 @@ impl Tools {
         no
     }
 
+    /// Returns an empty set whose tools do not reuse the numbers of these, because a copy of the
+    /// world still has their connections.
+    pub(crate) fn successor(&self) -> Tools {
+        Tools { started: self.started, ..Tools::new(self.seed) }
+    }
+
     /// Kills a tool if it is still running and discards its output. The `ToolNo` must not be used
     /// afterwards.
     pub fn forget(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {

@@ -96,7 +96,7 @@ struct Layer {
     until: Time,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ActiveFaults {
     /// The faults on each target, oldest first. Healthy targets have no entry.
     stacks: BTreeMap<Target, SmallVec<[Layer; 1]>>,

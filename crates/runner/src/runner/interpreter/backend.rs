@@ -1,7 +1,9 @@
 //! The interface between the interpreter and the simulated or real nodes.
 
 use crate::runner::RunResult;
-use crate::runner::interpreter::{ClusterView, InquiryResult, Observed, ScriptState, WaitGoal};
+use crate::runner::interpreter::{
+    ClusterView, InquiryResult, Observed, Patience, QueryVerdict, ScriptState, WaitGoal,
+};
 use crate::runner::record::RecordEvent;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -144,8 +146,17 @@ pub trait Backend<'p> {
     /// Returns the client transport for steps such as `send` and `listen`. The transport takes node
     /// addresses as they appear in the scenario.
     fn transport(&mut self) -> &mut dyn Transport;
-    /// Executes a read-only query. Where possible, the query does not affect the run.
-    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult>;
+    /// Executes a read-only query on a copy of the run. Returns `None` if the backend cannot be
+    /// copied, in which case the query takes time like any other.
+    fn probe_copy(&mut self, _query: &ClientQuery, _: Patience) -> Option<RunResult<QueryVerdict>> {
+        None
+    }
+    /// Is never called, because the interpreter sets the timeouts of queries. It remains so that
+    /// existing implementations compile.
+    #[doc(hidden)]
+    fn query(&mut self, _inquiry: &ClientQuery) -> RunResult<InquiryResult> {
+        Ok(Err("this backend does not implement queries".to_owned()))
+    }
 
     /// Returns the output of `redis-server --version`.
     fn server_version(&self) -> String;

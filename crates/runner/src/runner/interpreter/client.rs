@@ -23,6 +23,10 @@ pub(crate) struct StepClient {
     /// The address of the seed node.
     seed_address: SocketAddr,
     follows_redirects: bool,
+    /// Whether a redirection to a dead node is followed by another attempt at the seed node.
+    pub(super) retries_refusals: bool,
+    /// The node to which the last finished command was sent last.
+    last_address: SocketAddr,
     password: Option<String>,
     connections: BTreeMap<SocketAddr, ClientNo>,
     owners: BTreeMap<Slot, SocketAddr>,
@@ -95,6 +99,8 @@ impl StepClient {
         StepClient {
             seed_address: home,
             follows_redirects: follows,
+            retries_refusals: true,
+            last_address: home,
             password,
             connections: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -117,6 +123,10 @@ impl StepClient {
         let reason = net.reason();
         self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
         self.send_or_connect(net);
+    }
+
+    pub(super) fn last_address(&self) -> SocketAddr {
+        self.last_address
     }
 
     /// Returns the time of the pending retry, if any.
@@ -199,7 +209,7 @@ impl StepClient {
     }
 
     fn end(&mut self, result: Result<Reply, NoReply>) -> Option<Result<Reply, NoReply>> {
-        self.call = None;
+        self.last_address = self.call.take()?.to;
         Some(result)
     }
 
@@ -228,7 +238,7 @@ impl StepClient {
         let closed = call.to;
         self.owners.retain(|_, owner| *owner != closed);
         call.tries += 1;
-        if !self.follows_redirects || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
+        if !self.retries_refusals || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
             return Some(NoReply::Refused);
         }
         call.reason = net.reason();

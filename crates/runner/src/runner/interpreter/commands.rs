@@ -1,6 +1,7 @@
 //! Steps that run a program at the simulated terminal.
 
 use crate::runner::RunResult;
+use crate::runner::interpreter::output_check::OutputSource;
 use crate::runner::interpreter::{Backend, ScriptEvent};
 use crate::runner::record::{Channel, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
@@ -22,7 +23,11 @@ impl dyn Backend<'_> + '_ {
             self.notify(ScriptEvent::RedisCli(cli))?;
         }
 
-        self.script_mut().output.clear();
+        // The output of redis-cli is only stored when it exits.
+        self.script_mut().begin_output(match command {
+            Command::Version | Command::Show(_) | Command::PipedLogs(..) => OutputSource::Text,
+            _ => OutputSource::Missing,
+        });
         self.emit(RecordEvent::Command(self.prompt_line(command, text)))?;
 
         match command {

@@ -1,12 +1,18 @@
 //! Evaluates conditions on a [`ClusterView`].
 //!
-//! Evaluation is generic over the view because the simulator repeats it after every event.
+//! Evaluation is generic over the view because the simulator repeats it after every change.
 //! Descriptions and hints are only built on failure and use dynamic dispatch.
 
 mod found;
+mod health;
+mod obstacles;
 
-use crate::runner::interpreter::reasons::{self, DownReason, Observed};
+pub(super) use health::is_cut_from_majority;
+
+use crate::runner::interpreter::output_check::CheckedOutput;
+use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field, peers};
+use health::Unserved;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
@@ -15,306 +21,230 @@ use sim_scenario::plan::Plan;
 use sim_store::slot::Slot;
 
 /// A condition that is evaluated repeatedly.
+#[derive(Clone, Copy)]
 pub(crate) struct WatchedCondition<'a> {
     plan: &'a Plan,
-    condition: &'a Condition,
-    /// The last command's output.
-    output: &'a str,
+    pub(super) condition: &'a Condition,
+    output: CheckedOutput<'a>,
+    reader: Reader,
     /// The node that failed the condition last time. Checking it first usually avoids a scan of the
     /// whole cluster.
     last_failed: NodeNo,
 }
 
+/// Determines the value of a condition on a node that cannot answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    /// A step needs evidence, so the condition is unanswered.
+    Step,
+    /// An explanation of the run reads the memory of a frozen process, and takes every statement
+    /// about a stopped one to be false.
+    Observer,
+}
+
 impl<'a> WatchedCondition<'a> {
-    pub(crate) fn new(
-        plan: &'a Plan,
-        condition: &'a Condition,
-        output: &'a str,
-    ) -> WatchedCondition<'a> {
-        WatchedCondition { plan, condition, output, last_failed: NodeNo(0) }
+    pub(crate) fn new(plan: &'a Plan, condition: &'a Condition) -> WatchedCondition<'a> {
+        let output = CheckedOutput::of_text("");
+        WatchedCondition { plan, condition, output, reader: Reader::Step, last_failed: NodeNo(0) }
     }
 
-    /// Returns true if the condition holds.
+    /// Sets the output that `output contains` refers to.
+    pub(crate) fn with_output(self, output: CheckedOutput<'a>) -> WatchedCondition<'a> {
+        WatchedCondition { output, ..self }
+    }
+
+    /// Selects [`Reader::Observer`], for which no condition is unanswered.
+    pub(crate) fn for_observer(self) -> WatchedCondition<'a> {
+        WatchedCondition { reader: Reader::Observer, ..self }
+    }
+
+    /// Returns true if the condition is known to hold.
     pub(crate) fn holds<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+        self.value(view) == Truth::True
+    }
+
+    pub(crate) fn value<V: ClusterView + ?Sized>(&mut self, view: &V) -> Truth {
         self.evaluate(view, self.condition)
     }
 
-    /// Returns true if `condition` holds. Remembers the node that fails it, to speed up the next
-    /// call.
-    fn evaluate<V: ClusterView + ?Sized>(&mut self, view: &V, condition: &Condition) -> bool {
+    /// Evaluates a part of the condition without remembering the node that fails it.
+    fn value_of(mut self, view: &dyn ClusterView, part: &Condition) -> Truth {
+        self.evaluate(view, part)
+    }
+
+    fn evaluate<V: ClusterView + ?Sized>(&mut self, view: &V, condition: &Condition) -> Truth {
+        let plan = self.plan;
         match condition {
             // Compound conditions.
-            Condition::Not(inner) => !self.evaluate(view, inner),
-            Condition::Every(per_node) => self.holds_for_active_nodes(view, per_node),
-            Condition::Each(per_node) => per_node.iter().all(|(_, part)| self.evaluate(view, part)),
-            Condition::All(parts) => parts.iter().all(|part| self.evaluate(view, part)),
+            Condition::Not(inner) => match self.evaluate(view, inner) {
+                Truth::Unanswered if self.reader == Reader::Observer => Truth::True,
+                value => !value,
+            },
+            Condition::Every(per_node) => {
+                let included = per_node.iter().filter(|entry| is_included(plan, view, entry));
+                Truth::all(included.map(|(_, part)| self.evaluate(view, part)))
+            }
+            Condition::Each(per_node) => {
+                Truth::all(per_node.iter().map(|(_, part)| self.evaluate(view, part)))
+            }
+            Condition::All(parts) => Truth::all(parts.iter().map(|part| self.evaluate(view, part))),
 
             // Conditions on the whole cluster.
             Condition::Cluster(state) => {
                 let expects_ok = *state == State::Ok;
-                self.holds_on_all(view, |_, is_ok| is_ok == expects_ok)
+                self.on_all(view, |_, is_ok| is_ok == expects_ok)
             }
-            Condition::EpochsDiffer => self.holds_on_all(view, |node, _| epochs_differ(view, node)),
+            Condition::Healthy => {
+                let is_ok = self.on_all(view, |_, is_ok| is_ok) == Truth::True;
+                Truth::from(is_ok && Unserved::find(plan, view).is_none())
+            }
+            Condition::EpochsDiffer => self.on_all(view, |node, _| epochs_differ(view, node)),
             Condition::NodesAgree => self.slot_maps_agree(view),
-            Condition::SlotOwner(slot, owner) => self.all_see_owner(view, *slot, *owner),
+            Condition::SlotOwner(slot, owner) => self.all_see_owner(view, *slot, *slot, *owner),
             Condition::RangeOwner(first, last, owner) => {
-                // A reshard moves slots in ascending order, so checking the last slot first usually
-                // avoids a full scan.
-                self.all_see_owner(view, *last, *owner)
-                    && first.up_to(*last).all(|slot| self.all_see_owner(view, slot, *owner))
+                self.all_see_owner(view, *first, *last, *owner)
             }
 
             // Conditions on one node.
-            Condition::Running(node, running) => view.is_up(*node) == *running,
-            Condition::State(node, state) => view.state_ok(*node) == Some(*state == State::Ok),
-            Condition::SlotCount(node, comparison, count) => {
-                let Some(myself) = view.myself(*node) else { return false };
-                comparison.holds(myself.slot_count.into(), *count)
+            Condition::Running(node, running) => Truth::from(view.is_up(*node) == *running),
+            Condition::State(node, state) => {
+                self.on_node(view, *node, || Some(view.state_ok(*node)? == (*state == State::Ok)))
             }
+            Condition::SlotCount(node, comparison, count) => self.on_node(view, *node, || {
+                Some(comparison.holds(view.myself(*node)?.slot_count.into(), *count))
+            }),
             Condition::Knows(node, count) => {
-                view.known_nodes(*node).is_some_and(|known| known as u64 == *count)
+                self.on_node(view, *node, || Some(view.known_nodes(*node)? as u64 == *count))
             }
-            Condition::Sees(node, subject, status) => sees(view, *node, *subject, *status),
-            Condition::Field(node, field, comparison, operand) => {
-                let Some(info) = view.info(*node) else { return false };
+            Condition::Sees(node, subject, status) => {
+                self.on_node(view, *node, || sees(view, *node, *subject, *status))
+            }
+            Condition::Field(node, field, comparison, operand) => self.on_node(view, *node, || {
+                let info = view.info(*node)?;
                 let operand_value = match operand {
                     Operand::Number(value) => *value,
                     Operand::Field(other) => number(&info, other),
                 };
-                comparison.holds(number(&info, field), operand_value)
-            }
+                Some(comparison.holds(number(&info, field), operand_value))
+            }),
             Condition::Key(node, key, expected) => {
-                let Some(KeyValue::String(actual)) = view.key(*node, key) else { return false };
-                actual == expected.as_bytes()
+                self.on_node(view, *node, || has_value(view, *node, key, expected))
             }
 
-            Condition::Output(text) => self.output.contains(text.as_str()),
+            Condition::Output(text) => self.output.contains(text),
         }
     }
 
-    /// Returns true if the condition of every active node holds, and there is at least one.
-    fn holds_for_active_nodes<V: ClusterView + ?Sized>(
-        &mut self,
+    /// Evaluates a condition on one node. `holds` returns `None` if the node has no answer.
+    fn on_node<V: ClusterView + ?Sized>(
+        &self,
         view: &V,
-        per_node: &[(NodeNo, Condition)],
-    ) -> bool {
-        let mut has_active_node = false;
-        for (node, condition) in per_node {
-            if !is_active(self.plan, view, *node) {
-                continue;
-            }
-            if !self.evaluate(view, condition) {
-                return false;
-            }
-            has_active_node = true;
+        node: NodeNo,
+        holds: impl FnOnce() -> Option<bool>,
+    ) -> Truth {
+        if self.reader == Reader::Step && is_frozen(view.status(node)) {
+            return Truth::Unanswered;
         }
-        has_active_node
+        holds().map_or(Truth::Unanswered, Truth::from)
     }
 
-    /// Returns true if all running members have the same slot map as the first one.
-    fn slot_maps_agree<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+    /// Checks that all running members have the same slot map as the first one.
+    fn slot_maps_agree<V: ClusterView + ?Sized>(&mut self, view: &V) -> Truth {
         let first = self.plan.roster.members().find(|&node| is_active(self.plan, view, node));
-        let Some(first) = first else { return false };
-        if view.state_ok(first).is_none() {
-            return false;
-        }
+        let Some(first) = first.filter(|&node| view.state_ok(node).is_some()) else {
+            return Truth::Unanswered;
+        };
 
         let expected = view.slot_ranges(first);
-        self.holds_on_all(view, |node, _| view.slot_ranges(node) == expected)
+        self.on_all(view, |node, _| view.slot_ranges(node) == expected)
     }
 
-    /// Returns true if all running members assign `slot` to `owner`, where `None` means unassigned.
+    /// Checks that all running members assign a range of slots to `owner`, where `None` means
+    /// unassigned.
     fn all_see_owner<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
-        slot: Slot,
-        owner: Option<NodeNo>,
-    ) -> bool {
-        let Some(owner) = owner else {
-            return self.holds_on_all(view, |node, _| view.owner(node, slot).is_none());
-        };
-        let id = view.id(owner);
-        self.holds_on_all(view, |node, _| id.is_some() && view.owner(node, slot) == id)
-    }
-
-    /// Returns true if `holds` is true for every running cluster member, and there is at least one.
-    /// The callback's second argument is true if the node's cluster state is `ok`.
-    fn holds_on_all<V: ClusterView + ?Sized>(
-        &mut self,
-        view: &V,
-        holds: impl Fn(NodeNo, bool) -> bool,
-    ) -> bool {
-        let is_counterexample = |node: NodeNo| {
-            if !view.is_up(node) {
-                return false;
-            }
-            let fails = match view.state_ok(node) {
-                Some(is_ok) => !holds(node, is_ok),
-                None => view.is_unresponsive(node),
-            };
-            fails && !was_removed(self.plan, view, node)
-        };
-
-        // The node that failed last time usually still does, which saves the scan.
-        if is_counterexample(self.last_failed) {
-            return false;
-        }
-        if let Some(node) = self.plan.roster.members().find(|&node| is_counterexample(node)) {
-            self.last_failed = node;
-            return false;
-        }
-
-        self.plan.roster.members().any(|node| view.is_up(node))
-    }
-
-    /// Describes the actual state for an error message, and adds a hint if one applies.
-    pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
-        let hint = self.advice(view, self.condition);
-        Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
-    }
-
-    /// Explains why a wait returned immediately. Adds a warning if the cluster looks healthy only
-    /// because a failure has not been detected yet.
-    pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
-        let is_about_health = match self.condition {
-            Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => true,
-            Condition::Every(each) => {
-                each.iter().any(|(_, inner)| matches!(inner, Condition::State(_, State::Ok)))
-            }
-            _ => false,
-        };
-
-        if is_about_health && let Some(warning) = reasons::undetected(self.plan, view) {
-            return format!("already true: {warning}");
-        }
-        "already true".to_owned()
-    }
-
-    /// Returns a running node that keeps a condition on the slot map false, because it has not
-    /// joined the cluster that the others form.
-    pub(crate) fn outsider(&self, view: &dyn ClusterView, condition: &Condition) -> Option<NodeNo> {
-        if !matches!(
-            condition,
-            Condition::NodesAgree
-                | Condition::SlotOwner(_, Some(_))
-                | Condition::RangeOwner(_, _, Some(_))
-        ) {
-            return None;
-        }
-
-        let active: Vec<NodeNo> =
-            self.plan.roster.members().filter(|&node| is_active(self.plan, view, node)).collect();
-        if !active.iter().any(|&node| view.known_nodes(node) > Some(1)) {
-            return None;
-        }
-        active.into_iter().find(|&node| view.known_nodes(node) == Some(1))
-    }
-
-    /// Returns a hint for a condition that does not hold.
-    fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
-        if let Some(node) = self.outsider(view, condition) {
-            let name = self.plan.name(node);
-            return Some(format!(
-                "this condition includes {name}, which is running but has not joined the cluster"
-            ));
-        }
-
-        match condition {
-            Condition::Cluster(State::Ok) => {
-                let node =
-                    self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
-                DownReason::of(self.plan, view, node)?.hint(self.plan, view)
-            }
-            Condition::State(node, State::Ok) if self.reports_fail(view, *node) => {
-                DownReason::of(self.plan, view, *node)?.hint(self.plan, view)
-            }
-            Condition::Knows(node, _) | Condition::Sees(node, ..)
-                if view.known_nodes(*node) == Some(1) =>
-            {
-                DownReason::Alone.hint(self.plan, view)
-            }
-            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
-                if node == subject =>
-            {
-                let name = self.plan.name(*node);
-                Some(format!(
-                    "a node never flags itself; `{name} is fail` checks only the other nodes"
-                ))
-            }
-            Condition::State(node, State::Fail)
-            | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
-                // Waiting longer only helps if there is a failure left to detect.
-                reasons::undetected(self.plan, view)?;
-                reasons::detection_hint(view, *node)
-            }
-            Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
-                self.first_false_part(view, condition).and_then(|inner| self.advice(view, inner))
-            }
-            _ => None,
-        }
-    }
-
-    /// Narrows a false condition down to an elementary one that makes it false.
-    pub(crate) fn obstacle(&self, view: &dyn ClusterView, condition: &Condition) -> Condition {
-        if let Some(part) = self.first_false_part(view, condition) {
-            return self.obstacle(view, part);
-        }
-
-        match condition {
-            // A node that is down fails every condition on its state.
-            Condition::Sees(node, ..)
-            | Condition::State(node, _)
-            | Condition::Knows(node, _)
-            | Condition::SlotCount(node, ..)
-            | Condition::Field(node, ..)
-            | Condition::Key(node, ..)
-                if !view.is_up(*node) =>
-            {
-                Condition::Running(*node, true)
-            }
-            Condition::RangeOwner(first, last, owner) => {
-                match self.first_slot_not_owned_by(view, *first, *last, *owner) {
-                    Some(slot) => Condition::SlotOwner(slot, *owner),
-                    None => condition.clone(),
-                }
-            }
-            Condition::Not(inner) => match parts(self.plan, view, inner).next() {
-                // `not (not a and not b)` stands for `a or b`. Both are false, so explain `a`.
-                Some(Condition::Not(alternative)) => self.obstacle(view, alternative),
-                Some(part) => Condition::Not(Box::new(part.clone())),
-                None => condition.clone(),
-            },
-            _ => condition.clone(),
-        }
-    }
-
-    /// Returns the first slot of a range that some running member does not assign to `owner`.
-    fn first_slot_not_owned_by(
-        &self,
-        view: &dyn ClusterView,
         first: Slot,
         last: Slot,
         owner: Option<NodeNo>,
-    ) -> Option<Slot> {
-        first.up_to(last).find(|&slot| {
-            let is_owned = Condition::SlotOwner(slot, owner);
-            !WatchedCondition::new(self.plan, &is_owned, self.output).holds(view)
+    ) -> Truth {
+        let id = owner.and_then(|owner| view.id(owner));
+        if owner.is_some() && id.is_none() {
+            return self.on_all(view, |_, _| false);
+        }
+
+        self.on_all(view, |node, _| {
+            if view.owner(node, last) != id {
+                return false;
+            }
+            // The other slots have the same owner unless a range starts or ends among them.
+            first == last
+                || view.slot_ranges(node).iter().all(|&(from, to, _)| {
+                    let is_disjoint = to < first || last < from;
+                    is_disjoint || (from <= first && last <= to)
+                })
         })
     }
 
-    fn reports_fail(&self, view: &dyn ClusterView, node: NodeNo) -> bool {
-        is_active(self.plan, view, node) && view.state_ok(node) == Some(false)
-    }
+    /// Checks `holds` on every running cluster member. Its second argument is true if the node's
+    /// cluster state is `ok`.
+    fn on_all<V: ClusterView + ?Sized>(
+        &mut self,
+        view: &V,
+        holds: impl Fn(NodeNo, bool) -> bool,
+    ) -> Truth {
+        // The node that failed last time usually still does, which saves the scan.
+        let nodes = std::iter::once(self.last_failed).chain(self.plan.roster.members());
 
-    /// Returns the first subcondition that is false.
-    fn first_false_part<'c>(
-        &self,
-        view: &dyn ClusterView,
-        condition: &'c Condition,
-    ) -> Option<&'c Condition> {
-        parts(self.plan, view, condition)
-            .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
+        let mut has_answer = false;
+        let mut is_complete = true;
+        for node in nodes.filter(|&node| view.is_up(node)) {
+            let Some(is_ok) = view.state_ok(node) else {
+                is_complete &= !view.is_unresponsive(node);
+                continue;
+            };
+            if holds(node, is_ok) {
+                has_answer = true;
+            } else if !was_removed(self.plan, view, node) {
+                self.last_failed = node;
+                return Truth::False;
+            }
+        }
+        if has_answer && is_complete { Truth::True } else { Truth::Unanswered }
     }
+}
+
+/// Returns true if a process exists, but executes no commands.
+fn is_frozen(status: ProcessStatus) -> bool {
+    matches!(status, ProcessStatus::Paused | ProcessStatus::Crashing)
+}
+
+/// Compares a key's value. Returns `None` if the node cannot tell.
+fn has_value<V: ClusterView + ?Sized>(
+    view: &V,
+    node: NodeNo,
+    key: &str,
+    expected: &str,
+) -> Option<bool> {
+    match view.key(node, key)? {
+        KeyValue::String(actual) => Some(actual == expected.as_bytes()),
+        // A node that is starting may not have loaded the key yet.
+        KeyValue::Missing if !view.is_up(node) || view.is_loading(node) => None,
+        KeyValue::Missing => Some(matches!(expected, "(nil)" | "nil")),
+        KeyValue::Other => Some(false),
+        KeyValue::Unreadable(_) => None,
+    }
+}
+
+/// Returns true if a node's part of a condition on all nodes applies. Nodes that are not running
+/// are skipped, unless that is the very question.
+fn is_included<V: ClusterView + ?Sized>(
+    plan: &Plan,
+    view: &V,
+    (node, part): &(NodeNo, Condition),
+) -> bool {
+    is_active(plan, view, *node)
+        || part.contains(&|part| matches!(part, Condition::Running(subject, _) if subject == node))
 }
 
 /// Returns true if conditions on all nodes include this one.
@@ -359,7 +289,7 @@ fn parts<'v, 'c: 'v>(
     // The iterator is lazy, because `is_active` may have to query a real server.
     match condition {
         Condition::Every(per_node) => {
-            let active = per_node.iter().filter(|(node, _)| is_active(plan, view, *node));
+            let active = per_node.iter().filter(|entry| is_included(plan, view, entry));
             Box::new(active.map(|(_, part)| part))
         }
         Condition::Each(per_node) => Box::new(per_node.iter().map(|(_, part)| part)),
@@ -368,16 +298,16 @@ fn parts<'v, 'c: 'v>(
     }
 }
 
-/// Returns true if `subject` has the given status in the node table of `node`.
+/// Returns true if `subject` has the given status in the node table of `node`, or `None` if that node
+/// has no table.
 fn sees<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
     subject: NodeNo,
     status: PeerStatus,
-) -> bool {
-    let has_node_table = view.state_ok(node).is_some();
-    if !has_node_table {
-        return false;
+) -> Option<bool> {
+    if view.known_nodes(node)? == 0 {
+        return None;
     }
 
     let is_match = |peer: PeerEntry| match status {
@@ -389,12 +319,12 @@ fn sees<V: ClusterView + ?Sized>(
         _ => has_status(&peer, status),
     };
 
-    // Fast path: this code runs after every event, so try a lookup by ID before iterating.
+    // Fast path: try a lookup by ID before iterating.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
         Some(peer) => is_match(peer),
         None => entries_for(view, node, subject).any(is_match),
     };
-    if status == PeerStatus::Unknown { !is_found } else { is_found }
+    Some(if status == PeerStatus::Unknown { !is_found } else { is_found })
 }
 
 /// Returns the entries for `subject` in a node's table. Falls back to matching by address, because

@@ -2,21 +2,72 @@
 //! commands.
 
 use crate::runner::RunResult;
+use crate::runner::interpreter::error_match::ErrorMatch;
 use crate::runner::interpreter::{Already, Backend, replies};
 use crate::runner::record::RecordEvent;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
 use sim_scenario::inquiry::ClientQuery;
-use sim_store::resp::args;
+use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 
 #[derive(Debug)]
 pub(super) struct Subscriber {
     node: NodeNo,
     client: ClientNo,
-    received: Vec<String>,
+    received: Vec<Received>,
     /// True until the reply to AUTH has arrived.
     is_authenticating: bool,
+}
+
+/// A reply to a subscriber, with its elements separated by spaces.
+#[derive(Debug)]
+enum Received {
+    Message {
+        text: String,
+        payload: String,
+    },
+    /// The confirmation of a subscription, which echoes the channel.
+    Confirmation(String),
+    Error(String),
+}
+
+impl Received {
+    fn new(reply: &Reply) -> Received {
+        let lines = replies::text(reply);
+        let text = lines.replace('\n', " ");
+        if reply.error().is_some() {
+            return Received::Error(text);
+        }
+        let header_lines = match lines.lines().next() {
+            Some("message") => 2,
+            Some("pmessage") => 3,
+            _ => return Received::Confirmation(text),
+        };
+        let payload = lines.lines().skip(header_lines).collect::<Vec<_>>().join(" ");
+        Received::Message { text, payload }
+    }
+
+    fn text(&self) -> &str {
+        let (Received::Message { text, .. } | Received::Confirmation(text) | Received::Error(text)) =
+            self;
+        text
+    }
+
+    fn matches(&self, expected: &str) -> bool {
+        match self {
+            Received::Message { text, payload } => {
+                payload.contains(expected)
+                    || text.split(' ').any(|word| word == expected)
+                    || (expected.contains(' ') && text.contains(expected))
+            }
+            Received::Confirmation(text) => {
+                (expected.contains("subscribe") || expected.contains(' '))
+                    && text.contains(expected)
+            }
+            Received::Error(error) => ErrorMatch::of(error, expected) == ErrorMatch::Named,
+        }
+    }
 }
 
 impl dyn Backend<'_> + '_ {
@@ -74,9 +125,12 @@ impl dyn Backend<'_> + '_ {
 
     /// Returns the name and last message of the first listener that has not received `text`.
     fn first_listener_without(&self, text: &str) -> Option<String> {
+        if self.script().listeners.is_empty() {
+            return Some("no client is listening".to_owned());
+        }
         for listener in &self.script().listeners {
-            if !listener.received.iter().any(|message| message.contains(text)) {
-                let last = listener.received.last().map_or("nothing", String::as_str);
+            if !listener.received.iter().any(|message| message.matches(text)) {
+                let last = listener.received.last().map_or("nothing", Received::text);
                 return Some(format!("{}: {last}", self.plan().name(listener.node)));
             }
         }
@@ -92,7 +146,7 @@ impl dyn Backend<'_> + '_ {
                 if listener.is_authenticating {
                     listener.is_authenticating = false;
                 } else {
-                    listener.received.push(replies::text(&reply).replace('\n', " "));
+                    listener.received.push(Received::new(&reply));
                 }
             }
         }

@@ -9,10 +9,12 @@ mod backend;
 mod client;
 mod commands;
 mod conditions;
+mod error_match;
 mod faults;
 mod listeners;
 mod machines;
 mod names;
+mod output_check;
 mod patterns;
 mod pods;
 mod processes;
@@ -22,8 +24,10 @@ mod replies;
 mod terminals;
 mod throughout;
 mod timers;
+mod truth;
 mod view;
 mod waits;
+mod warnings;
 mod workloads;
 
 #[cfg(test)]
@@ -38,18 +42,23 @@ pub(crate) use conditions::{WatchedCondition, status_word};
 pub use machines::MachineSteps;
 pub(crate) use names::in_shard;
 pub use names::resolve;
-pub use queries::{InquiryResult, Redirections};
+pub(crate) use output_check::CheckedOutput;
+pub use queries::{InquiryResult, Patience, QueryVerdict, Redirections};
 pub use reasons::Observed;
 pub use terminals::{TerminalHost, Terminals};
+pub(crate) use truth::Truth;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
+pub use warnings::Doubt;
 
 use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
 use faults::EffectCheck;
 use listeners::Subscriber;
+use output_check::OutputSource;
 use sim_engine::network::NodeNo;
+use sim_engine::stage::NEVER;
 use sim_engine::world::FaultError;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -60,6 +69,7 @@ use sim_scenario::units::{human, is_supported_date};
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::{Span, Time, Wall};
 use timers::Timers;
+use warnings::Warnings;
 
 /// The time after which a step that waits for a process or a reply is presumed to be stuck.
 const STUCK_AFTER: Span = Span::secs(60);
@@ -74,6 +84,7 @@ pub struct ScriptState {
     pub span: ByteSpan,
     /// The output of the last command, followed by that of any later `log` steps.
     pub output: String,
+    output_source: OutputSource,
     /// The latest time at which the run can end.
     pub horizon: Time,
     /// The stop time that the user requested, if any.
@@ -92,11 +103,15 @@ pub struct ScriptState {
     pub(crate) current_step: Option<(usize, Time)>,
     /// The value of `REDISCLI_AUTH`.
     pub(crate) password: Option<String>,
+    warnings: Warnings,
 }
 
 impl ScriptState {
     /// Makes the lines that a `log` step prints visible to `expect output`.
     pub fn add_log_output(&mut self, lines: &[LogLine]) {
+        if matches!(self.output_source, OutputSource::Missing) {
+            self.output_source = OutputSource::Text;
+        }
         self.output.extend(lines.iter().map(|line| format!("{line}\n")));
     }
 
@@ -109,6 +124,7 @@ impl ScriptState {
             seed,
             span: 0..0,
             output: String::new(),
+            output_source: OutputSource::Missing,
             horizon: until.map_or(limit, |until| until.min(limit)),
             until,
             terminal_is_taken: false,
@@ -120,6 +136,21 @@ impl ScriptState {
             pods: pods::PodHistory::default(),
             current_step: None,
             password: None,
+            warnings: Warnings::default(),
+        }
+    }
+
+    /// Copies the state that timers need. The copy has no time limit, because it only lives as long
+    /// as a query, which has its own timeout.
+    pub(crate) fn fork(&self, plan: &Plan) -> ScriptState {
+        ScriptState {
+            span: self.span.clone(),
+            horizon: NEVER,
+            timers: self.timers.clone(),
+            faults: self.faults.clone(),
+            pods: self.pods.clone(),
+            password: self.password.clone(),
+            ..ScriptState::new(plan, self.seed, None)
         }
     }
 
@@ -232,6 +263,7 @@ impl dyn Backend<'_> + '_ {
                 number += 1;
             }
         }
+        self.script_mut().report_early_checks();
         Ok(())
     }
 
@@ -245,12 +277,19 @@ impl dyn Backend<'_> + '_ {
 
         self.script_mut().current_step = Some((index, self.now()));
         let outcome = if step.has_names {
-            self.resolved(step).and_then(|step| self.step(number, &step))
+            self.resolved(step).and_then(|step| self.reviewed_step(number, &step))
         } else {
-            self.step(number, step)
+            self.reviewed_step(number, step)
         };
         self.notify(ScriptEvent::Left)?;
         self.skip_if_impossible(outcome, &step.text)
+    }
+
+    fn reviewed_step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
+        let begin = self.now();
+        self.step(number, step)?;
+        self.review_step(step, begin);
+        Ok(())
     }
 
     /// Stops the workloads, and fails if a step with `after` is still pending.

@@ -16,7 +16,7 @@ use sim_store::rng::Purpose;
 use sim_store::time::Time;
 
 /// The patterns that have faults left, in start order.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct RunningPatterns(Vec<(FaultId, FaultPattern)>);
 
 impl RunningPatterns {

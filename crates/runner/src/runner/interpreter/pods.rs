@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::names::is_master_with_slots;
+use crate::runner::interpreter::output_check::OutputSource;
 use crate::runner::interpreter::{Backend, status_word};
 use crate::runner::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
@@ -36,7 +37,7 @@ const MIN_PATIENCE: Span = Span::secs(60);
 const EVICTION_RETRY: Span = Span::secs(5);
 
 /// The lasting effects of earlier replacements.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct PodHistory {
     /// The number of addresses that have been considered for new pods.
     addresses: u32,
@@ -47,6 +48,7 @@ pub(super) struct PodHistory {
 }
 
 /// The replacement of one pod.
+#[derive(Clone)]
 pub(super) struct Replacement {
     node: NodeNo,
     /// The pods that a sequential step replaces after this one.
@@ -90,7 +92,7 @@ impl Replacement {
 impl dyn Backend<'_> + '_ {
     /// Deletes the first pod of a sequential step, or else all of its pods.
     pub(super) fn begin_pods(&mut self, step: &PlannedStep, pods: &PodStep) -> RunResult {
-        self.script_mut().output.clear();
+        self.script_mut().begin_output(OutputSource::Text);
         let now = self.now();
         if pods.options.is_sequential {
             return self.replace_in_turn(step, &pods.nodes, now);

@@ -1,7 +1,10 @@
 //! Steps that send commands and check their replies.
 
+use std::net::SocketAddr;
+
 use crate::runner::interpreter::client::{NoReply, StepClient};
-use crate::runner::interpreter::replies;
+use crate::runner::interpreter::replies::{self, Round};
+use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{Already, Backend, Observed, status_word};
 use crate::runner::record::RecordEvent;
 use crate::runner::{Halt, RunResult};
@@ -9,11 +12,46 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::units::human;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};
 
 /// The interval at which `wait until` and `expect … for` repeat a query.
 pub(super) const PERIOD: Span = Span::millis(100);
+
+/// How long each command of `expect … for` may take.
+const PROBE_TIMEOUT: Span = Span::secs(1);
+/// How long each read of a plain `expect` may take.
+const READ_TIMEOUT: Span = Span::secs(60);
+
+/// The reads and the commands with keys that are meant to delay their reply.
+const BLOCKING_COMMANDS: [&str; 13] = [
+    "blmove",
+    "blmpop",
+    "blpop",
+    "brpop",
+    "brpoplpush",
+    "bzmpop",
+    "bzpopmax",
+    "bzpopmin",
+    "migrate",
+    "wait",
+    "waitaof",
+    "xread",
+    "xreadgroup",
+];
+
+/// How an expectation treats a node that does not reply at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Patience {
+    /// Waits briefly, and does not retry a refused connection.
+    Probe,
+    /// Waits and retries like an application's client.
+    Client,
+}
+
+/// Either a pass, possibly with a warning, or a description of the unexpected reply.
+pub type QueryVerdict = Result<Option<Doubt>, String>;
 
 /// The result of checking a query's replies. The error describes the unexpected reply.
 pub type InquiryResult = Result<(), String>;
@@ -23,6 +61,12 @@ pub type InquiryResult = Result<(), String>;
 pub enum Redirections {
     Follow,
     Return,
+}
+
+struct Answer {
+    verdict: QueryVerdict,
+    /// The longest time that one command took, including its retries.
+    slowest: Span,
 }
 
 impl dyn Backend<'_> + '_ {
@@ -36,15 +80,46 @@ impl dyn Backend<'_> + '_ {
 
     /// Executes a step such as `expect on 7000 get key = "Hello"`.
     pub(super) fn expect_reply(&mut self, inquiry: &ClientQuery, text: &str) -> RunResult {
-        match self.check_reply(inquiry)? {
+        match self.check_reply(inquiry, Patience::Client)? {
             Ok(()) => self.emit(RecordEvent::Met(text.to_owned())),
             Err(found) => Err(self.unmet(Observed::found(&found))),
         }
     }
 
     /// Sends a query once. Where possible, a read-only query does not affect the run.
-    pub(super) fn check_reply(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        if inquiry.is_read_only() { self.query(inquiry) } else { self.inquire(inquiry, NEVER) }
+    pub(super) fn check_reply(
+        &mut self,
+        query: &ClientQuery,
+        patience: Patience,
+    ) -> RunResult<InquiryResult> {
+        let on_copy = if query.is_read_only() { self.probe_copy(query, patience) } else { None };
+        let verdict = match on_copy {
+            Some(verdict) => verdict?,
+            None => self.send_probe(query, patience)?,
+        };
+        Ok(verdict.map(|doubt| self.script_mut().warn(doubt)))
+    }
+
+    /// Sends an expectation's query in this run. A timeout is a negative verdict.
+    pub(crate) fn send_probe(
+        &mut self,
+        query: &ClientQuery,
+        patience: Patience,
+    ) -> RunResult<QueryVerdict> {
+        let deadline = |sent_at| match patience {
+            Patience::Probe => sent_at + PROBE_TIMEOUT,
+            Patience::Client if query.is_read_only() => sent_at + READ_TIMEOUT,
+            Patience::Client => NEVER,
+        };
+        match self.run_query(query, patience, &deadline) {
+            Ok(Answer { verdict, slowest }) => {
+                Ok(verdict.map(|doubt| doubt.or_else(|| late_reply(query, slowest))))
+            }
+            Err(Halt::TimeUp) if self.now() < self.script().horizon => {
+                Ok(Err(self.describe_no_reply(&query.asked)))
+            }
+            Err(halt) => Err(halt),
+        }
     }
 
     /// Executes a step such as `wait until 7005 info master_link_status = up within 10s`.
@@ -62,9 +137,9 @@ impl dyn Backend<'_> + '_ {
 
         let mut last_mismatch = None;
         loop {
-            let verdict = match self.inquire(query, step_deadline) {
-                Ok(verdict) => verdict,
-                Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
+            let verdict = match self.run_query(query, Patience::Client, &|_| step_deadline) {
+                Ok(answer) => answer.verdict.map(|doubt| self.script_mut().warn(doubt)),
+                Err(Halt::TimeUp) => break,
                 Err(halt) => return Err(halt),
             };
             match verdict {
@@ -81,8 +156,11 @@ impl dyn Backend<'_> + '_ {
             }
         }
 
-        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.asked));
         let hit_run_limit = step_deadline > give_up_at;
+        if hit_run_limit && self.script().stops_on_request() {
+            return Err(Halt::TimeUp);
+        }
+        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.asked));
         Err(self.timed_out(begin, hit_run_limit, Observed::found(&found)))
     }
 
@@ -103,7 +181,7 @@ impl dyn Backend<'_> + '_ {
     /// Runs a query the requested number of times. The inner error describes the first unexpected
     /// reply. The outer error halts the run, and is `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
-        self.run_query(inquiry, |_| deadline)
+        Ok(self.run_query(inquiry, Patience::Client, &|_| deadline)?.verdict.map(drop))
     }
 
     /// Like `inquire`, but each command has its own timeout.
@@ -112,43 +190,81 @@ impl dyn Backend<'_> + '_ {
         inquiry: &ClientQuery,
         timeout: Span,
     ) -> RunResult<InquiryResult> {
-        self.run_query(inquiry, |sent_at| sent_at + timeout)
+        let answer = self.run_query(inquiry, Patience::Client, &|sent_at| sent_at + timeout)?;
+        Ok(answer.verdict.map(drop))
     }
 
     fn run_query(
         &mut self,
-        inquiry: &ClientQuery,
-        reply_deadline: impl Fn(Time) -> Time,
-    ) -> RunResult<InquiryResult> {
-        let nodes = self.target_nodes(&inquiry.asked);
+        query: &ClientQuery,
+        patience: Patience,
+        reply_deadline: &dyn Fn(Time) -> Time,
+    ) -> RunResult<Answer> {
+        let mut slowest = Span::ZERO;
+        let nodes = self.target_nodes(&query.asked);
         if nodes.is_empty() {
-            return Ok(Err("no node is running".to_owned()));
+            return Ok(Answer { verdict: Err("no node is running".to_owned()), slowest });
         }
 
         let follows_redirects =
-            matches!(inquiry.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
-        let mut clients: Vec<StepClient> =
-            nodes.iter().map(|&node| self.client_for(node, follows_redirects)).collect();
+            matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
+        let mut clients = Vec::new();
+        for &node in &nodes {
+            let mut client = self.client_for(node, follows_redirects);
+            client.retries_refusals = patience == Patience::Client;
+            clients.push(client);
+        }
 
-        // `conclude` applies any negation to the result of the last round that ran.
-        let mut last_round = Ok(None);
-        for round in 0..inquiry.times {
+        let mut round = 0;
+        let verdict = loop {
             let mut replies = Vec::new();
             for (&node, client) in nodes.iter().zip(&mut clients) {
-                let deadline = reply_deadline(self.now());
-                let reply = self.call(client, args(inquiry.command_at(round)), deadline)?;
-                replies.push((self.plan().name(node), reply.map_err(NoReply::description)));
+                let sent_at = self.now();
+                let command = args(query.command_at(round));
+                let reply = self.call(client, command, reply_deadline(sent_at))?;
+                slowest = slowest.max(self.now().elapsed_since(sent_at));
+
+                // A probe blames the node that refused, which may be the target of a redirection.
+                let source = match reply {
+                    Err(_) if patience == Patience::Probe => self.node_at(client.last_address()),
+                    _ => None,
+                };
+                let name = self.plan().name(source.unwrap_or(node));
+                replies.push((name, reply.map_err(NoReply::description)));
             }
-            last_round = replies::check_replies(inquiry, &replies, round);
-            if last_round.is_err() {
-                break;
+
+            // The first round that does not match decides, even if the query is negated.
+            let result = replies::check_round(query, &replies, round);
+            round += 1;
+            if round >= query.times || !matches!(result, Round::Match { .. }) {
+                break result.conclude(query);
             }
-        }
+        };
 
         for client in &mut clients {
             client.close(self.transport());
         }
-        Ok(replies::conclude(inquiry, last_round))
+        let verdict = verdict.map(|doubt| doubt.or_else(|| self.skipped_by_ping(query)));
+        Ok(Answer { verdict, slowest })
+    }
+
+    /// Returns a warning if `on all ping` has left out a node, since finding one is its only use.
+    fn skipped_by_ping(&self, query: &ClientQuery) -> Option<Doubt> {
+        let name = query.command_at(0).next()?;
+        if query.asked != QueryTarget::Running || !name.eq_ignore_ascii_case("ping") {
+            return None;
+        }
+        let mut members = self.plan().roster.members();
+        let node = members.find(|&node| self.status(node) != ProcessStatus::Running)?;
+        Some(Doubt {
+            message: "`on all` skips the nodes that are not running",
+            label: format!("{} is {}", self.plan().name(node), status_word(self.status(node))),
+            hint: "write `expect all running`, or list the nodes".to_owned(),
+        })
+    }
+
+    fn node_at(&mut self, address: SocketAddr) -> Option<NodeNo> {
+        self.plan().roster.all().find(|&node| self.transport().address(node) == address)
     }
 
     fn client_for(&mut self, node: NodeNo, follows_redirects: bool) -> StepClient {
@@ -215,6 +331,21 @@ impl dyn Backend<'_> + '_ {
             }
         }
     }
+}
+
+/// Returns a warning if a command was only answered after an outage.
+fn late_reply(query: &ClientQuery, took: Span) -> Option<Doubt> {
+    let name = query.command_at(0).next()?.to_ascii_lowercase();
+    let may_block = BLOCKING_COMMANDS.contains(&name.as_str());
+    let is_client_traffic = query.is_read_only() || query.key().is_some();
+    if took <= PROBE_TIMEOUT || may_block || !is_client_traffic {
+        return None;
+    }
+    Some(Doubt {
+        message: "this expectation does not hold now, only after a delay",
+        label: format!("the reply took {}", human(took)),
+        hint: "to accept the delay, write `wait until` instead of `expect`".to_owned(),
+    })
 }
 
 impl NoReply {

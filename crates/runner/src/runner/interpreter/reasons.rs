@@ -2,6 +2,7 @@
 //! still undetected, and which bus ports are unreachable.
 
 use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
+use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_node::wire::flags::Flags;
 use sim_scenario::diagnostic::FOUND;
@@ -215,7 +216,7 @@ pub(crate) fn why_not_connected(
     for &from in nodes {
         let unreachable: Vec<String> = nodes
             .iter()
-            .filter(|&&to| to != from && is_cut_either_way(view, from.into(), to.into()))
+            .filter(|&&to| to != from && is_cut_either_way(view.paths(), from.into(), to.into()))
             .map(|&to| plan.name(to))
             .collect();
         if unreachable.is_empty() {
@@ -229,6 +230,6 @@ pub(crate) fn why_not_connected(
     None
 }
 
-fn is_cut_either_way(view: &dyn ClusterView, from: Site, to: Site) -> bool {
-    view.paths().between(from, to).is_closed() || view.paths().between(to, from).is_closed()
+pub(super) fn is_cut_either_way(paths: &Paths, from: Site, to: Site) -> bool {
+    paths.between(from, to).is_closed() || paths.between(to, from).is_closed()
 }

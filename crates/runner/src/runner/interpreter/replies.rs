@@ -1,6 +1,12 @@
 //! Checks whether the replies to a query match the expected result. This code is shared by all
 //! backends.
 
+use std::cmp::Ordering;
+
+use crate::runner::interpreter::error_match::{ErrorMatch, name_of_error};
+use crate::runner::interpreter::queries::QueryVerdict;
+use crate::runner::interpreter::truth::Truth;
+use crate::runner::interpreter::warnings::Doubt;
 use sim_engine::admin::format;
 use sim_scenario::inquiry::{ClientQuery, ReplyCheck};
 use sim_scenario::suggest;
@@ -11,14 +17,44 @@ use sim_store::text::glob;
 const SHOWN_MAX: usize = 300;
 /// The number of replies to show when a negated query fails.
 const REPLIES_MAX: usize = 3;
+const NIL: &str = "(nil)";
 
-/// The reason why a query failed.
-pub(crate) enum Unmet {
-    /// A reply did not match the expected value. Contains the actual reply.
-    Mismatch(String),
-    /// The reply or the requested INFO field is missing. This counts as a failure even if the query
-    /// is negated.
+/// The result of one repetition of a query, before its negation is applied.
+pub(super) enum Round {
+    /// All replies pass the test. They are only described if the query is negated.
+    Match { found: String, doubt: Option<Doubt> },
+    /// A reply fails the test. `is_partial` is true if another one passes it.
+    Mismatch { found: String, is_partial: bool },
+    /// A reply is missing or cannot be tested, which also fails a negated query.
     Unanswered(String),
+}
+
+impl Round {
+    /// Applies the query's negation.
+    pub(super) fn conclude(self, query: &ClientQuery) -> QueryVerdict {
+        match self {
+            Round::Match { doubt, .. } if !query.negated => Ok(doubt),
+            Round::Mismatch { found, is_partial } if query.negated => {
+                Ok(is_partial.then(|| partial_negation(query, &found)))
+            }
+            Round::Match { found, .. }
+            | Round::Mismatch { found, .. }
+            | Round::Unanswered(found) => Err(found),
+        }
+    }
+}
+
+fn partial_negation(query: &ClientQuery, found: &str) -> Doubt {
+    let for_every_reply = match query.test {
+        ReplyCheck::Equal(_) => "`!=` without `not`",
+        ReplyCheck::Contains(_) => "`contains TEXT = 0 times` without `not`",
+        _ => "a step for each",
+    };
+    Doubt {
+        message: "`not` passes as soon as one of several replies fails the test",
+        label: format!("decided by {found}"),
+        hint: format!("to check every reply, write {for_every_reply}"),
+    }
 }
 
 /// A node's name, paired with its reply or with the reason why it did not reply.
@@ -36,75 +72,112 @@ impl CheckedText<'_> {
     }
 }
 
-/// Checks the replies to one repetition of the command, without applying the query's negation.
-///
-/// `Ok` means that they match. That is a failure for a negated query, so only then does it contain
-/// the replies as text, for the error message.
-pub(crate) fn check_replies(
-    inquiry: &ClientQuery,
-    replies: &[NamedReply],
-    round: u64,
-) -> Result<Option<String>, Unmet> {
+/// Checks the replies to one repetition of the command.
+pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u64) -> Round {
     let mut answers = Vec::new();
+    let mut doubt = None;
     for (node, reply) in replies {
-        let reply = reply.as_ref().map_err(|why| Unmet::Unanswered(format!("{node}: {why}")))?;
-        let text = text_to_check(inquiry, reply, node, round)?;
-        answers.push(CheckedText { node, text });
+        let reply = match reply {
+            Ok(reply) => reply,
+            Err(why) => return Round::Unanswered(format!("{node}: {why}")),
+        };
+        if let Some(error) = reply.error() {
+            match asks_for_error(query, error, round) {
+                ErrorMatch::Accidental => {
+                    return Round::Unanswered(format!("{node}: {}", shown(&text(reply))));
+                }
+                ErrorMatch::Word => {
+                    let better_check = format!("contains {}", name_of_error(error));
+                    doubt = Some(Doubt::about_error(error, &better_check));
+                }
+                ErrorMatch::Named => {}
+            }
+        }
+        match text_to_check(query, reply, node, round) {
+            Ok(text) => answers.push(CheckedText { node, text }),
+            Err(why) => return Round::Unanswered(why),
+        }
     }
 
-    let mismatch = match &inquiry.test {
-        ReplyCheck::Same => describe_difference(&answers),
-        ReplyCheck::Different => describe_duplicate(&answers),
-        test => answers
-            .iter()
-            .find(|answer| !holds(test, &answer.text, round))
-            .map(CheckedText::describe),
-    };
-    if let Some(mismatch) = mismatch {
-        return Err(Unmet::Mismatch(mismatch));
+    if let Some(failure) = find_failure(query, &answers, round) {
+        return failure;
+    }
+    let described = answers.iter().take(if query.negated { REPLIES_MAX } else { 0 });
+    let found = described.map(CheckedText::describe).collect::<Vec<_>>().join("; ");
+    Round::Match { found, doubt }
+}
+
+/// Returns `None` if the answers pass the query's test.
+fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Round> {
+    let test = &query.test;
+    if matches!(test, ReplyCheck::Same | ReplyCheck::Different) {
+        let found = match answers {
+            [only] => return Some(Round::Unanswered(format!("only {} is running", only.node))),
+            _ if *test == ReplyCheck::Same => describe_difference(answers)?,
+            _ => describe_duplicate(answers)?,
+        };
+        return Some(Round::Mismatch { found, is_partial: false });
     }
 
-    if !inquiry.negated {
-        return Ok(None);
+    let first_with =
+        |value: Truth| answers.iter().find(|answer| evaluate(test, &answer.text, round) == value);
+    if let Some(answer) = first_with(Truth::Unanswered) {
+        return Some(Round::Unanswered(answer.describe()));
     }
-    let matched: Vec<_> = answers.iter().take(REPLIES_MAX).map(CheckedText::describe).collect();
-    Ok(Some(matched.join("; ")))
+    let found = first_with(Truth::False)?.describe();
+
+    // `not 100 times get k{n} = (nil)` reads as "no key is missing", but stops at the first key
+    // that exists.
+    let skips_keys =
+        query.times > 1 && matches!(test, ReplyCheck::Equal(value) if value.at(round) == NIL);
+    Some(Round::Mismatch { found, is_partial: skips_keys || first_with(Truth::True).is_some() })
+}
+
+/// Returns how clearly a query asks for this error. One that tests for the absence of a text never
+/// does.
+fn asks_for_error(query: &ClientQuery, error: &str, round: u64) -> ErrorMatch {
+    if query.negated || query.field.is_some() {
+        return ErrorMatch::Accidental;
+    }
+    match &query.test {
+        ReplyCheck::Equal(expected) if expected.at(round) == error.trim_end() => ErrorMatch::Named,
+        ReplyCheck::Contains(expected) | ReplyCheck::ContainsTimes(expected, ..) => {
+            ErrorMatch::of(error, &expected.at(round))
+        }
+        ReplyCheck::Matches(pattern) => ErrorMatch::of_pattern(error, &pattern.at(round)),
+        ReplyCheck::Answered
+        | ReplyCheck::Equal(_)
+        | ReplyCheck::NotEqual(_)
+        | ReplyCheck::Number(..)
+        | ReplyCheck::Same
+        | ReplyCheck::Different => ErrorMatch::Accidental,
+    }
 }
 
 /// Converts a node's reply to the text that the query compares with its expected value.
 fn text_to_check(
-    inquiry: &ClientQuery,
+    query: &ClientQuery,
     reply: &Reply,
     node: &str,
     round: u64,
-) -> Result<String, Unmet> {
-    // `Answered` accepts any reply except an error.
-    if inquiry.test == ReplyCheck::Answered && reply.error().is_some() {
-        return Err(Unmet::Mismatch(format!("{node}: {}", shown(&text(reply)))));
-    }
-
+) -> Result<String, String> {
     // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept both.
-    if matches!(reply, Reply::Nil | Reply::NilArray)
-        && let ReplyCheck::Equal(expected) = &inquiry.test
-        && !expected.at(round).is_empty()
-    {
-        return Ok("(nil)".to_owned());
+    if matches!(reply, Reply::Nil | Reply::NilArray) {
+        match &query.test {
+            ReplyCheck::Equal(expected)
+            | ReplyCheck::NotEqual(expected)
+            | ReplyCheck::Contains(expected)
+                if ["nil", NIL].contains(&expected.at(round).as_str()) =>
+            {
+                return Ok(expected.at(round));
+            }
+            ReplyCheck::Equal(expected) if !expected.at(round).is_empty() => {
+                return Ok(NIL.to_owned());
+            }
+            _ => {}
+        }
     }
-
-    requested_part(inquiry, reply, node).map_err(Unmet::Unanswered)
-}
-
-/// Inverts the result if the query is negated. The error describes the actual replies.
-pub(crate) fn conclude(
-    inquiry: &ClientQuery,
-    verdict: Result<Option<String>, Unmet>,
-) -> Result<(), String> {
-    match (verdict, inquiry.negated) {
-        (Err(Unmet::Unanswered(why)), _) => Err(why),
-        (Err(Unmet::Mismatch(found)), false) => Err(found),
-        (Ok(replies), true) => Err(replies.unwrap_or_default()),
-        (Ok(_), false) | (Err(Unmet::Mismatch(_)), true) => Ok(()),
-    }
+    requested_part(query, reply, node)
 }
 
 /// Describes the first two answers that differ, if any do.
@@ -157,18 +230,28 @@ fn shown(text: &str) -> String {
     }
 }
 
-fn holds(test: &ReplyCheck, text: &str, n: u64) -> bool {
-    match test {
+fn evaluate(test: &ReplyCheck, text: &str, n: u64) -> Truth {
+    Truth::from(match test {
         ReplyCheck::Equal(value) => text == value.at(n),
+        ReplyCheck::NotEqual(value) => text != value.at(n),
         ReplyCheck::Contains(part) => text.contains(&part.at(n)),
         ReplyCheck::ContainsTimes(part, comparison, number) => {
             comparison.holds(text.matches(&part.at(n)).count() as u64, *number)
         }
         ReplyCheck::Matches(pattern) => glob::matches(pattern.at(n).as_bytes(), text.as_bytes()),
         ReplyCheck::Number(comparison, number) => {
-            text.parse().is_ok_and(|found: i64| comparison.holds(found, *number))
+            let Some(order) = compare_number(text, *number) else { return Truth::Unanswered };
+            comparison.holds(order, Ordering::Equal)
         }
         ReplyCheck::Answered | ReplyCheck::Same | ReplyCheck::Different => true,
+    })
+}
+
+/// Returns `None` if the text is not a number.
+fn compare_number(text: &str, number: i64) -> Option<Ordering> {
+    match text.parse::<i64>() {
+        Ok(integer) => Some(integer.cmp(&number)),
+        Err(_) => text.parse::<f64>().ok()?.partial_cmp(&(number as f64)),
     }
 }
 

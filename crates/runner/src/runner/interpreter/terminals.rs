@@ -19,7 +19,6 @@ use sim_engine::admin::tools::{
 use sim_engine::admin::{CliRunError, ExitCode, Shell};
 use sim_engine::network::Site;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::shell::Filter;
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
 
@@ -127,16 +126,15 @@ pub(crate) struct Terminal {
     job: Job,
     /// True if the step uses `abort after`.
     expects_abort: bool,
-    /// The command-line arguments.
-    words: Vec<String>,
+    cli: RedisCli,
     /// The end of the output that has been read.
     taken: OutputPosition,
     /// Output that has been read but not shown, because its line is incomplete.
     held_back: Vec<(TextSource, String)>,
     /// All output shown so far.
     output: String,
-    /// The pipeline that receives the standard output.
-    filters: Vec<Filter>,
+    /// The input of the pipeline, once the process has exited.
+    piped: String,
 }
 
 impl dyn TerminalHost<'_> + '_ {
@@ -216,11 +214,11 @@ impl dyn TerminalHost<'_> + '_ {
             span: self.script().span.clone(),
             job: Job::Foreground,
             expects_abort: dies_after.is_some(),
-            words: cli.words.clone(),
+            cli: cli.clone(),
             taken: OutputPosition::default(),
             held_back: Vec::new(),
             output: String::new(),
-            filters: cli.filters.clone(),
+            piped: String::new(),
         }
     }
 
@@ -355,11 +353,7 @@ impl dyn TerminalHost<'_> + '_ {
 
     fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
         self.show(&mut terminal)?;
-        let output = std::mem::take(&mut self.script_mut().output);
-        let outcome = self.conclude(terminal);
-        // `expect output` refers to the script's last command, so restore its output.
-        self.script_mut().output = output;
-        outcome
+        self.conclude(terminal)
     }
 
     /// Reports how a redis-cli process ended, and releases it.
@@ -388,7 +382,10 @@ impl dyn TerminalHost<'_> + '_ {
             Status::Running => unreachable!("redis-cli has already stopped"),
         }
 
-        self.script_mut().output = terminal.output;
+        // `expect output` refers to the script's last command, not to that of a timer.
+        if !matches!(terminal.job, Job::Beside(_)) {
+            self.script_mut().set_cli_output(terminal.cli, terminal.output, &terminal.piped);
+        }
         let (tools, net) = self.tools_mut();
         tools.forget(net, terminal.tool);
         Ok(())

@@ -7,7 +7,6 @@ use super::*;
 use sim_engine::workload::{Summary, Transport};
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::files::NodeFile;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::step::RedisCli;
 
 /// How long a process takes to exit after SIGTERM.
@@ -98,9 +97,6 @@ impl<'p> Backend<'p> for Fake<'p> {
         unreachable!()
     }
     fn transport(&mut self) -> &mut dyn Transport {
-        unreachable!()
-    }
-    fn query(&mut self, _: &ClientQuery) -> RunResult<InquiryResult> {
         unreachable!()
     }
     fn server_version(&self) -> String {

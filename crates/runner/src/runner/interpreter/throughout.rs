@@ -1,6 +1,6 @@
 //! The step `expect CONDITION for DURATION`.
 
-use crate::runner::interpreter::queries::PERIOD;
+use crate::runner::interpreter::queries::{PERIOD, Patience};
 use crate::runner::interpreter::{Backend, Observed, WaitGoal, WatchedCondition};
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
@@ -11,7 +11,7 @@ use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
 impl dyn Backend<'_> + '_ {
-    /// Advances time by `period`, and fails at the first instant at which the condition is false.
+    /// Advances time by `period`, and fails at the first instant at which the condition does not hold.
     pub(super) fn expect_throughout(
         &mut self,
         condition: &Condition,
@@ -20,16 +20,15 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult {
         let plan = self.plan();
         let begin = self.now();
-        let negation = Condition::Not(Box::new(condition.clone()));
-        let is_broken = self.wait_for(&mut WaitGoal::new(plan, &negation), begin + period)?;
+        let is_broken = self.wait_for(&mut WaitGoal::end_of(plan, condition), begin + period)?;
         if is_broken {
-            let observed = WatchedCondition::new(plan, condition, "").found(&*self.view());
+            let observed = WatchedCondition::new(plan, condition).found(&*self.view());
             return Err(self.stopped_holding(self.now().elapsed_since(begin), period, observed));
         }
         self.report_held(begin, text)
     }
 
-    /// Repeats a query for `period`, and fails at the first unexpected reply.
+    /// Repeats a query for `period`, and fails at the first reply that is unexpected or late.
     pub(super) fn expect_reply_throughout(
         &mut self,
         query: &ClientQuery,
@@ -40,7 +39,7 @@ impl dyn Backend<'_> + '_ {
         let end = begin + period;
         let mut held_for = Span::ZERO;
         loop {
-            if let Err(unexpected_reply) = self.check_reply(query)? {
+            if let Err(unexpected_reply) = self.check_reply(query, Patience::Probe)? {
                 return Err(self.stopped_holding(
                     held_for,
                     period,
@@ -50,7 +49,11 @@ impl dyn Backend<'_> + '_ {
             if self.now() >= end {
                 return self.report_held(begin, text);
             }
-            self.advance(end.min(self.now() + PERIOD))?;
+
+            // A read takes no time on a copy of the run. A fixed schedule makes all backends send
+            // their reads at the same moments.
+            let last_probe = if query.is_read_only() { begin + held_for } else { self.now() };
+            self.advance(end.min(last_probe + PERIOD).max(self.now()))?;
             held_for = self.now().elapsed_since(begin);
         }
     }

@@ -22,11 +22,13 @@ use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
+#[derive(Clone)]
 struct Timer {
     step: PlannedStep,
     action: TimerAction,
 }
 
+#[derive(Clone)]
 enum TimerAction {
     /// Executes the step. The value is the step number.
     Execute(u64),
@@ -39,6 +41,7 @@ enum TimerAction {
 }
 
 /// A restart timer that starts only once the given nodes have exited.
+#[derive(Clone)]
 struct AfterDeath {
     id: FaultId,
     step: PlannedStep,
@@ -47,7 +50,7 @@ struct AfterDeath {
     is_crash_point: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Timers {
     /// Keyed by due time and sequence number.
     queue: BTreeMap<(Time, u64), Timer>,
@@ -61,6 +64,24 @@ pub(crate) struct Timers {
 impl Timers {
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty() && self.after_deaths.is_empty() && self.patterns.due().is_none()
+    }
+
+    /// Returns the next delayed step that takes a node down or cuts a path, and its time.
+    pub(super) fn next_fault(&self) -> Option<(Time, &PlannedStep)> {
+        for (&(due, _), Timer { step, action }) in &self.queue {
+            let is_fault = match &step.step {
+                Step::Process(ProcessAction::Start | ProcessAction::Resume, _) => false,
+                Step::Process(..) => true,
+                Step::Disturb(faults) => {
+                    faults.iter().any(|fault| matches!(fault, Fault::Partition(_) | Fault::Cut(_)))
+                }
+                _ => false,
+            };
+            if is_fault && matches!(action, TimerAction::Execute(_)) {
+                return Some((due, step));
+            }
+        }
+        None
     }
 
     /// Prevents the end of an earlier fault from starting a node.

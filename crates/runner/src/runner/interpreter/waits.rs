@@ -19,15 +19,33 @@ pub struct WaitGoal<'a> {
     /// The matching FAIL condition, if this is a wait for PFAIL. Either condition ends the wait,
     /// because a node can go straight to FAIL.
     failed: Option<WatchedCondition<'a>>,
+    /// True if the wait ends when the condition is no longer known to hold.
+    is_inverted: bool,
 }
 
 impl<'a> WaitGoal<'a> {
     pub(super) fn new(plan: &'a Plan, condition: &'a Condition) -> WaitGoal<'a> {
-        WaitGoal { condition: WatchedCondition::new(plan, condition, ""), failed: None }
+        WaitGoal {
+            condition: WatchedCondition::new(plan, condition),
+            failed: None,
+            is_inverted: false,
+        }
+    }
+
+    /// Returns a goal that is reached once the condition is false or unanswered.
+    pub(super) fn end_of(plan: &'a Plan, condition: &'a Condition) -> WaitGoal<'a> {
+        WaitGoal { is_inverted: true, ..WaitGoal::new(plan, condition) }
+    }
+
+    pub(crate) fn condition(&self) -> &'a Condition {
+        self.condition.condition
     }
 
     /// Returns true if the wait is over.
     pub fn is_reached<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+        if self.is_inverted {
+            return !self.condition.holds(view);
+        }
         self.condition.holds(view) || self.failed.as_mut().is_some_and(|failed| failed.holds(view))
     }
 }
@@ -107,11 +125,9 @@ impl dyn Backend<'_> + '_ {
         let fail_condition = condition.with_pfail_as_fail();
         let mut goal = WaitGoal::new(plan, condition);
         if let Some(failed) = &fail_condition {
-            let no_output = "";
-            let has_failed_already =
-                WatchedCondition::new(plan, failed, no_output).holds(&*self.view());
+            let has_failed_already = WatchedCondition::new(plan, failed).holds(&*self.view());
             if !has_failed_already {
-                goal.failed = Some(WatchedCondition::new(plan, failed, no_output));
+                goal.failed = Some(WatchedCondition::new(plan, failed));
             }
         }
 
@@ -155,12 +171,19 @@ impl dyn Backend<'_> + '_ {
 
     /// Executes `expect CONDITION`.
     pub(super) fn expect(&mut self, condition: &Condition, text: &str) -> RunResult {
-        let mut watched = WatchedCondition::new(self.plan(), condition, &self.script().output);
+        let mut watched = WatchedCondition::new(self.plan(), condition)
+            .with_output(self.script().checked_output());
         let view = self.view();
         if !watched.holds(&*view) {
             return Err(self.unmet(watched.found(&*view)));
         }
         drop(view);
+
+        for part in condition.elementary_parts() {
+            if let Condition::Output(expected) = part {
+                self.script_mut().accept_output(expected);
+            }
+        }
         self.emit(RecordEvent::Met(text.to_owned()))
     }
 

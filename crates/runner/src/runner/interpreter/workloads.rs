@@ -2,8 +2,12 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
+use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::record::{self, RecordEvent};
+use sim_engine::workload::{Figure, Summary};
+use sim_scenario::condition::Comparison;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
+use sim_scenario::units::plural;
 use sim_store::time::Span;
 
 impl dyn Backend<'_> + '_ {
@@ -47,6 +51,11 @@ impl dyn Backend<'_> + '_ {
             WorkloadOperand::Figure(other) => self.can_count(figure) && self.can_count(other),
         };
         if !is_supported {
+            self.script_mut().warn(Some(Doubt {
+                message: "this expectation was skipped",
+                label: "this counter is not available on real servers".to_owned(),
+                hint: format!("write `expect workload {name} lost …`, or set `test.model-only`"),
+            }));
             let already = Some("skipped: this backend cannot count this statistic".to_owned());
             let took = record::StepDuration { time: Span::ZERO, already };
             return self.emit(RecordEvent::Step(text.to_owned(), took));
@@ -64,8 +73,45 @@ impl dyn Backend<'_> + '_ {
             }
         };
         if comparison.holds(found, other) {
+            // A lower bound needs no further evidence.
+            let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
+            if is_upper_bound || found == 0 {
+                self.script_mut().warn(missing_evidence(&summary, figure));
+            }
             return self.emit(RecordEvent::Met(text.to_owned()));
         }
         self.script().unexpected("this expectation is not met", label)
     }
+}
+
+/// Returns a warning if a counter is low only because there was nothing to count.
+fn missing_evidence(summary: &Summary, figure: Figure) -> Option<Doubt> {
+    let name = &summary.name;
+    let counts_losses = matches!(
+        figure,
+        Figure::Lost | Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen
+    );
+    if counts_losses && summary.unknown > 0 {
+        return Some(Doubt {
+            message: "this check leaves out the writes whose owner is down or loading",
+            label: format!("{} could not be checked", plural(summary.unknown as usize, "write")),
+            hint: format!(
+                "write `expect workload {name} kept = acknowledged`, or put `wait until cluster \
+                 recovers` before this step"
+            ),
+        });
+    }
+
+    let counts_requests = matches!(figure, Figure::Writes | Figure::Acknowledged | Figure::Reads);
+    let needs_writes = counts_losses || figure == Figure::Kept || summary.reads == 0;
+    if counts_requests || !needs_writes || summary.acknowledged > 0 {
+        return None;
+    }
+    Some(Doubt {
+        message: "this check passes because the workload has done nothing",
+        label: "no write was acknowledged".to_owned(),
+        hint: format!(
+            "let it run, as with `wait 5s`, or write `expect workload {name} acknowledged = 0`"
+        ),
+    })
 }

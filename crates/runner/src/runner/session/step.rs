@@ -8,13 +8,12 @@
 
 use std::ops::ControlFlow;
 
+use crate::runner::interpreter::Patience;
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Sink};
-use crate::runner::session::{
-    Actor, DEFAULT_LIMIT, DoneStep, LiveSession, StepError, StepResult, is_context,
-};
-use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, query};
+use crate::runner::session::{Actor, DoneStep, LiveSession, StepError, StepResult, is_context};
+use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, Suspended};
 use sim_engine::stage::Stage;
-use sim_engine::world::{Setup, World};
+use sim_engine::world::Setup;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -63,7 +62,7 @@ enum StepWork {
     InPlace(Box<Suspended>),
     /// The step is a read-only expectation that runs on a clone of the `World`. The session keeps
     /// ownership of the run.
-    OnCopy(Box<(ClientQuery, World)>),
+    OnCopy(Box<(ClientQuery, RunCopy)>),
 }
 
 /// A step that has ended or was cancelled.
@@ -112,8 +111,8 @@ impl RunningStep {
         // Only a step that runs in place has a run to give back to the session.
         let (run, outcome) = match work {
             StepWork::OnCopy(copy) => {
-                let (query, world) = *copy;
-                (None, expect_on_copy(&plan, &query, world, begin, pacer))
+                let (query, copy) = *copy;
+                (None, expect_on_copy(&plan, &query, copy, pacer))
             }
             StepWork::InPlace(run) => {
                 let options = Options { without_logs: true, ..Options::default() };
@@ -139,26 +138,14 @@ impl RunningStep {
     }
 }
 
-/// Checks a read-only expectation on a clone of the world.
-fn expect_on_copy(
-    plan: &Plan,
-    inquiry: &ClientQuery,
-    world: World,
-    begin: Time,
-    pacer: Pacer<'_>,
-) -> RunResult {
-    // Use the same timeout for an unresponsive node as a replay would.
-    let deadline = Some(begin + DEFAULT_LIMIT);
-    let seed = plan.header.seed;
-    let password = plan.last_password();
-
-    let found = match query::in_copy(plan, seed, password, inquiry, world, deadline, Some(pacer)) {
-        Ok(None) => return Err(Halt::Cancelled),
-        Ok(Some(verdict)) => match verdict {
-            Ok(()) => return Ok(()),
-            Err(unexpected_reply) => unexpected_reply,
-        },
-        Err(out_of_memory) => out_of_memory.to_string(),
+/// Checks a read-only expectation on a copy of the run.
+fn expect_on_copy(plan: &Plan, query: &ClientQuery, copy: RunCopy, pacer: Pacer<'_>) -> RunResult {
+    let found = match copy.probe(plan, query, Patience::Client, Some(pacer)) {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(unexpected_reply)) => unexpected_reply,
+        // An error in the copy, such as a lack of memory, must not end the session.
+        Err(Halt::Failed(_, error)) => format!("{}: {}", error.message, error.label),
+        Err(halt) => return Err(halt),
     };
     let no_source_span = 0..0;
     let failure = Diagnostic::new("this expectation is not met", no_source_span, found);
@@ -224,7 +211,9 @@ impl LiveSession<'_> {
         let begin = self.now();
         let work = match &step.step {
             Step::ExpectReply(inquiry) if inquiry.is_read_only() && step.lasts.is_none() => {
-                StepWork::OnCopy(Box::new((inquiry.clone(), self.stage().world.clone())))
+                let run = self.run.as_ref().expect("steps run one at a time");
+                let copy = RunCopy::of(&plan, &run.stage, &run.script);
+                StepWork::OnCopy(Box::new((inquiry.clone(), copy)))
             }
             _ => StepWork::InPlace(Box::new(self.run.take().expect("steps run one at a time"))),
         };

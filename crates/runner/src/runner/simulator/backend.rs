@@ -1,13 +1,15 @@
 //! Connects the interpreter to the simulated world.
 
 use crate::runner::interpreter::{
-    Backend, ClusterView, InquiryResult, MachineSteps, Observed, ScriptEvent, ScriptState,
+    Backend, ClusterView, MachineSteps, Observed, Patience, QueryVerdict, ScriptEvent, ScriptState,
     TerminalHost, Terminals, WaitGoal,
 };
 use crate::runner::record::RecordEvent;
+use crate::runner::simulator::Runner;
+use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::simulator::faults::Affected;
+use crate::runner::simulator::query::RunCopy;
 use crate::runner::simulator::view::WorldView;
-use crate::runner::simulator::{Runner, query};
 use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::{Status, ToolNo, ToolTransport, Tools};
 use sim_engine::invariants::Invariant;
@@ -79,7 +81,13 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
-        self.advance_until(deadline, |stage| goal.is_reached(&WorldView(&stage.world)))
+        let mut changes = ChangeDetector::new(self.plan, goal.condition());
+        let is_reached = self.advance_until(deadline, |stage| {
+            let has_changed = changes.poll(&stage.world);
+            has_changed && goal.is_reached(&WorldView(&stage.world))
+        })?;
+        debug_assert_eq!(is_reached, goal.is_reached(&*self.view()), "a change went unnoticed");
+        Ok(is_reached)
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
@@ -194,12 +202,13 @@ impl<'a> Backend<'a> for Runner<'a> {
         &mut self.stage.world
     }
 
-    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        let password = self.script.password.as_deref();
-        let world = self.stage.world.clone();
-        query::in_copy(self.plan, self.script.seed, password, inquiry, world, None, None)
-            .map_err(|cause| self.out_of_memory(cause))?
-            .ok_or(Halt::Cancelled)
+    fn probe_copy(
+        &mut self,
+        query: &ClientQuery,
+        patience: Patience,
+    ) -> Option<RunResult<QueryVerdict>> {
+        let copy = RunCopy::of(self.plan, &self.stage, &self.script);
+        Some(copy.probe(self.plan, query, patience, None))
     }
 
     fn server_version(&self) -> String {

@@ -52,6 +52,7 @@ fn is_stable(condition: &Condition) -> bool {
         Condition::All(parts) => parts.iter().all(is_stable),
         Condition::Cluster(_)
         | Condition::RangeOwner(..)
+        | Condition::Healthy
         | Condition::NodesAgree
         | Condition::SlotOwner(..)
         | Condition::Running(..)

@@ -79,7 +79,8 @@ impl Runner<'_> {
             other => other.condition()?.clone(),
         };
         let view = WorldView(&self.stage.world);
-        let mut watched = WatchedCondition::new(self.plan, &condition, &self.script.output);
+        let mut watched =
+            WatchedCondition::new(self.plan, &condition).with_output(self.script.checked_output());
         if watched.holds(&view) {
             return None;
         }

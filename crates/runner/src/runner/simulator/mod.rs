@@ -1,6 +1,7 @@
 //! The simulator as a [`Backend`] of the interpreter.
 
 mod backend;
+mod changes;
 mod early_exit;
 pub(super) mod failure;
 mod faults;
@@ -105,7 +106,10 @@ impl<'a> Runner<'a> {
     pub(super) fn new(plan: &'a Plan, options: &'a Options, sink: &'a mut dyn Sink) -> Runner<'a> {
         let seed = options.seed.unwrap_or(plan.header.seed);
         let stage = Stage::new(setup::of(plan, seed));
-        let script = ScriptState::new(plan, seed, options.until);
+        let mut script = ScriptState::new(plan, seed, options.until);
+        if sink.warnings().is_some() {
+            script.enable_warnings();
+        }
         let mut runner = Runner::on(stage, script, plan, options, sink);
 
         // Attach the observers.
@@ -203,6 +207,7 @@ impl<'a> Runner<'a> {
             self.terminal_host().show_rest_of_background();
         }
         let (ending, failure) = self.script.ending(self.plan, result);
+        self.script.report_warnings(self.sink);
 
         let Stage { world, crew, .. } = &self.stage;
         world.audit_at_end();

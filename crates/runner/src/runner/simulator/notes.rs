@@ -130,7 +130,7 @@ impl Runner<'_> {
 
     fn has_joined(&self, node: NodeNo) -> bool {
         let joined = Condition::joined(node, &self.plan.roster);
-        WatchedCondition::new(self.plan, &joined, "").holds(&WorldView(&self.stage.world))
+        WatchedCondition::new(self.plan, &joined).holds(&WorldView(&self.stage.world))
     }
 
     /// Prints a note if a command is about to show the cluster's health before a recent fault has

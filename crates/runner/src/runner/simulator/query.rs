@@ -1,50 +1,52 @@
-//! Runs read-only queries on a clone of the `World`, so that they do not affect the run.
+//! Runs read-only queries on a copy of the run, so that they do not affect it.
 
-use crate::runner::interpreter::{InquiryResult, ScriptState};
+use crate::runner::interpreter::{Patience, QueryVerdict, ScriptState};
 use crate::runner::record::Silence;
 use crate::runner::simulator::Runner;
-use crate::runner::{Halt, Options, Pacer};
-use sim_engine::stage::{NEVER, Stage};
+use crate::runner::{Options, Pacer, RunResult};
+use sim_engine::stage::Stage;
 use sim_engine::world::World;
-use sim_node::effect::memory::MemoryExceeded;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::time::Time;
 
-/// Runs a query on a throwaway clone of the `World`, and returns the verdict on its replies. A
-/// missing reply is a negative verdict.
-///
-/// Returns `None` if the pacer cancels the query, or an error if the clone exceeds the memory
-/// budget.
-pub(crate) fn in_copy(
-    plan: &Plan,
-    seed: Seed,
-    password: Option<&str>,
-    inquiry: &ClientQuery,
-    world: World,
-    deadline: Option<Time>,
-    pacer: Option<Pacer<'_>>,
-) -> Result<Option<InquiryResult>, MemoryExceeded> {
-    let options = Options::default();
-    let mut silence = Silence;
-    let stage = Stage::from_world(world, seed);
-    let script = ScriptState::new(plan, seed, None);
-    let mut runner = Runner::on(stage, script, plan, &options, &mut silence);
-    runner.script.password = password.map(str::to_owned);
-    if let Some(pacer) = pacer {
-        runner.pacer = Some(pacer);
+/// A throwaway copy of a run.
+pub(crate) struct RunCopy {
+    stage: Stage,
+    script: ScriptState,
+}
+
+impl RunCopy {
+    /// Copies a run with its timers, so that faults begin and end on time while a query waits.
+    pub(crate) fn of(plan: &Plan, stage: &Stage, script: &ScriptState) -> RunCopy {
+        RunCopy { stage: stage.fork(), script: script.fork(plan) }
     }
 
-    let outcome = runner.interpreter().inquire(inquiry, deadline.unwrap_or(NEVER));
-    if let Some(cause) = runner.stage.world.memory_overrun() {
-        return Err(cause);
+    /// Copies only the world, whose faults then never end.
+    pub(crate) fn of_world(plan: &Plan, world: &World) -> RunCopy {
+        let mut script = ScriptState::new(plan, plan.header.seed, None);
+        script.password = plan.last_password().map(str::to_owned);
+        RunCopy { stage: Stage::from_world(world.clone(), script.seed), script }
     }
 
-    let verdict = match outcome {
-        Ok(verdict) => verdict,
-        Err(Halt::Cancelled) => return Ok(None),
-        Err(_) => Err(runner.interpreter().describe_no_reply(&inquiry.asked)),
-    };
-    Ok(Some(verdict))
+    /// Sends a query and checks its replies.
+    pub(crate) fn probe(
+        self,
+        plan: &Plan,
+        query: &ClientQuery,
+        patience: Patience,
+        pacer: Option<Pacer<'_>>,
+    ) -> RunResult<QueryVerdict> {
+        let options = Options::default();
+        let mut silence = Silence;
+        let mut runner = Runner::on(self.stage, self.script, plan, &options, &mut silence);
+        if let Some(pacer) = pacer {
+            runner.pacer = Some(pacer);
+        }
+
+        let verdict = runner.interpreter().send_probe(query, patience);
+        match runner.stage.world.memory_overrun() {
+            Some(cause) => Err(runner.out_of_memory(cause)),
+            None => verdict,
+        }
+    }
 }

@@ -124,6 +124,13 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
             let is_in_state = *ok == (*state == State::Ok);
             is_in_state == holds
         }
+        (Condition::Healthy, act) => match act {
+            Act::Notice(_, Notice::State { ok, .. }) => *ok == holds,
+            Act::Notice(_, Notice::Slots { .. }) | Act::Fault(_) => true,
+            Act::Notice(_, Notice::Serving) => holds,
+            Act::Crashed(_) | Act::Ended(..) => !holds,
+            _ => false,
+        },
 
         // One node's view, which only its own notices change.
         (Condition::Sees(observer, peer, status), Act::Notice(actor, notice)) => {
@@ -231,7 +238,7 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
             });
             down.or_else(|| final_exit(earlier, node)).into_iter().collect()
         }
-        Condition::Cluster(State::Ok) => {
+        Condition::Cluster(State::Ok) | Condition::Healthy => {
             let down =
                 last_notice(earlier, |_, notice| matches!(notice, Notice::State { ok: false, .. }));
             down.into_iter().collect()

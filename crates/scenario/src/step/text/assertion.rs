@@ -44,6 +44,7 @@ fn words(assertion: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
 
         // Conditions that are not about a single node.
         Condition::Cluster(state) => (None, format!("cluster {}", word_for(&STATES, state))),
+        Condition::Healthy => (None, "cluster healthy".to_owned()),
         Condition::NodesAgree => (None, "nodes agree".to_owned()),
         Condition::EpochsDiffer => (None, "epochs differ".to_owned()),
         Condition::SlotOwner(slot, owner) => {
@@ -188,6 +189,7 @@ fn reply_check(check: &ReplyCheck) -> Option<String> {
     Some(match check {
         ReplyCheck::Answered => return None,
         ReplyCheck::Equal(text) => format!("= {}", counted(text)),
+        ReplyCheck::NotEqual(text) => format!("!= {}", counted(text)),
         ReplyCheck::Number(comparison, number) => {
             format!("{} {number}", word_for(&COMPARISONS, comparison))
         }

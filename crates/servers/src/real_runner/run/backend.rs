@@ -9,19 +9,14 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{Summary, Transport};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
-    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, TerminalHost,
-    Terminals, WaitGoal,
+    Backend, ClusterView, Observed, ScriptEvent, ScriptState, TerminalHost, Terminals, WaitGoal,
 };
 use sim_runner::runner::record::RecordEvent;
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::files::NodeFile;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{RedisCli, Step};
-use sim_store::time::{Span, Time};
-
-/// How long `expect` waits for a reply.
-const QUERY_TIMEOUT: Span = Span::secs(60);
+use sim_store::time::Time;
 
 impl<'a> Backend<'a> for VirtualRun<'a> {
     fn plan(&self) -> &'a Plan {
@@ -178,15 +173,6 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn transport(&mut self) -> &mut dyn Transport {
         &mut self.net
-    }
-
-    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        match self.interpreter().inquire_with_timeout(inquiry, QUERY_TIMEOUT) {
-            Err(Halt::TimeUp) if self.now() < self.script.horizon => {
-                Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked)))
-            }
-            other => other,
-        }
     }
 
     fn server_version(&self) -> String {

@@ -197,7 +197,10 @@ impl<'a> VirtualRun<'a> {
 
     /// Runs the script to its end, and collects the results.
     fn execute(mut self) -> Result<RealFinished, RunError> {
+        // Looking for warnings can query the servers, so it must not depend on the sink.
+        self.script.enable_warnings();
         let result = self.run_script();
+        self.script.report_warnings(self.sink);
 
         // The final view must be current however the script ended.
         self.net.nodes.refresh();

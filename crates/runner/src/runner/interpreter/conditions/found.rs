@@ -3,13 +3,16 @@
 //! A description only states facts, so the same text is correct for a condition and for its
 //! negation.
 
+use crate::runner::interpreter::conditions::health::Unserved;
 use crate::runner::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, has_status, number, status_word,
+    WatchedCondition, entries_for, epochs_differ, has_status, is_frozen, number, status_word,
 };
+use crate::runner::interpreter::output_check::{CheckedOutput, Search};
 use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
+use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, Field, Operand, PEER_STATUSES, PeerStatus};
+use sim_scenario::condition::{Condition, Field, Operand, PEER_STATUSES, PeerStatus, State};
 use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
@@ -31,6 +34,7 @@ impl WatchedCondition<'_> {
             Condition::Cluster(_) => {
                 self.tally(view, |node| DownReason::of(self.plan, view, node), describe_state)
             }
+            Condition::Healthy => self.describe_health(view),
             Condition::NodesAgree => self.describe_agreement(view),
             Condition::EpochsDiffer => self.describe_epochs(view),
             Condition::SlotOwner(slot, _) => self.describe_owners(view, *slot),
@@ -43,6 +47,16 @@ impl WatchedCondition<'_> {
             // Conditions on one node.
             Condition::Running(node, _) => {
                 format!("{} is {}", self.plan.name(*node), status_word(view.status(*node)))
+            }
+            Condition::State(node, _)
+            | Condition::SlotCount(node, ..)
+            | Condition::Knows(node, _)
+            | Condition::Field(node, ..)
+            | Condition::Sees(node, ..)
+            | Condition::Key(node, ..)
+                if is_frozen(view.status(*node)) =>
+            {
+                self.describe(view, &Condition::Running(*node, true))
             }
             Condition::State(node, _) => self.describe_node(view, *node, &|| {
                 let reason = DownReason::of(self.plan, view, *node);
@@ -64,13 +78,16 @@ impl WatchedCondition<'_> {
             Condition::Key(node, key, _) => {
                 let name = self.plan.name(*node);
                 match view.key(*node, key) {
+                    Some(KeyValue::Missing) if view.is_loading(*node) => {
+                        format!("{name} is loading its data")
+                    }
                     Some(value) => format!("{name} {}", describe_key(key, &value)),
                     None if view.is_unresponsive(*node) => format!("{name} is not responding"),
                     None => format!("{name} is not running"),
                 }
             }
 
-            Condition::Output(text) => describe_output(self.output.trim_end(), text),
+            Condition::Output(text) => describe_output(self.output, text),
         }
     }
 
@@ -104,6 +121,16 @@ impl WatchedCondition<'_> {
         } else {
             format!("sees {} as {}", self.plan.name(subject), entries.join("; "))
         }
+    }
+
+    fn describe_health(&self, view: &dyn ClusterView) -> String {
+        let is_ok = Condition::Cluster(State::Ok);
+        if self.value_of(view, &is_ok) == Truth::True
+            && let Some(unserved) = Unserved::find(self.plan, view)
+        {
+            return unserved.describe(self.plan, view);
+        }
+        self.describe(view, &is_ok)
     }
 
     fn describe_epochs(&self, view: &dyn ClusterView) -> String {
@@ -233,10 +260,17 @@ fn describe_state(reason: &Option<DownReason>, several: bool) -> String {
 }
 
 /// Quotes the output line that contains `text`. Falls back to the last line if there is no match.
-fn describe_output(output: &str, text: &str) -> String {
-    let lines: Vec<&str> = output.lines().collect();
-    if let Some(line) = lines.iter().find(|line| line.contains(text)) {
-        return format!("the output contains the line: {line}");
+fn describe_output(output: CheckedOutput<'_>, text: &str) -> String {
+    let lines: Vec<&str> = output.text.trim_end().lines().collect();
+    match (output.search(text), lines.iter().find(|line| line.contains(text))) {
+        (Search::Found | Search::FoundInError(..), Some(line)) => {
+            return format!("the output contains the line: {line}");
+        }
+        (_, Some(line)) => return format!("the text is in no regular reply, only in: {line}"),
+        (Search::Failed(error), None) if !lines.contains(&error) => {
+            return format!("the command failed: {error}");
+        }
+        _ => {}
     }
     match lines.as_slice() {
         [] => "there was no output".to_owned(),

@@ -77,7 +77,7 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     fn describe_pending_join(&self, view: &dyn ClusterView, terminal: &Terminal) -> Observed {
-        let nodes: Vec<NodeNo> = initial_addresses(&terminal.words)
+        let nodes: Vec<NodeNo> = initial_addresses(&terminal.cli.words)
             .iter()
             .filter_map(|address| self.node_at(view, address))
             .collect();

@@ -17,7 +17,7 @@ impl dyn TerminalHost<'_> + '_ {
         terminal: &mut Terminal,
         code: ExitCode,
     ) -> RunResult<ExitCode> {
-        if terminal.filters.is_empty() {
+        if terminal.cli.filters.is_empty() {
             return Ok(code);
         }
 
@@ -25,15 +25,18 @@ impl dyn TerminalHost<'_> + '_ {
             let stdout = chunks.iter().filter(|chunk| chunk.source == TextSource::Stdout);
             stdout.flat_map(|chunk| chunk.text.iter().copied()).collect()
         });
+        terminal.piped = String::from_utf8_lossy(&output).into_owned();
 
         // The sink may replace the input of the pipeline. That only changes the text that is shown:
         // `expect output` and the exit code are based on the actual output.
         let replacement = self.pipe_input(&output);
-        let actual = run_pipeline(&terminal.filters, FilterOutput { output, code });
+        let actual = run_pipeline(&terminal.cli.filters, FilterOutput { output, code });
         terminal.output.push_str(&String::from_utf8_lossy(&actual.output));
 
         let shown = match replacement {
-            Some(output) => run_pipeline(&terminal.filters, FilterOutput { output, code }).output,
+            Some(output) => {
+                run_pipeline(&terminal.cli.filters, FilterOutput { output, code }).output
+            }
             None => actual.output,
         };
         if !shown.is_empty() {
@@ -61,7 +64,7 @@ impl dyn TerminalHost<'_> + '_ {
         rest: Vec<(TextSource, String)>,
     ) -> RunResult {
         for (source, text) in std::mem::replace(&mut terminal.held_back, rest) {
-            if source == TextSource::Stdout && !terminal.filters.is_empty() {
+            if source == TextSource::Stdout && !terminal.cli.filters.is_empty() {
                 continue;
             }
             terminal.output.push_str(&text);

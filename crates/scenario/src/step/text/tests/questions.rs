@@ -60,6 +60,7 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
         predicate(NodeNo(0)).prop_map(|first| of_each(&first)),
         one_of(&STATES).prop_map(Condition::Cluster),
         Just(Condition::NodesAgree),
+        Just(Condition::Healthy),
         Just(Condition::EpochsDiffer),
         (slot(), prop::option::of(node()))
             .prop_map(|(slot, owner)| Condition::SlotOwner(slot, owner)),
@@ -120,6 +121,7 @@ pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = Repl
     };
     prop_oneof![
         text().prop_map(ReplyCheck::Equal),
+        text().prop_map(ReplyCheck::NotEqual),
         (number, any::<i64>()).prop_map(|(how, number)| ReplyCheck::Number(how, number)),
         text().prop_map(ReplyCheck::Contains),
         (text(), comparison(), any::<u64>())

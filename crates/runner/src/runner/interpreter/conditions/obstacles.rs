@@ -1,0 +1,180 @@
+//! Finds the part of a condition that keeps it from holding, and suggests a remedy.
+
+use crate::runner::interpreter::conditions::health::{Outage, Unserved};
+use crate::runner::interpreter::conditions::{WatchedCondition, is_active, parts};
+use crate::runner::interpreter::reasons::{self, DownReason, Observed};
+use crate::runner::interpreter::truth::Truth;
+use crate::runner::interpreter::view::ClusterView;
+use sim_engine::network::NodeNo;
+use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_store::slot::Slot;
+
+impl WatchedCondition<'_> {
+    /// Describes the actual state for an error message, and adds a hint if one applies.
+    pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
+        let hint = self.advice(view, self.condition);
+        Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
+    }
+
+    /// Explains why a wait returned immediately. Adds a warning if the cluster looks healthy only
+    /// because a failure has not been detected yet.
+    pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
+        let is_about_health = match self.condition {
+            Condition::Healthy | Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => {
+                true
+            }
+            Condition::Every(each) => {
+                each.iter().any(|(_, inner)| matches!(inner, Condition::State(_, State::Ok)))
+            }
+            _ => false,
+        };
+
+        if is_about_health && let Some(warning) = reasons::undetected(self.plan, view) {
+            return format!("already true: {warning}");
+        }
+        "already true".to_owned()
+    }
+
+    /// Returns a running node that keeps a condition on the slot map false, because it has not
+    /// joined the cluster that the others form.
+    pub(crate) fn outsider(&self, view: &dyn ClusterView, condition: &Condition) -> Option<NodeNo> {
+        if !matches!(
+            condition,
+            Condition::NodesAgree
+                | Condition::SlotOwner(_, Some(_))
+                | Condition::RangeOwner(_, _, Some(_))
+        ) {
+            return None;
+        }
+
+        let active: Vec<NodeNo> =
+            self.plan.roster.members().filter(|&node| is_active(self.plan, view, node)).collect();
+        if !active.iter().any(|&node| view.known_nodes(node) > Some(1)) {
+            return None;
+        }
+        active.into_iter().find(|&node| view.known_nodes(node) == Some(1))
+    }
+
+    /// Returns a hint for a condition that does not hold.
+    fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
+        if let Some(node) = self.outsider(view, condition) {
+            let name = self.plan.name(node);
+            return Some(format!(
+                "this condition includes {name}, which is running but has not joined the cluster"
+            ));
+        }
+
+        match condition {
+            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
+                Some("a check that gets no answer fails even with `not`".to_owned())
+            }
+            Condition::Cluster(State::Ok) | Condition::Healthy => {
+                let node =
+                    self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
+                DownReason::of(self.plan, view, node)?.hint(self.plan, view)
+            }
+            Condition::State(node, State::Ok) if self.reports_fail(view, *node) => {
+                DownReason::of(self.plan, view, *node)?.hint(self.plan, view)
+            }
+            Condition::Knows(node, _) | Condition::Sees(node, ..)
+                if view.known_nodes(*node) == Some(1) =>
+            {
+                DownReason::Alone.hint(self.plan, view)
+            }
+            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
+                if node == subject =>
+            {
+                let name = self.plan.name(*node);
+                Some(format!(
+                    "a node never flags itself; `{name} is fail` checks only the other nodes"
+                ))
+            }
+            Condition::State(node, State::Fail)
+            | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
+                // Waiting longer only helps if there is a failure left to detect.
+                reasons::undetected(self.plan, view)?;
+                reasons::detection_hint(view, *node)
+            }
+            Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+                self.first_false_part(view, condition).and_then(|inner| self.advice(view, inner))
+            }
+            _ => None,
+        }
+    }
+
+    /// Narrows a false condition down to an elementary one that makes it false.
+    pub(crate) fn obstacle(&self, view: &dyn ClusterView, condition: &Condition) -> Condition {
+        if let Some(part) = self.first_false_part(view, condition) {
+            return self.obstacle(view, part);
+        }
+
+        match condition {
+            // A node that is down fails every condition on its state.
+            Condition::Sees(node, ..)
+            | Condition::State(node, _)
+            | Condition::Knows(node, _)
+            | Condition::SlotCount(node, ..)
+            | Condition::Field(node, ..)
+            | Condition::Key(node, ..)
+                if !view.is_up(*node) =>
+            {
+                Condition::Running(*node, true)
+            }
+            Condition::RangeOwner(first, last, owner) => {
+                match self.first_slot_not_owned_by(view, *first, *last, *owner) {
+                    Some(slot) => Condition::SlotOwner(slot, *owner),
+                    None => condition.clone(),
+                }
+            }
+            Condition::Healthy => {
+                let is_ok = Condition::Cluster(State::Ok);
+                if self.value_of(view, &is_ok) != Truth::True {
+                    return is_ok;
+                }
+                match Unserved::find(self.plan, view) {
+                    Some(Unserved::Owner(_, owner, Outage::NotRunning)) => {
+                        Condition::Running(owner, true)
+                    }
+                    _ => Condition::Healthy,
+                }
+            }
+            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
+                self.obstacle(view, inner)
+            }
+            Condition::Not(inner) => match parts(self.plan, view, inner).next() {
+                // `not (not a and not b)` stands for `a or b`. Both are false, so explain `a`.
+                Some(Condition::Not(alternative)) => self.obstacle(view, alternative),
+                Some(part) => Condition::Not(Box::new(part.clone())),
+                None => condition.clone(),
+            },
+            _ => condition.clone(),
+        }
+    }
+
+    /// Returns the first slot of a range that some running member does not assign to `owner`.
+    pub(super) fn first_slot_not_owned_by(
+        &self,
+        view: &dyn ClusterView,
+        first: Slot,
+        last: Slot,
+        owner: Option<NodeNo>,
+    ) -> Option<Slot> {
+        first.up_to(last).find(|&slot| {
+            let is_owned = Condition::SlotOwner(slot, owner);
+            self.value_of(view, &is_owned) != Truth::True
+        })
+    }
+
+    fn reports_fail(&self, view: &dyn ClusterView, node: NodeNo) -> bool {
+        is_active(self.plan, view, node) && view.state_ok(node) == Some(false)
+    }
+
+    /// Returns the first subcondition that is false.
+    pub(super) fn first_false_part<'c>(
+        &self,
+        view: &dyn ClusterView,
+        condition: &'c Condition,
+    ) -> Option<&'c Condition> {
+        parts(self.plan, view, condition).find(|part| self.value_of(view, part) != Truth::True)
+    }
+}

@@ -1,0 +1,127 @@
+//! Detects the events after which a condition has to be evaluated again.
+//!
+//! A condition on the whole cluster scans every node, but an event runs only one node, and most
+//! events are heartbeats that change nothing. Comparing that node's change counters is enough.
+
+use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition};
+use crate::runner::simulator::view::WorldView;
+use sim_engine::network::NodeNo;
+use sim_engine::world::activity::{Activity, Touched};
+use sim_engine::world::{ProcessStatus, World};
+use sim_scenario::condition::{Condition, PeerStatus};
+use sim_scenario::plan::Plan;
+
+pub(super) struct ChangeDetector<'a> {
+    plan: &'a Plan,
+    /// The activity at the last poll, or `None` before the first one.
+    activity: Option<Activity>,
+    nodes: Vec<WatchedNode<'a>>,
+}
+
+#[derive(Default)]
+struct WatchedNode<'a> {
+    stamp: Option<Stamp>,
+    /// The parts of the condition that read state without a change counter, with their last value.
+    uncounted: Vec<(&'a Condition, Truth)>,
+}
+
+/// Changes whenever a node's status, node table or slot map does.
+#[derive(PartialEq, Eq)]
+struct Stamp {
+    is_up: bool,
+    is_starting: bool,
+    is_loading: bool,
+    state_ok: Option<bool>,
+    /// The sum of the change counters of the node table and the slot map.
+    changes: u64,
+}
+
+impl Stamp {
+    fn of(world: &World, node: NodeNo) -> Stamp {
+        let bus = world.node(node).and_then(|server| server.cluster());
+        Stamp {
+            is_up: WorldView(world).is_up(node),
+            is_starting: world.status(node) == ProcessStatus::Starting,
+            is_loading: WorldView(world).is_loading(node),
+            state_ok: bus.map(|bus| bus.state_ok),
+            changes: bus.map_or(0, |bus| bus.table.revision() + bus.slots.changes()),
+        }
+    }
+}
+
+impl<'a> ChangeDetector<'a> {
+    pub(super) fn new(plan: &'a Plan, condition: &'a Condition) -> ChangeDetector<'a> {
+        let mut nodes: Vec<_> = plan.nodes.iter().map(|_| WatchedNode::default()).collect();
+        for part in condition.elementary_parts() {
+            if let Some(node) = reads_uncounted_state(part) {
+                nodes[node.index()].uncounted.push((part, Truth::Unanswered));
+            }
+        }
+        ChangeDetector { plan, activity: None, nodes }
+    }
+
+    /// Returns true if the condition's value may have changed since the last call.
+    pub(super) fn poll(&mut self, world: &World) -> bool {
+        let activity = world.activity();
+        let earlier = self.activity.replace(activity);
+        match earlier.map_or(Touched::Everything, |earlier| activity.since(earlier)) {
+            Touched::Nothing => false,
+            Touched::Node(node) => self.poll_node(world, node),
+            Touched::AnyNode => self.poll_all(world),
+            Touched::Everything => {
+                self.poll_all(world);
+                true
+            }
+        }
+    }
+
+    fn poll_all(&mut self, world: &World) -> bool {
+        let mut has_changed = false;
+        for node in self.plan.roster.all() {
+            has_changed |= self.poll_node(world, node);
+        }
+        has_changed
+    }
+
+    fn poll_node(&mut self, world: &World, node: NodeNo) -> bool {
+        let watched = &mut self.nodes[node.index()];
+        let stamp = Some(Stamp::of(world, node));
+        let mut has_changed = watched.stamp != stamp;
+        watched.stamp = stamp;
+
+        for (part, last_value) in &mut watched.uncounted {
+            let value = WatchedCondition::new(self.plan, part).value(&WorldView(world));
+            has_changed |= value != *last_value;
+            *last_value = value;
+        }
+        has_changed
+    }
+}
+
+/// Returns the node on which an elementary condition reads state that a [`Stamp`] does not cover.
+fn reads_uncounted_state(condition: &Condition) -> Option<NodeNo> {
+    use PeerStatus::{Connected, Disconnected, ReplicaOf};
+
+    match *condition {
+        Condition::Field(node, ..)
+        | Condition::Key(node, ..)
+        | Condition::Sees(node, _, Connected | Disconnected | ReplicaOf(_)) => Some(node),
+
+        Condition::Sees(..)
+        | Condition::Cluster(_)
+        | Condition::Healthy
+        | Condition::NodesAgree
+        | Condition::EpochsDiffer
+        | Condition::SlotOwner(..)
+        | Condition::RangeOwner(..)
+        | Condition::SlotCount(..)
+        | Condition::Running(..)
+        | Condition::State(..)
+        | Condition::Knows(..)
+        | Condition::Output(_) => None,
+
+        Condition::Not(_) | Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+            unreachable!("the condition is elementary")
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Assertions pass only on evidence, and mean the same on the model and on real servers.
+
+pub mod table;
+pub mod timing;
+mod warnings;
+
+use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::{self, Options};
+use sim_scenario::plan::Plan;
+
+/// Returns a plan for three masters with a replica each. The key `foo` belongs to 7002 and 7005.
+pub fn plan(settings: &str, steps: &[&str]) -> Plan {
+    let text = format!(
+        "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+         {settings}\nscript.steps = {steps:?}"
+    );
+    sim_scenario::load("test.toml", text.as_bytes(), &[]).unwrap()
+}
+
+pub fn run_on_model(plan: &Plan) -> Summary {
+    runner::run(plan, &Options::default(), &mut Silence).summary
+}
+
+/// Returns true if the last step passes. All other steps must.
+#[track_caller]
+fn last_step_passes(plan: &Plan, summary: &Summary) -> bool {
+    let Some(failure) = &summary.failure else { return true };
+    let last_step = plan.steps.last().unwrap();
+    assert_eq!(failure.span, last_step.span, "{failure} before `{}`", last_step.text);
+    assert!(matches!(summary.ending, Ending::EXPECTATION_FAILED | Ending::TIMED_OUT), "{failure}");
+    false
+}

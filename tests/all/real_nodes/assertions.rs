@@ -1,0 +1,30 @@
+//! The verdicts of assertions on real servers.
+
+use sim_runner::runner::Options;
+use sim_runner::runner::record::{Silence, Summary};
+use sim_scenario::plan::Plan;
+use sim_servers::real_runner::{self, Servers};
+
+use crate::assertions::{table, timing};
+use crate::real_nodes::servers;
+
+fn run(servers: &Servers, plan: &Plan) -> Summary {
+    real_runner::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
+}
+
+/// The table needs hundreds of runs, so it uses only the first server.
+#[test]
+#[ignore = "real servers"]
+fn a_server_gives_the_verdicts_of_the_manual() {
+    let server = Servers::single(&servers()[0]).unwrap();
+    table::check(1000, &["expect"], &|plan| run(&server, plan));
+}
+
+#[test]
+#[ignore = "real servers"]
+fn every_outage_is_noticed() {
+    for path in servers() {
+        let server = Servers::single(&path).unwrap();
+        timing::check(&|plan| run(&server, plan));
+    }
+}
