@@ -30,6 +30,18 @@ const DOUBTFUL: &[(&str, &str)] = &[
     ("on 7000 get foo | wc -l; !expect output contains 2", "`expect output contains MOVED`"),
     ("!on 7000 cluster failover; expect cluster is ok", "`expect output contains ERR`"),
     ("!on 7000 set foo 1; expect get foo = (nil)", "`expect output contains MOVED`"),
+    (
+        "!redis-cli --cluster del-node 127.0.0.1:7000 {7001.id}; expect cluster is ok",
+        "`expect output contains",
+    ),
+    (
+        "set foo 1; on 7002 config set min-replicas-to-write 2; !set foo 2; expect get foo != (nil)",
+        "contains NOREPLICAS",
+    ),
+    ("isolate 7000; wait 30s; !expect not cluster is down", "`expect cluster is ok`"),
+    ("cluster nodes; !expect not output contains SLAVE", "`contains slave`"),
+    ("!expect on 7005 cluster nodes contains master", "`expect NODE is master`"),
+    ("start workload w; isolate 7000; wait 1s; !expect workload w lost = 0", "`wait 45s`"),
     ("start workload w; !expect workload w lost = 0", "`wait 5s`"),
     ("start workload w; wait 1s; kill 7002; !expect workload w lost = 0", "kept = acknowledged"),
 ];

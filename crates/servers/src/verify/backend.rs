@@ -174,7 +174,7 @@ impl<'a, 's> RealRun<'a, 's> {
         let FinishedCli { cli, text, piped, code } = terminal.finish(&self.cluster.addresses)?;
 
         if !matches!(job, Job::Beside(_)) {
-            self.script.set_cli_output(cli, text.clone(), &piped);
+            self.script.set_cli_output(cli, text.clone(), &piped, code);
         }
         self.emit(RecordEvent::Output(job, Channel::Stdout, text))?;
         self.emit(RecordEvent::Exited(job, code))

@@ -49,6 +49,7 @@ pub(super) enum OutputSource {
 #[derive(Debug)]
 pub(super) struct CliOutput {
     cli: RedisCli,
+    has_failed: bool,
     /// The first error that redis-cli wrote to its pipeline.
     piped_error: Option<String>,
     /// True once a step has asked for an error in this output.
@@ -111,6 +112,10 @@ impl<'a> CheckedOutput<'a> {
             // A filter such as `wc -l` prints a result even if its input is missing.
             Search::Found if self.cli().is_some_and(|cli| !cli.filters.is_empty()) => {
                 self.unexpected_error()?
+            }
+            Search::Found | Search::Absent => {
+                let cli = self.cli().filter(|cli| cli.typed.is_empty())?;
+                return Doubt::about_search(cli.command(), self.text, expected);
             }
             _ => return None,
         };
@@ -185,6 +190,16 @@ impl<'a> CheckedOutput<'a> {
         shown.map(|line| &self.text[line.place]).or(output.piped_error.as_deref())
     }
 
+    /// Returns the last line of a `--cluster` command that has failed to change the cluster.
+    pub(super) fn failed_operation(self) -> Option<&'a str> {
+        let OutputSource::RedisCli(output) = self.source else { return None };
+        if !output.has_failed || matches!(output.cli.cluster_command()?, "check" | "info" | "help")
+        {
+            return None;
+        }
+        self.text.lines().map(str::trim).rfind(|line| !line.is_empty())
+    }
+
     fn lines(self, cli: &RedisCli) -> Vec<Line> {
         let is_session = cli.is_session();
         let mut inputs = cli.typed.iter().peekable();
@@ -221,11 +236,15 @@ impl ScriptState {
     }
 
     /// Stores the output of a redis-cli that has exited. `piped` is the input of its pipeline.
-    pub fn set_cli_output(&mut self, cli: RedisCli, shown: String, piped: &str) {
+    pub fn set_cli_output(&mut self, cli: RedisCli, shown: String, piped: &str, exit_code: u8) {
         let piped_error = piped.lines().find(|line| is_error(line)).map(str::to_owned);
         self.output = shown;
-        self.output_source =
-            OutputSource::RedisCli(CliOutput { cli, piped_error, is_error_expected: false });
+        self.output_source = OutputSource::RedisCli(CliOutput {
+            cli,
+            has_failed: exit_code != 0,
+            piped_error,
+            is_error_expected: false,
+        });
     }
 
     /// Notes that a check for `expected` has passed.

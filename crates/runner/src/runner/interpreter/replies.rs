@@ -23,8 +23,8 @@ const NIL: &str = "(nil)";
 pub(super) enum Round {
     /// All replies pass the test. They are only described if the query is negated.
     Match { found: String, doubt: Option<Doubt> },
-    /// A reply fails the test. `is_partial` is true if another one passes it.
-    Mismatch { found: String, is_partial: bool },
+    /// A reply fails the test. The doubt applies if the query is negated.
+    Mismatch { found: String, doubt: Option<Doubt> },
     /// A reply is missing or cannot be tested, which also fails a negated query.
     Unanswered(String),
 }
@@ -34,9 +34,7 @@ impl Round {
     pub(super) fn conclude(self, query: &ClientQuery) -> QueryVerdict {
         match self {
             Round::Match { doubt, .. } if !query.negated => Ok(doubt),
-            Round::Mismatch { found, is_partial } if query.negated => {
-                Ok(is_partial.then(|| partial_negation(query, &found)))
-            }
+            Round::Mismatch { doubt, .. } if query.negated => Ok(doubt),
             Round::Match { found, .. }
             | Round::Mismatch { found, .. }
             | Round::Unanswered(found) => Err(found),
@@ -104,6 +102,7 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
     }
     let described = answers.iter().take(if query.negated { REPLIES_MAX } else { 0 });
     let found = described.map(CheckedText::describe).collect::<Vec<_>>().join("; ");
+    let doubt = doubt.or_else(|| doubtful_search(query, answers.first()?, round));
     Round::Match { found, doubt }
 }
 
@@ -116,7 +115,7 @@ fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) ->
             _ if *test == ReplyCheck::Same => describe_difference(answers)?,
             _ => describe_duplicate(answers)?,
         };
-        return Some(Round::Mismatch { found, is_partial: false });
+        return Some(Round::Mismatch { found, doubt: None });
     }
 
     let first_with =
@@ -124,13 +123,27 @@ fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) ->
     if let Some(answer) = first_with(Truth::Unanswered) {
         return Some(Round::Unanswered(answer.describe()));
     }
-    let found = first_with(Truth::False)?.describe();
+    let mismatch = first_with(Truth::False)?;
+    let found = mismatch.describe();
 
     // `not 100 times get k{n} = (nil)` reads as "no key is missing", but stops at the first key
     // that exists.
     let skips_keys =
         query.times > 1 && matches!(test, ReplyCheck::Equal(value) if value.at(round) == NIL);
-    Some(Round::Mismatch { found, is_partial: skips_keys || first_with(Truth::True).is_some() })
+    let doubt = if !query.negated {
+        None
+    } else if skips_keys || first_with(Truth::True).is_some() {
+        Some(partial_negation(query, &found))
+    } else {
+        doubtful_search(query, mismatch, round)
+    };
+    Some(Round::Mismatch { found, doubt })
+}
+
+fn doubtful_search(query: &ClientQuery, answer: &CheckedText<'_>, round: u64) -> Option<Doubt> {
+    let ReplyCheck::Contains(expected) = &query.test else { return None };
+    let command: Vec<String> = query.command_at(round).collect();
+    Doubt::about_search(&command, &answer.text, &expected.at(round))
 }
 
 /// Returns how clearly a query asks for this error. One that tests for the absence of a text never

@@ -358,8 +358,10 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Reports how a redis-cli process ended, and releases it.
     fn conclude(&mut self, mut terminal: Terminal) -> RunResult {
+        let mut exit_code = 0;
         match self.tools().status(terminal.tool) {
             Status::Ended(code) => {
+                exit_code = code.0;
                 let ExitCode(code) = self.end_pipe(&mut terminal, code)?;
                 self.emit(RecordEvent::Exited(terminal.job, code))?;
                 if terminal.expects_abort && self.plan().strict {
@@ -384,7 +386,12 @@ impl dyn TerminalHost<'_> + '_ {
 
         // `expect output` refers to the script's last command, not to that of a timer.
         if !matches!(terminal.job, Job::Beside(_)) {
-            self.script_mut().set_cli_output(terminal.cli, terminal.output, &terminal.piped);
+            self.script_mut().set_cli_output(
+                terminal.cli,
+                terminal.output,
+                &terminal.piped,
+                exit_code,
+            );
         }
         let (tools, net) = self.tools_mut();
         tools.forget(net, terminal.tool);

@@ -1,10 +1,12 @@
 //! Warnings about assertions that pass without showing what their author probably meant.
 
+mod failed_commands;
 mod undetected;
 
-use crate::runner::interpreter::error_match::name_of_error;
-use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::interpreter::{Backend, ScriptState, WatchedCondition};
 use crate::runner::record::Sink;
+use failed_commands::FailedCommand;
+use sim_scenario::condition::{Condition, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
@@ -21,6 +23,30 @@ pub struct Doubt {
 }
 
 impl Doubt {
+    /// Returns a warning if a search of a command's reply could hardly have had another result.
+    pub(super) fn about_search(command: &[String], reply: &str, expected: &str) -> Option<Doubt> {
+        if reply.contains(expected) {
+            let is_listing = command.join(" ").eq_ignore_ascii_case("cluster nodes");
+            if !is_listing || !["master", "connected", "myself"].contains(&expected) {
+                return None;
+            }
+            return Some(Doubt {
+                message: "this check matches any line of CLUSTER NODES",
+                label: format!("even a broken cluster lists `{expected}`"),
+                hint: "write `expect NODE is master` or `expect NODE sees PEER connected`"
+                    .to_owned(),
+            });
+        }
+
+        let mut words = reply.split(|c: char| !c.is_alphanumeric());
+        let word = words.find(|word| word.eq_ignore_ascii_case(expected))?;
+        Some(Doubt {
+            message: "this text is only absent because the search is case-sensitive",
+            label: format!("the reply has `{word}`"),
+            hint: format!("write `contains {word}`"),
+        })
+    }
+
     pub(super) fn about_error(error: &str, better_check: &str) -> Doubt {
         Doubt {
             message: "this check passes on an error that it does not name",
@@ -36,11 +62,7 @@ pub(super) struct Warnings {
     found: Vec<Diagnostic>,
     /// The checks that have passed before a fault was detected. A later check can justify them.
     early_checks: Vec<EarlyCheck>,
-    /// The commands that a server has rejected. They become warnings once an assertion relies on
-    /// them.
-    rejected_commands: Vec<Diagnostic>,
-    /// True if the last command is the last entry of `rejected_commands`.
-    is_last_command_rejected: bool,
+    failed_commands: Vec<FailedCommand>,
     /// The time at which the last fault step completed.
     last_fault_at: Option<Time>,
 }
@@ -77,41 +99,6 @@ impl ScriptState {
     fn locate(&self, Doubt { message, label, hint }: Doubt) -> Diagnostic {
         Diagnostic::new(message, self.span.clone(), label).hint(hint)
     }
-
-    /// Remembers the last command if a server has rejected it. Errors that result from the state of
-    /// the cluster, such as CLUSTERDOWN, are left out, because showing them is often the point.
-    fn review_command(&mut self) {
-        self.warnings.is_last_command_rejected = false;
-        let output = self.checked_output();
-        let Some(error) = output.unexpected_error() else { return };
-        let code = name_of_error(error);
-        let is_write = output.cli().is_some_and(|cli| {
-            let command = sim_store::resp::args(cli.command().iter().cloned());
-            !command.is_empty() && !sim_node::clients::command::is_query(&command)
-        });
-        if !is_write || !matches!(code.as_str(), "ERR" | "MOVED" | "CROSSSLOT" | "WRONGTYPE") {
-            return;
-        }
-
-        let warning = self.locate(Doubt {
-            message: "the server rejected this command, so later checks do not test its effect",
-            label: error.to_owned(),
-            hint: format!("if that is intended, add `expect output contains {code}` after it"),
-        });
-        self.warnings.rejected_commands.push(warning);
-        self.warnings.is_last_command_rejected = true;
-    }
-
-    /// Reports the rejected commands before an assertion, unless it checks the rejection itself.
-    fn report_rejected_commands(&mut self) {
-        if self.warnings.is_last_command_rejected && self.checked_output().expects_error() {
-            self.warnings.rejected_commands.pop();
-        }
-        self.warnings.is_last_command_rejected = false;
-        for warning in std::mem::take(&mut self.warnings.rejected_commands) {
-            self.warnings.add(warning);
-        }
-    }
 }
 
 impl dyn Backend<'_> + '_ {
@@ -121,16 +108,36 @@ impl dyn Backend<'_> + '_ {
             return;
         }
         match &step.step {
-            Step::Command(_) => self.script_mut().review_command(),
+            Step::Command(_) | Step::WaitForTool(_) => self.script_mut().review_command(),
             Step::Process(..) | Step::Disturb(_) => {
                 self.script_mut().warnings.last_fault_at = Some(self.now());
             }
             Step::Ask => {}
             assertion if assertion.is_assertion() => {
-                self.script_mut().report_rejected_commands();
+                self.script_mut().report_failed_commands(assertion);
+                self.review_split_state(assertion);
                 self.review_timing(step, begin);
             }
             _ => {}
         }
+    }
+
+    /// Warns if `expect not cluster is down` has passed although some nodes are down.
+    fn review_split_state(&mut self, assertion: &Step) {
+        let Step::Expect(Condition::Not(negated)) = assertion else { return };
+        if **negated != Condition::Cluster(State::Fail) {
+            return;
+        }
+        let mut is_ok = WatchedCondition::new(self.plan(), &Condition::Cluster(State::Ok));
+        if is_ok.holds(&*self.view()) {
+            return;
+        }
+
+        let label = is_ok.found(&*self.view()).found;
+        self.script_mut().warn(Some(Doubt {
+            message: "`not cluster is down` passes as soon as one node reports ok",
+            label,
+            hint: "write `expect cluster is ok`, or `expect NODE state ok` for one node".to_owned(),
+        }));
     }
 }

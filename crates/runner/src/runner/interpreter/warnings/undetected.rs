@@ -8,12 +8,13 @@ use crate::runner::interpreter::queries::PERIOD;
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{Backend, ClusterView, ScriptState, status_word};
 use sim_engine::network::NodeNo;
+use sim_engine::workload::Figure;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::Step;
+use sim_scenario::step::{Step, WorkloadAssertion};
 use sim_scenario::units::human;
 use sim_store::time::Time;
 
@@ -155,7 +156,13 @@ impl Subject {
                 };
                 subject.into_iter().collect()
             }
-            Step::ExpectInvariants(_) => vec![Subject::Topology],
+            Step::ExpectWorkload(
+                _,
+                WorkloadAssertion {
+                    figure: Figure::Lost | Figure::Kept | Figure::Failovers, ..
+                },
+            )
+            | Step::ExpectInvariants(_) => vec![Subject::Topology],
             _ => Vec::new(),
         }
     }
