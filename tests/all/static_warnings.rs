@@ -285,15 +285,33 @@ fn shipped_scenarios_have_no_warnings() {
             };
             let name = path.display().to_string();
             let plan = sim_scenario::load_with(&name, text.as_bytes(), &[], &files).unwrap();
-            let mut warnings = plan.warnings();
-            // The suites for real servers also cover directives that the model ignores.
-            if !path.iter().any(|part| part == "conformance" || part == "redis-suite") {
-                warnings.extend(plan.model_warnings());
-            }
-            for warning in warnings {
+            for warning in [plan.warnings(), plan.model_warnings()].concat() {
                 found.push(render_warning(&plan.source, &warning));
             }
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn serving_a_slot_only_means_owning_it() {
+    let plan = plan(&["expect 7000 serves slot 5 and 7003 is replica"]);
+    assert_warns(&plan, "7000 serves slot 5", "cluster is healthy");
+}
+
+#[test]
+fn only_the_listed_unmodelled_directive_loses_its_warning() {
+    for (listed, count) in [("tcp-keepalive", 0), ("maxmemory", 1)] {
+        let key = format!("test.unmodelled=['{listed}']");
+        let plan = plan_with(&["config.tcp-keepalive=60", &key], &["ping"]);
+        assert_eq!(plan.model_warnings().len(), count);
+    }
+}
+
+#[test]
+fn a_master_cannot_be_promoted() {
+    let step = "wait until 7000 is promoted";
+    assert_warns(&plan(&["kill 7002", step]), step, "name its replica");
+    assert_eq!(plan(&["kill 7002", "wait until 7005 is promoted"]).warnings(), []);
+    assert_eq!(plan(&["wait until 7000 is replica", step]).warnings(), []);
 }

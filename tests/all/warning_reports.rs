@@ -106,3 +106,16 @@ fn check_searches_directories_and_notes_an_incomplete_run() {
     );
     project.sim("check empty in").assert(2, &["no scenarios in empty", "in/a.toml: ok"]);
 }
+
+#[test]
+fn a_wait_that_ends_before_the_outage_is_reported_by_every_command() {
+    let text = format!("{CLUSTER}script.steps = ['segfault 7002', 'wait until cluster is ok']");
+    let project = Project::with(&[("a.toml", &text)]);
+    let expected = project.sim("check a.toml").stderr;
+    assert!(expected.contains("no node has marked 7002 as failed yet"), "{expected}");
+
+    for command in ["run", "run -q", "test -u", "test --seeds 0..2"] {
+        assert_eq!(project.sim(&format!("{command} a.toml")).assert(0, &[]).stderr, expected);
+        project.sim(&format!("{command} a.toml --deny-warnings")).assert(1, &["has 1 warning"]);
+    }
+}

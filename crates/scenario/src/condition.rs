@@ -61,7 +61,8 @@ impl Condition {
     }
 
     /// Builds `a or b`, which is stored as `not (not a and not b)`.
-    pub(crate) fn any_of(alternatives: Vec<Condition>) -> Condition {
+    #[must_use]
+    pub fn any_of(alternatives: Vec<Condition>) -> Condition {
         Condition::All(alternatives.into_iter().map(Condition::negated).collect()).negated()
     }
 

@@ -81,6 +81,13 @@ pub(super) fn caution(written: &Line, canonical: &str) -> Option<Diagnostic> {
     Some(Diagnostic { message, span: written.whole(), ..advice })
 }
 
+/// Returns true if a condition that means `NODE is master` is worded as a change of role.
+pub(super) fn implies_promotion(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    text.split(' ')
+        .any(|word| matches!(word, "promoted" | "over" | "new" | "become" | "becomes" | "became"))
+}
+
 /// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
 pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
     advise(line, steps::ADVICE).unwrap_or(error)
@@ -113,6 +120,10 @@ pub fn parse_condition<T>(
         match parse_to_end(&mut retry, &parse) {
             Ok(parsed) => {
                 cursor.adopt_remarks(retry);
+                if let Some(advice) = advise(&written, conditions::CAUTIONS) {
+                    let message = format!("this condition means `{}`", canonical.text);
+                    cursor.warn(Diagnostic { message, ..advice });
+                }
                 return Ok(parsed);
             }
             Err(retry_error) => error = retry_error,

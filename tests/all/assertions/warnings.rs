@@ -42,6 +42,9 @@ const DOUBTFUL: &[(&str, &str)] = &[
     ("cluster nodes; !expect not output contains SLAVE", "`contains slave`"),
     ("!expect on 7005 cluster nodes contains master", "`expect NODE is master`"),
     ("start workload w; isolate 7000; wait 1s; !expect workload w lost = 0", "`wait 45s`"),
+    ("kill 7005; wait 30s; !expect no node sees 7005 pfail", "sees PEER ok`"),
+    ("!expect not 7000 7003 are masters", "are not masters`"),
+    ("!expect 7000 does not own slots 0-10000", "owns slots"),
     ("start workload w; !expect workload w lost = 0", "`wait 5s`"),
     ("start workload w; wait 1s; kill 7002; !expect workload w lost = 0", "kept = acknowledged"),
 ];

@@ -154,6 +154,22 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("SUBJECT INFO", "$SUBJECT info $info"),
 ];
 
+const LISTED_OWNER: &str = "also holds while the owner is down";
+
+/// Phrases that suggest more than their canonical form checks.
+pub(super) const CAUTIONS: &[Advice] = &[
+    (
+        "NODE serves slot|slots WORD",
+        LISTED_OWNER,
+        "write `$NODE owns slots $WORD and cluster is healthy`",
+    ),
+    (
+        "slot|slots WORD [is|are] served by NODE",
+        LISTED_OWNER,
+        "write `$NODE owns slots $WORD and cluster is healthy`",
+    ),
+];
+
 const TWO_EPOCHS: &str = "could mean currentEpoch or configEpoch";
 const QUOTE_KEY: &str = "this is a Redis Cluster term; quote it if you mean a key";
 

@@ -58,8 +58,13 @@ impl Plan {
             };
 
             let name = name.to_ascii_lowercase();
+            if self.test.unmodelled.iter().any(|listed| listed.value.eq_ignore_ascii_case(&name)) {
+                continue;
+            }
             let message = format!("`{name}` has no effect in the simulation");
-            let hint = format!("remove `{name}`, or run on real servers with `--server`");
+            let hint = format!(
+                "remove `{name}`, or list it in `test.unmodelled` if it is meant for `--server`"
+            );
             warnings.push(Diagnostic::new(message, span.clone(), behaviour).hint(hint));
         }
         warnings

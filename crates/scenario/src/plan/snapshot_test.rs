@@ -15,6 +15,8 @@ pub struct TestSettings {
     pub is_stable: bool,
     /// Whether a warning fails the test.
     pub denies_warnings: bool,
+    /// The directives that the model may ignore without a warning.
+    pub unmodelled: Vec<Located<String>>,
     /// The expected exit code of the run.
     pub exit_code: u8,
     /// The reason why the scenario is skipped by default.
@@ -52,6 +54,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         only: table.only.as_ref().map_or_else(Vec::new, |only| only.value.clone()),
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
         denies_warnings: value_or(&table.deny_warnings, false),
+        unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
         model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),

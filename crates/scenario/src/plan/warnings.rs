@@ -3,10 +3,12 @@
 //! Every warning has a hint that names the step or setting to write instead, and a scenario that
 //! does the same thing on purpose can avoid the warning.
 
-use crate::condition::Condition;
+use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::Diagnostic;
+use crate::phrases;
 use crate::plan::{Plan, PlannedStep, newer_commands};
 use crate::step::Step;
+use sim_store::shared_sort::SharedSort;
 
 #[warn(missing_docs)]
 impl Plan {
@@ -17,6 +19,7 @@ impl Plan {
         let mut warnings = self.source.warnings.clone();
         warnings.extend(newer_commands::check_support(self).warnings);
         warnings.extend(self.missing_password());
+        warnings.extend(self.promotion_of_a_master());
         in_source_order(warnings)
     }
 
@@ -25,11 +28,34 @@ impl Plan {
     pub fn denies_warnings(&self) -> bool {
         self.test.denies_warnings
     }
+
+    /// Warns if the first check of a role expects the promotion of a node that starts as a master.
+    fn promotion_of_a_master(&self) -> Option<Diagnostic> {
+        let is_role =
+            |part: &Condition| matches!(part, Condition::Sees(node, peer, _) if node == peer);
+        let first = self.steps.iter().find(|planned| {
+            planned.step.condition().is_some_and(|condition| condition.contains(&is_role))
+        })?;
+        let &Condition::Sees(node, _, PeerStatus::Master) = first.step.condition()? else {
+            return None;
+        };
+        let starts_as_master = self.masters.iter().any(|master| master.node == node);
+        if first.has_names || !starts_as_master || !phrases::implies_promotion(&first.text) {
+            return None;
+        }
+
+        let name = self.name(node);
+        let message = format!("this condition means `{name} is master`");
+        let label = format!("{name} is a master from the start");
+        let hint =
+            format!("name its replica, or put `wait until {name} is replica` before this step");
+        Some(Diagnostic::new(message, first.span.clone(), label).hint(hint))
+    }
 }
 
 /// Sorts warnings, and removes the duplicates that a loop causes.
 pub(super) fn in_source_order(mut warnings: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    warnings.sort_by(|a, b| (a.span.start, &a.message).cmp(&(b.span.start, &b.message)));
+    warnings.shared_sort_by(|a, b| (a.span.start, &a.message).cmp(&(b.span.start, &b.message)));
     warnings.dedup();
     warnings
 }

@@ -3,7 +3,6 @@
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::phrases::parse_condition;
-use crate::roster::Roster;
 use crate::step::Step;
 use crate::words::{Cursor, Line, Word};
 
@@ -50,13 +49,13 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, D
     };
 
     let Some(line) = line else { return Err(error) };
-    parse_several(&line, cursor.roster(), parse)?.ok_or(error)
+    parse_several(&line, cursor, parse)?.ok_or(error)
 }
 
 /// Parses `A and B…` or `A or B…`. Returns `None` if the line cannot be split into conditions.
 fn parse_several(
     line: &Line,
-    roster: &Roster,
+    cursor: &mut Cursor<'_>,
     parse: ParseStep,
 ) -> Result<Option<Step>, Diagnostic> {
     let words = line.words()?;
@@ -69,7 +68,7 @@ fn parse_several(
         let separator = &pair[0];
         let next_word = &pair[1];
         let part = line.trimmed_part(part_start..separator.at);
-        match parse_part(&part, roster, parse) {
+        match parse_part(&part, cursor, parse) {
             Ok(Step::Expect(condition) | Step::WaitUntil(condition, None)) => {
                 conditions.push(condition)
             }
@@ -88,7 +87,7 @@ fn parse_several(
 
     // The last part provides the step, so that its timeout applies to all conditions.
     let last_part = line.part(part_start..line.text.len());
-    let mut step = parse_part(&last_part, roster, parse)?;
+    let mut step = parse_part(&last_part, cursor, parse)?;
     let (Step::Expect(condition) | Step::WaitUntil(condition, _)) = &mut step else {
         return Err(cannot_combine(&last_part));
     };
@@ -97,8 +96,12 @@ fn parse_several(
     Ok(Some(step))
 }
 
-fn parse_part(part: &Line, roster: &Roster, parse: ParseStep) -> Result<Step, Diagnostic> {
-    parse_condition(&mut Cursor::new(part, &part.words()?, roster), parse)
+fn parse_part(part: &Line, cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
+    let words = part.words()?;
+    let mut part_cursor = Cursor::new(part, &words, cursor.roster());
+    let step = parse_condition(&mut part_cursor, parse)?;
+    cursor.adopt_remarks(part_cursor);
+    Ok(step)
 }
 
 fn mixed_connectives(word: &Word) -> Diagnostic {

@@ -62,9 +62,20 @@ impl dyn Backend<'_> + '_ {
     /// Runs each redis-cli, and keeps the output of all of them for `expect output`.
     fn run_in_turn(&mut self, invocations: Vec<RedisCli>, text: &str) -> RunResult {
         let mut output = String::new();
+        let mut first_failure = None;
         for cli in invocations {
             self.command(&Command::RedisCli(cli), text)?;
             output.push_str(&self.script().output);
+            if first_failure.is_none()
+                && self.script().checked_output().unexpected_error().is_some()
+            {
+                first_failure = Some(self.script().output_source.clone());
+            }
+        }
+
+        // A pipeline can hide an error, so the output alone does not show it.
+        if let Some(source) = first_failure {
+            self.script_mut().output_source = source;
         }
         self.script_mut().output = output;
         Ok(())

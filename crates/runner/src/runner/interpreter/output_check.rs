@@ -37,7 +37,7 @@ const RAW_ERROR_CODES: [&str; 15] = [
 ];
 
 /// The origin of [`ScriptState::output`].
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum OutputSource {
     /// No command has run, or the last one is still running in the background.
     Missing,
@@ -46,7 +46,7 @@ pub(super) enum OutputSource {
     RedisCli(CliOutput),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct CliOutput {
     cli: RedisCli,
     has_failed: bool,

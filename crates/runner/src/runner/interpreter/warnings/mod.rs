@@ -1,12 +1,12 @@
 //! Warnings about assertions that pass without showing what their author probably meant.
 
 mod failed_commands;
+mod negations;
 mod undetected;
 
-use crate::runner::interpreter::{Backend, ScriptState, WatchedCondition};
+use crate::runner::interpreter::{Backend, ScriptState};
 use crate::runner::record::Sink;
 use failed_commands::FailedCommand;
-use sim_scenario::condition::{Condition, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
@@ -115,29 +115,13 @@ impl dyn Backend<'_> + '_ {
             Step::Ask => {}
             assertion if assertion.is_assertion() => {
                 self.script_mut().report_failed_commands(assertion);
-                self.review_split_state(assertion);
+                if let Step::Expect(condition) = assertion {
+                    let doubt = negations::review(self.plan(), &*self.view(), condition);
+                    self.script_mut().warn(doubt);
+                }
                 self.review_timing(step, begin);
             }
             _ => {}
         }
-    }
-
-    /// Warns if `expect not cluster is down` has passed although some nodes are down.
-    fn review_split_state(&mut self, assertion: &Step) {
-        let Step::Expect(Condition::Not(negated)) = assertion else { return };
-        if **negated != Condition::Cluster(State::Fail) {
-            return;
-        }
-        let mut is_ok = WatchedCondition::new(self.plan(), &Condition::Cluster(State::Ok));
-        if is_ok.holds(&*self.view()) {
-            return;
-        }
-
-        let label = is_ok.found(&*self.view()).found;
-        self.script_mut().warn(Some(Doubt {
-            message: "`not cluster is down` passes as soon as one node reports ok",
-            label,
-            hint: "write `expect cluster is ok`, or `expect NODE state ok` for one node".to_owned(),
-        }));
     }
 }
