@@ -10,9 +10,12 @@ use sim_scenario::plan::Plan;
 
 /// Returns a plan for three masters with a replica each. The key `foo` belongs to 7002 and 7005.
 pub fn plan(settings: &str, steps: &[&str]) -> Plan {
+    let has_workload = steps.contains(&"start workload w");
+    let workload =
+        if has_workload { "workload = [{ name = 'w', rate = 100, keys = 20 }]" } else { "" };
     let text = format!(
         "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
-         {settings}\nscript.steps = {steps:?}"
+         {settings}\n{workload}\nscript.steps = {steps:?}"
     );
     sim_scenario::load("test.toml", text.as_bytes(), &[]).unwrap()
 }

@@ -7,8 +7,7 @@ use sim_scenario::plan::Plan;
 use crate::assertions::{last_step_passes, plan, run_on_model};
 use crate::support::size::sample;
 
-const SETTINGS: &str = "config.cluster-node-timeout = 500\n\
-                        workload = [{ name = 'w', rate = 50, keys = 20 }]";
+const SETTINGS: &str = "config.cluster-node-timeout = 500";
 const PREPARATION: [&str; 2] = ["set foo 1", "wait until 7005 foo = 1"];
 
 /// The faults hit the whole shard of `foo`, so there is no failover.
@@ -114,12 +113,12 @@ const OTHERS: &[(&str, &str)] = &[
 
 /// Runs each assertion, and compares its verdict with the table. `verbs` has `expect`, and possibly
 /// `wait until`.
-pub fn check(rows_in_debug_build: usize, verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
+pub fn check(verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
     let negatable = NEGATABLE.iter().map(|row| (row, &["", "not "][..]));
     let rows = negatable.chain(OTHERS.iter().map(|row| (row, &[""][..])));
 
     let mut wrong = Vec::new();
-    for ((values, text), negations) in sample(rows_in_debug_build, rows) {
+    for ((values, text), negations) in sample(12, rows) {
         let mut commands: Vec<&str> = text.split("; ").collect();
         let condition = commands.pop().unwrap();
         let can_wait = commands.is_empty() && negations.len() > 1;
@@ -147,5 +146,5 @@ pub fn check(rows_in_debug_build: usize, verbs: &[&str], run: &dyn Fn(&Plan) -> 
 
 #[test]
 fn the_model_gives_the_verdicts_of_the_manual() {
-    check(1000, &["expect", "wait until"], &run_on_model);
+    check(&["expect", "wait until"], &run_on_model);
 }

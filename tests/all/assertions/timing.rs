@@ -7,8 +7,8 @@ use sim_store::time::{Span, Time};
 
 use crate::assertions::{last_step_passes, plan, run_on_model};
 
-const SETTINGS: &str = "config = { cluster-node-timeout = 2000, cluster-require-full-coverage = false }\n\
-     workload = [{ name = 'w', rate = 500, keys = 20 }]";
+const SETTINGS: &str =
+    "config = { cluster-node-timeout = 2000, cluster-require-full-coverage = false }";
 
 const PASSING: [&str; 9] = [
     "segfault 7002; wait until cluster recovers within 10s; expect 7005 is master",

@@ -1,4 +1,4 @@
-//! Warnings about assertions that pass without evidence.
+//! Warnings about assertions that pass without evidence, at Redis's default node timeout.
 
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Finished, Options};
@@ -8,9 +8,6 @@ use sim_scenario::plan::Plan;
 use crate::assertions::plan;
 use crate::common;
 
-/// The node timeout is Redis's default of 15 s.
-const SETTINGS: &str = "workload = [{ name = 'w', rate = 50, keys = 20 }]";
-
 /// A script whose doubtful step starts with `!`, and the step that the hint should name.
 const DOUBTFUL: &[(&str, &str)] = &[
     ("segfault 7002; !wait until cluster is ok", "`wait until cluster recovers`"),
@@ -18,7 +15,7 @@ const DOUBTFUL: &[(&str, &str)] = &[
     ("kill 7002; wait 5s; !expect cluster is ok", "`wait 45s`"),
     ("kill 7002; !expect cluster is ok; start 7002; expect 7002 is master", "`wait 45s`"),
     ("isolate 7002; !expect 7005 is replica for 5s", "`wait 45s`"),
-    ("pause 7005; !expect 7005 is not fail", "`wait 45s`"),
+    ("kill 7005; !expect 7005 is not fail", "`wait 45s`"),
     ("kill 7002; !expect on 7000 cluster info contains cluster_state:ok", "`wait 45s`"),
     ("kill 7002; cluster nodes; !expect not output contains fail", "`wait 45s`"),
     ("after 1s kill 7002; !wait until cluster recovers; wait 2s", "`wait 1s`"),
@@ -53,6 +50,7 @@ const SOUND: &[&str] = &[
     "wait until cluster is ok; expect nodes agree",
     "kill 7002; wait until cluster recovers; expect cluster is ok; expect 7005 is master",
     "kill 7005; expect cluster is ok",
+    "kill all; start 7000; expect 7000 cluster_current_epoch = 6",
     "kill 7002; expect cluster is ok for 10s; wait until 7002 is fail",
     "kill 7002; expect 7000 sees 7002 ok for 10s",
     "pause 7002; wait 1s; expect cluster is ok; resume 7002; wait 1s; expect 7002 is master",
@@ -82,7 +80,7 @@ fn a_doubtful_step_gets_one_warning_that_names_a_better_step() {
     for (script, better_step) in DOUBTFUL {
         let index = script.split("; ").position(|step| step.starts_with('!')).unwrap();
         let steps: Vec<_> = script.split("; ").map(|step| step.trim_start_matches('!')).collect();
-        let plan = plan(SETTINGS, &steps);
+        let plan = plan("", &steps);
 
         let warnings = warnings_of(&plan);
         let [warning] = &warnings[..] else { panic!("{script}: {warnings:?}") };
@@ -95,7 +93,7 @@ fn a_doubtful_step_gets_one_warning_that_names_a_better_step() {
 fn a_sound_script_gets_no_warning() {
     for script in SOUND {
         let steps: Vec<_> = script.split("; ").collect();
-        assert_eq!(warnings_of(&plan(SETTINGS, &steps)), [], "{script}");
+        assert_eq!(warnings_of(&plan("", &steps)), [], "{script}");
     }
 }
 

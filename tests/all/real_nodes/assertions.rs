@@ -17,7 +17,7 @@ fn run(servers: &Servers, plan: &Plan) -> Summary {
 #[ignore = "real servers"]
 fn a_server_gives_the_verdicts_of_the_manual() {
     let server = Servers::single(&servers()[0]).unwrap();
-    table::check(1000, &["expect"], &|plan| run(&server, plan));
+    table::check(&["expect"], &|plan| run(&server, plan));
 }
 
 #[test]

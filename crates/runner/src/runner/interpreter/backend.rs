@@ -146,8 +146,8 @@ pub trait Backend<'p> {
     /// Returns the client transport for steps such as `send` and `listen`. The transport takes node
     /// addresses as they appear in the scenario.
     fn transport(&mut self) -> &mut dyn Transport;
-    /// Executes a read-only query on a copy of the run. Returns `None` if the backend cannot be
-    /// copied, in which case the query takes time like any other.
+    /// Executes a read-only query on a copy of the run. Returns `None` if the query has to be sent
+    /// in the run itself, where it takes time.
     fn probe_copy(&mut self, _query: &ClientQuery, _: Patience) -> Option<RunResult<QueryVerdict>> {
         None
     }

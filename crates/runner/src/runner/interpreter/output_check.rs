@@ -183,7 +183,9 @@ impl<'a> CheckedOutput<'a> {
     /// Returns redis-cli's first error, unless the script has asked for one.
     pub(super) fn unexpected_error(self) -> Option<&'a str> {
         let OutputSource::RedisCli(output) = self.source else { return None };
-        if output.is_error_expected {
+        // A `--cluster` command reports each node that is down, and then continues without it.
+        let has_succeeded = output.cli.is_cluster_manager() && !output.has_failed;
+        if output.is_error_expected || has_succeeded {
             return None;
         }
         let shown = self.lines(&output.cli).into_iter().find(|line| line.kind == LineKind::Error);

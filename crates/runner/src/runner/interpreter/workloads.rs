@@ -75,7 +75,9 @@ impl dyn Backend<'_> + '_ {
         if comparison.holds(found, other) {
             // A lower bound needs no further evidence.
             let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
-            if is_upper_bound || found == 0 {
+            // A script with nothing but assertions is a list of promises for the fuzzer.
+            let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
+            if has_actions && (is_upper_bound || found == 0) {
                 self.script_mut().warn(missing_evidence(&summary, figure));
             }
             return self.emit(RecordEvent::Met(text.to_owned()));

@@ -209,9 +209,11 @@ impl LiveSession<'_> {
         self.switch_actor(Actor::Step);
         self.plan = plan.clone();
         let begin = self.now();
+        let run = self.run.as_ref().expect("steps run one at a time");
+        // A read may have to wait for a timer.
+        let takes_no_time = step.lasts.is_none() && run.script.timers.is_empty();
         let work = match &step.step {
-            Step::ExpectReply(inquiry) if inquiry.is_read_only() && step.lasts.is_none() => {
-                let run = self.run.as_ref().expect("steps run one at a time");
+            Step::ExpectReply(inquiry) if inquiry.is_read_only() && takes_no_time => {
                 let copy = RunCopy::of(&plan, &run.stage, &run.script);
                 StepWork::OnCopy(Box::new((inquiry.clone(), copy)))
             }

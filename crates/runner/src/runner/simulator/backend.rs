@@ -208,7 +208,19 @@ impl<'a> Backend<'a> for Runner<'a> {
         patience: Patience,
     ) -> Option<RunResult<QueryVerdict>> {
         let copy = RunCopy::of(self.plan, &self.stage, &self.script);
-        Some(copy.probe(self.plan, query, patience, None))
+        let verdict = copy.probe(self.plan, query, patience, None);
+
+        // If the reply has to wait for a timer, such as the end of a pause, so must the script.
+        // Otherwise, later steps would find the fault still active. Under `for`, time passes anyway.
+        let has_passed = matches!(verdict, Ok(Ok(_)));
+        if has_passed && patience == Patience::Client && !self.script.timers.is_empty() {
+            let copy = RunCopy::of(self.plan, &self.stage, &self.script).without_timers();
+            let verdict_without_timers = copy.probe(self.plan, query, patience, None);
+            if matches!(verdict_without_timers, Ok(Err(_))) {
+                return None;
+            }
+        }
+        Some(verdict)
     }
 
     fn server_version(&self) -> String {

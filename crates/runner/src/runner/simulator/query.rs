@@ -28,6 +28,11 @@ impl RunCopy {
         RunCopy { stage: Stage::from_world(world.clone(), script.seed), script }
     }
 
+    pub(super) fn without_timers(mut self) -> RunCopy {
+        self.script.timers = Default::default();
+        self
+    }
+
     /// Sends a query and checks its replies.
     pub(crate) fn probe(
         self,

@@ -8,7 +8,7 @@ use crate::runner::interpreter::error_match::name_of_error;
 use crate::runner::interpreter::warnings::Doubt;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
-use sim_scenario::step::Step;
+use sim_scenario::step::{CliRunMode, Step};
 
 /// The errors that show a mistake in the command, rather than the state of the cluster.
 const MISTAKES: [&str; 4] = ["ERR", "MOVED", "CROSSSLOT", "WRONGTYPE"];
@@ -25,7 +25,9 @@ impl ScriptState {
     /// Remembers the last command if it has failed.
     pub(super) fn review_command(&mut self) {
         let output = self.checked_output();
-        let words = output.cli().map(|cli| cli.command().to_vec()).unwrap_or_default();
+        // A command in the background may have succeeded many times before its error.
+        let foreground = output.cli().filter(|cli| cli.manner != CliRunMode::Background);
+        let words = foreground.map(|cli| cli.command().to_vec()).unwrap_or_default();
         let query = ClientQuery::new(QueryTarget::AnyNode, words);
         let is_write = !query.command.is_empty() && !query.is_read_only();
         let key = if is_write { query.key() } else { None };

@@ -11,7 +11,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
 use sim_store::time::Time;
-use undetected::EarlyCheck;
+use undetected::{EarlyCheck, LastAction};
 
 /// A warning that does not have its location yet.
 #[derive(Debug, Clone)]
@@ -63,8 +63,7 @@ pub(super) struct Warnings {
     /// The checks that have passed before a fault was detected. A later check can justify them.
     early_checks: Vec<EarlyCheck>,
     failed_commands: Vec<FailedCommand>,
-    /// The time at which the last fault step completed.
-    last_fault_at: Option<Time>,
+    last_action: LastAction,
 }
 
 impl Warnings {
@@ -104,14 +103,18 @@ impl ScriptState {
 impl dyn Backend<'_> + '_ {
     /// Looks for warnings about a step that began at `begin` and has succeeded.
     pub(super) fn review_step(&mut self, step: &PlannedStep, begin: Time) {
-        if !self.script().warnings.is_enabled || step.after.is_some() {
+        if !self.script().warnings.is_enabled {
             return;
         }
+        if let Some(action) = LastAction::of(step, self.now()) {
+            self.script_mut().warnings.last_action = action;
+        }
+        if step.after.is_some() {
+            return;
+        }
+
         match &step.step {
             Step::Command(_) | Step::WaitForTool(_) => self.script_mut().review_command(),
-            Step::Process(..) | Step::Disturb(_) => {
-                self.script_mut().warnings.last_fault_at = Some(self.now());
-            }
             Step::Ask => {}
             assertion if assertion.is_assertion() => {
                 self.script_mut().report_failed_commands(assertion);

@@ -10,12 +10,14 @@ use crate::runner::interpreter::{Backend, ClusterView, ScriptState, status_word}
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Figure;
 use sim_engine::world::ProcessStatus;
+use sim_node::clients::command::is_query;
 use sim_node::wire::flags::Flags;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Step, WorkloadAssertion};
+use sim_scenario::step::{Command, ProcessAction, Step, WorkloadAssertion};
 use sim_scenario::units::human;
+use sim_store::resp::args;
 use sim_store::time::Time;
 
 /// An assertion that passed while `victim` was down or cut off, but not yet marked as FAIL.
@@ -25,6 +27,34 @@ pub(super) struct EarlyCheck {
     is_immediate: bool,
     owned_slots: bool,
     warning: Diagnostic,
+}
+
+/// The last step that acted on the cluster, which is what the following assertions are about.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum LastAction {
+    #[default]
+    None,
+    Fault(Time),
+    /// A node was started or resumed, or got a command such as CLUSTER FAILOVER.
+    Intervention,
+}
+
+impl LastAction {
+    pub(super) fn of(step: &PlannedStep, now: Time) -> Option<LastAction> {
+        use ProcessAction::{Restart, Resume, Start};
+
+        let command = match &step.step {
+            Step::Process(Start | Restart | Resume, _) => {
+                return step.after.is_none().then_some(LastAction::Intervention);
+            }
+            Step::Process(..) | Step::Disturb(_) => return Some(LastAction::Fault(now)),
+            Step::Send(query) | Step::ExpectReply(query) => args(query.command_at(0)),
+            Step::Command(Command::RedisCli(cli)) => args(cli.command().iter().cloned()),
+            _ => return None,
+        };
+        let is_admin = command.first()?.eq_ignore_ascii_case(b"cluster") && !is_query(&command);
+        is_admin.then_some(LastAction::Intervention)
+    }
 }
 
 /// A node that is down or cut off, as the nodes on the other side of the fault see it.
@@ -138,6 +168,12 @@ impl Victim {
 
 impl Subject {
     fn of_step(step: &PlannedStep, script: &ScriptState) -> Vec<Subject> {
+        // Only a claim about the whole cluster also covers a fault before the intervention.
+        let is_about_cluster = step.step.condition() == Some(&Condition::Cluster(State::Ok));
+        if script.warnings.last_action == LastAction::Intervention && !is_about_cluster {
+            return Vec::new();
+        }
+
         match &step.step {
             Step::Expect(condition) | Step::WaitUntil(condition, _) => {
                 let parts = condition.elementary_parts().into_iter();
@@ -235,7 +271,7 @@ impl dyn Backend<'_> + '_ {
                 return script.warn(Some(doubt));
             }
             let warning = script.locate(doubt);
-            let is_immediate = script.warnings.last_fault_at == Some(now);
+            let is_immediate = script.warnings.last_action == LastAction::Fault(now);
             let checks = &mut script.warnings.early_checks;
             checks.retain(|check| check.warning.span != warning.span);
             checks.push(EarlyCheck {
