@@ -4,12 +4,14 @@
 //! while a client waits for a reply, so that replies are not delayed. Virtual time then pauses
 //! until the wall clock catches up. Clients cannot observe this pause.
 //!
-//! This module handles only sockets and the clock. All cluster behaviour is in [`LiveSession`].
+//! Apart from injecting `faults`, this module handles only sockets and the clock. All cluster
+//! behaviour is in [`LiveSession`].
 
 mod analysis;
 mod clock;
 mod connection;
 mod control;
+pub(crate) mod faults;
 mod listeners;
 mod outbound;
 mod peers;

@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::args::tradeoff::duration;
+use sim_advice::traffic::FaultName;
 use sim_store::time::Span;
 
 #[derive(Debug, clap::Args)]
@@ -14,7 +16,7 @@ pub(in crate::cli) struct FaultArgs {
     /// cluster, and report how it coped.
     #[arg(
         long,
-        value_enum,
+        value_parser = fault_name(),
         value_name = "LIST",
         value_delimiter = ',',
         requires = "command",
@@ -40,40 +42,12 @@ pub(in crate::cli) struct FaultArgs {
     pub(in crate::cli) format: FaultFormat,
 
     /// Makes this process the child that runs one fault.
-    #[arg(long, value_enum, hide = true, requires_all = ["faults", "run_directory"])]
+    #[arg(long, value_parser = fault_name(), hide = true, requires_all = ["faults", "run_directory"])]
     pub(in crate::cli) run_fault: Option<FaultName>,
 
     /// The directory in which the child leaves its results.
     #[arg(long, hide = true, requires = "run_fault")]
     pub(in crate::cli) run_directory: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub(in crate::cli) enum FaultName {
-    /// Every fault.
-    All,
-    /// No fault. This run is always included.
-    Baseline,
-    /// A master is killed.
-    Kill,
-    /// A master freezes for good.
-    Freeze,
-    /// A master freezes, and resumes after it has been replaced.
-    FreezeResume,
-    /// A master's machine loses power.
-    PowerOff,
-    /// A master is cut off from the other nodes until it has been replaced.
-    Partition,
-    /// A master hands its slots over to its replica.
-    Failover,
-    /// The busiest slots move to another master.
-    Reshard,
-    /// All nodes restart, one at a time.
-    RollingRestart,
-    /// A master restarts at another address.
-    NewAddress,
-    /// A master's replies arrive 6 s late.
-    SlowReplies,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -85,6 +59,12 @@ pub(in crate::cli) enum FaultFormat {
     Json,
     /// JUnit XML, with a test case for each fault.
     Junit,
+}
+
+fn fault_name() -> impl TypedValueParser<Value = FaultName> {
+    let values =
+        FaultName::VALUES.map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
+    PossibleValuesParser::new(values).try_map(|name| FaultName::named(&name).ok_or("unknown fault"))
 }
 
 fn timeout(text: &str) -> Result<Span, String> {

@@ -23,7 +23,7 @@ use sim_scenario::revision::MODEL_REVISION;
 
 pub(super) use cluster::{DiagnoseArgs, DiagnoseFormat, NewArgs, WhatifArgs, WhatifFormat};
 #[cfg(unix)]
-pub(super) use faults::{FaultArgs, FaultFormat, FaultName};
+pub(super) use faults::{FaultArgs, FaultFormat};
 pub(super) use help::command;
 pub(super) use scenario::{
     CheckArgs, GraphArgs, PageArgs, RunArgs, RunFormat, ScenarioArgs, TestArgs, TimelineArgs,

@@ -4,13 +4,16 @@
 //! workload, it does not know what the commands mean. A write is identified by its position in the
 //! replication stream, and it has survived if the final owner of its slot descends from that
 //! position (`writes`). A repeated write is judged by its measured effect (`effects`, `retries`).
-//! Recovery is judged for each kind of work (`attempts`, `work`, `recovery`).
+//! Recovery is judged for each kind of work (`attempts`, `work`, `recovery`). The `measurement`
+//! of a run with a fault gets its `verdict` by comparison with a run without one.
 
 mod ancestry;
 mod attempts;
 mod command;
 mod effects;
+mod fault_name;
 mod kinds;
+mod measurement;
 mod observer;
 mod recovery;
 mod retries;
@@ -19,13 +22,17 @@ mod single_run;
 mod story;
 mod subscriptions;
 mod topology;
+mod verdict;
 mod work;
 mod writes;
 
+pub use fault_name::FaultName;
+pub use measurement::{FaultMeasurement, FaultStage, MeasuredWrites};
 pub use observer::{OPERATOR_NAME, TrafficAudit};
 pub use recovery::{StalledWork, WorkRecovery};
 pub use single_run::{ClientRecovery, FaultWindow};
 pub use story::audited_story;
 pub use topology::ShardLayout;
+pub use verdict::{FaultGrade, FaultVerdict, FinishedFaultRun, JudgedRecovery};
 pub use work::{WorkProfile, WorkWindow};
 pub use writes::{LostWrite, WriteFindings};

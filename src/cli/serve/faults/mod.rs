@@ -1,16 +1,12 @@
 //! `sim serve --faults`: runs a command once for each fault, and reports how it coped.
 //!
 //! The parent starts one child per fault (`processes`). A child is an ordinary `sim serve` (`run`)
-//! whose `driver` injects a fault from the `catalogue` and takes a `measurement`. The parent turns
-//! the measurements into a `verdict` each, and prints the `report`.
+//! in which [`crate::live::faults`] injects the fault and takes a measurement. The parent turns each
+//! measurement into a [`FaultVerdict`], and prints the `report`.
 
-mod catalogue;
-mod driver;
-mod measurement;
 mod processes;
 mod report;
 mod run;
-mod verdict;
 
 pub(super) use run::FaultRun;
 
@@ -18,29 +14,21 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use clap::ValueEnum as _;
-
-use crate::cli::args::{FaultFormat, FaultName, ServeArgs};
+use crate::cli::args::{FaultFormat, ServeArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::{is_stdin, note};
 use crate::cli::output::check_unused;
 use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::processes::{FaultAbort, FaultProcesses};
 use crate::cli::serve::faults::report::FaultReport;
-use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict, FinishedFaultRun};
 use crate::cli::serve::origin::ScenarioOrigin;
+use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun};
 
 /// The exit code if no run failed, but some verdict is unknown.
 const INCOMPLETE: u8 = 4;
 
-impl FaultName {
-    fn name(self) -> String {
-        self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
-    }
-
-    fn file(self, directory: &Path, extension: &str) -> PathBuf {
-        directory.join(format!("{}.{extension}", self.name()))
-    }
+fn run_file(fault: FaultName, directory: &Path, extension: &str) -> PathBuf {
+    directory.join(format!("{}.{extension}", fault.name()))
 }
 
 /// Runs the client program once per fault of `--faults`, and reports how it coped with each.
@@ -101,7 +89,7 @@ fn is_stream(path: &Path) -> bool {
 
 /// Returns the baseline and then the requested faults, in the order of their declaration.
 fn selected_faults(requested: &[FaultName]) -> Vec<FaultName> {
-    let mut faults = FaultName::value_variants().to_vec();
+    let mut faults = FaultName::VALUES.to_vec();
     faults.retain(|fault| match fault {
         FaultName::All => false,
         FaultName::Baseline => true,

@@ -12,14 +12,13 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal as RawSignal, kill_process};
 
-use crate::cli::args::FaultName;
 use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::create_log;
 use crate::cli::progress::Stopwatch;
-use crate::cli::serve::faults::measurement::FaultMeasurement;
-use crate::cli::serve::faults::verdict::FinishedFaultRun;
+use crate::cli::serve::faults::run_file;
 use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
+use sim_advice::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
 use sim_store::shared_sort::SharedSort;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -115,7 +114,7 @@ impl FaultProcesses<'_> {
         let mut directory = OsString::from("--run-directory=");
         directory.push(self.directory);
 
-        let log = create_log(&fault.file(self.directory, "log"))?;
+        let log = create_log(&run_file(fault, self.directory, "log"))?;
         let mut child = Command::new(std::env::current_exe()?)
             .args(options)
             .args(self.picks_ports.then_some("--port=0"))
@@ -137,14 +136,14 @@ impl FaultProcesses<'_> {
     /// Reads the measurement and the exit code of a process that has ended.
     fn collect(&self, mut process: FaultProcess) -> Result<FinishedFaultRun, FaultAbort> {
         let fault = process.fault;
-        let path = fault.file(self.directory, "json");
+        let path = run_file(fault, self.directory, "json");
         let json = fs::read(&path).unwrap_or_default();
         let _ = fs::remove_file(&path);
 
         let measured = serde_json::from_slice::<FaultMeasurement>(&json);
         let code = process.child.wait().ok().and_then(|status| status.code());
         let (Ok(measured), Some(code)) = (measured, code) else {
-            let log = fs::read(fault.file(self.directory, "log")).unwrap_or_default();
+            let log = fs::read(run_file(fault, self.directory, "log")).unwrap_or_default();
             return Err(FaultAbort::Broken(fault, String::from_utf8_lossy(&log).into_owned()));
         };
 

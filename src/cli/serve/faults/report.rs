@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::cli::args::FaultName;
-use crate::cli::serve::faults::measurement::MeasuredWrites;
-use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict, JudgedRecovery};
+use crate::cli::serve::faults::run_file;
 use crate::cli::terminal::width;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
+use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, JudgedRecovery, MeasuredWrites};
 use sim_runner::report::json::VERSION;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
@@ -71,7 +70,7 @@ fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
     let run = verdict.run;
     let writes = &run.measured.writes;
     [
-        run.fault.name(),
+        run.fault.name().to_owned(),
         verdict.grade().word().to_owned(),
         run.exit_code.map_or("stopped".to_owned(), |code| code.to_string()),
         writes.acknowledged.to_string(),
@@ -94,7 +93,7 @@ fn findings<'v>(verdict: &'v FaultVerdict<'_>) -> Vec<&'v str> {
 impl FaultReport<'_> {
     /// Returns the path of a run's file, if it was kept.
     fn file(&self, verdict: &FaultVerdict<'_>, extension: &str) -> Option<PathBuf> {
-        Some(verdict.run.fault.file(self.kept?, extension)).filter(|path| path.exists())
+        Some(run_file(verdict.run.fault, self.kept?, extension)).filter(|path| path.exists())
     }
 
     /// Writes a table of the runs, their findings, and the location of any files that were kept.
@@ -140,7 +139,7 @@ impl FaultReport<'_> {
         let mut record = FaultRecord {
             v: VERSION,
             kind: "fault",
-            fault: run.fault.name(),
+            fault: run.fault.name().to_owned(),
             verdict: verdict.grade().word(),
             findings: findings(verdict),
             node: None,
@@ -192,7 +191,7 @@ impl FaultReport<'_> {
             FaultGrade::Fail => JunitOutcome::Failure { summary, details },
         };
         JunitCase {
-            name: verdict.run.fault.name(),
+            name: verdict.run.fault.name().to_owned(),
             elapsed: verdict.run.elapsed,
             outcome,
             warnings: Vec::new(),

@@ -8,11 +8,13 @@ use std::thread;
 
 use rustix::process::{Signal, getpid, kill_process};
 
-use crate::cli::args::{FaultArgs, FaultName};
+use crate::cli::args::FaultArgs;
 use crate::cli::error::CliResult;
 use crate::cli::output;
-use crate::cli::serve::faults::driver::FaultDriver;
+use crate::cli::serve::faults::run_file;
 use crate::live::LiveCluster;
+use crate::live::faults::FaultDriver;
+use sim_advice::traffic::FaultName;
 use sim_runner::runner::session::LiveSession;
 
 pub(in crate::cli::serve) struct FaultRun<'a> {
@@ -53,9 +55,9 @@ impl<'a> FaultRun<'a> {
             server.unmodelled().iter().map(|(name, _)| name.to_owned()).collect();
         // A session with too much traffic cannot be saved, but its measurement is still valid.
         if let Some(session) = server.session().scenario(true) {
-            output::create(&self.fault.file(self.directory, "toml"), &session)?;
+            output::create(&run_file(self.fault, self.directory, "toml"), &session)?;
         }
         let json = serde_json::to_string(&measurement).map_err(io::Error::from)?;
-        output::create(&self.fault.file(self.directory, "json"), &json)
+        output::create(&run_file(self.fault, self.directory, "json"), &json)
     }
 }

@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 
-use crate::cli::args::FaultName;
 use crate::live::free_port;
-use sim_advice::traffic::ShardLayout;
+use sim_advice::traffic::{FaultName, ShardLayout};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::pauses_writes;

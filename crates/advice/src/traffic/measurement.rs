@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::args::FaultName;
-use sim_advice::traffic::{LostWrite, WorkProfile, WriteFindings};
+use crate::traffic::{FaultName, LostWrite, WorkProfile, WriteFindings};
 use sim_store::time::Span;
 
 /// No client can learn of a failover at once, so writes to the old master within this period are
@@ -14,7 +13,7 @@ const USUAL_TIMEOUT: Span = Span::secs(6);
 
 /// How far the run had come when the command ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum FaultStage {
+pub enum FaultStage {
     #[default]
     NoConnection,
     /// The command connected, but no command with a key succeeded.
@@ -29,27 +28,27 @@ pub(super) enum FaultStage {
 
 /// The counts of writes. The field names are part of the JSON output.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct MeasuredWrites {
-    pub(super) acknowledged: u64,
+pub struct MeasuredWrites {
+    pub acknowledged: u64,
     /// Lost writes that were acknowledged with no sign of a failover.
-    pub(super) lost_by_any_client: u64,
+    pub lost_by_any_client: u64,
     /// Lost writes that an unresponsive master executed after it had been replaced.
-    pub(super) lost_by_this_client: u64,
+    pub lost_by_this_client: u64,
     /// The part of `lost_by_this_client` that a timeout and a fresh slot map would have avoided.
-    pub(super) lost_avoidably: u64,
-    pub(super) lost_unknown: u64,
-    pub(super) applied_twice: u64,
-    pub(super) applied_twice_unknown: u64,
+    pub lost_avoidably: u64,
+    pub lost_unknown: u64,
+    pub applied_twice: u64,
+    pub applied_twice_unknown: u64,
     /// The command and key of the first write in `applied_twice`.
-    pub(super) first_applied_twice: Option<String>,
-    pub(super) first_applied_twice_unknown: Option<String>,
+    pub first_applied_twice: Option<String>,
+    pub first_applied_twice_unknown: Option<String>,
     /// Writes, such as pops, that took data which no client ever received.
-    pub(super) undelivered: u64,
-    pub(super) first_undelivered: Option<String>,
+    pub undelivered: u64,
+    pub first_undelivered: Option<String>,
 }
 
 impl MeasuredWrites {
-    pub(super) fn of(findings: &WriteFindings, fault: FaultName) -> MeasuredWrites {
+    pub fn of(findings: &WriteFindings, fault: FaultName) -> MeasuredWrites {
         let mut writes = MeasuredWrites {
             acknowledged: findings.acknowledged,
             lost_unknown: findings.undecided,
@@ -82,20 +81,20 @@ impl MeasuredWrites {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct FaultMeasurement {
-    pub(super) stage: FaultStage,
+pub struct FaultMeasurement {
+    pub stage: FaultStage,
     /// True if the command did not exit by itself.
-    pub(super) was_stopped: bool,
+    pub was_stopped: bool,
     /// The number and name of the master that the fault hit.
-    pub(super) victim: Option<(u32, String)>,
-    pub(super) writes: MeasuredWrites,
+    pub victim: Option<(u32, String)>,
+    pub writes: MeasuredWrites,
     /// The time from the fault to the cluster's recovery.
-    pub(super) fault_us: Option<u64>,
+    pub fault_us: Option<u64>,
     /// The time from the cluster's recovery to the end of the command.
-    pub(super) watched_us: u64,
-    pub(super) work: Option<WorkProfile>,
+    pub watched_us: u64,
+    pub work: Option<WorkProfile>,
     /// The time from the last served command to the end of the run.
-    pub(super) idle_us: u64,
+    pub idle_us: u64,
     /// The features that the command used and the simulator lacks.
-    pub(super) unmodelled: Vec<String>,
+    pub unmodelled: Vec<String>,
 }

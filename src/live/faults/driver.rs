@@ -7,10 +7,11 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::cli::args::FaultName;
-use crate::cli::serve::faults::catalogue::{self, FaultAction, FaultTarget};
-use crate::cli::serve::faults::measurement::{FaultMeasurement, FaultStage, MeasuredWrites};
-use sim_advice::traffic::{OPERATOR_NAME, ShardLayout, TrafficAudit, WorkWindow};
+use crate::live::faults::catalogue::{self, FaultAction, FaultTarget};
+use sim_advice::traffic::{
+    FaultMeasurement, FaultName, FaultStage, MeasuredWrites, OPERATOR_NAME, ShardLayout,
+    TrafficAudit, WorkWindow,
+};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::external::ClientAction;
 use sim_engine::world::ProcessStatus;
@@ -86,7 +87,7 @@ impl InjectedFault {
     }
 }
 
-pub(super) struct FaultDriver {
+pub(crate) struct FaultDriver {
     fault: FaultName,
     timeout: Span,
     audit: Rc<RefCell<TrafficAudit>>,
@@ -99,7 +100,7 @@ pub(super) struct FaultDriver {
 }
 
 impl FaultDriver {
-    pub(super) fn new(fault: FaultName, timeout: Span) -> FaultDriver {
+    pub(crate) fn new(fault: FaultName, timeout: Span) -> FaultDriver {
         FaultDriver {
             fault,
             timeout,
@@ -114,7 +115,7 @@ impl FaultDriver {
 
     /// Advances the fault injection if a check is due. Returns `Break` if the client program must
     /// be stopped, because the fault cannot proceed or the run has timed out.
-    pub(super) fn drive(&mut self, session: &mut LiveSession<'_>) -> ControlFlow<()> {
+    pub(crate) fn drive(&mut self, session: &mut LiveSession<'_>) -> ControlFlow<()> {
         let now = session.now();
 
         // An audited session holds a second reference to the audit. If there is none, this is the
@@ -232,7 +233,7 @@ impl FaultDriver {
     }
 
     /// Ends the run after the command has exited or timed out.
-    pub(super) fn measure(&mut self, session: &mut LiveSession<'_>) -> FaultMeasurement {
+    pub(crate) fn measure(&mut self, session: &mut LiveSession<'_>) -> FaultMeasurement {
         // Note how far the run had come, before any more time passes.
         let ended = session.now();
         let recovered = self.recovered();

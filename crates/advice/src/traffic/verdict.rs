@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cli::args::FaultName;
-use crate::cli::serve::faults::measurement::{FaultMeasurement, FaultStage};
-use sim_advice::traffic::{StalledWork, WorkRecovery};
+use crate::traffic::{FaultMeasurement, FaultName, FaultStage, StalledWork, WorkRecovery};
 use sim_runner::story::narration::duration;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
@@ -14,23 +12,23 @@ const RECOVERY_ALLOWED: Span = Span::secs(10);
 
 /// A run whose process has ended.
 #[derive(Debug)]
-pub(super) struct FinishedFaultRun {
-    pub(super) fault: FaultName,
+pub struct FinishedFaultRun {
+    pub fault: FaultName,
     /// The command's exit code, or `None` if it had to be stopped.
-    pub(super) exit_code: Option<i32>,
-    pub(super) elapsed: Duration,
-    pub(super) measured: FaultMeasurement,
+    pub exit_code: Option<i32>,
+    pub elapsed: Duration,
+    pub measured: FaultMeasurement,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FaultGrade {
+pub enum FaultGrade {
     Pass,
     Unknown,
     Fail,
 }
 
 impl FaultGrade {
-    pub(super) const fn word(self) -> &'static str {
+    pub const fn word(self) -> &'static str {
         match self {
             FaultGrade::Pass => "pass",
             FaultGrade::Unknown => "unknown",
@@ -41,7 +39,7 @@ impl FaultGrade {
 
 /// The client's recovery, in the light of the baseline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum JudgedRecovery {
+pub enum JudgedRecovery {
     After(Span),
     /// The client had not recovered this long after the cluster.
     NotWithin(Span),
@@ -49,19 +47,15 @@ pub(super) enum JudgedRecovery {
 }
 
 #[derive(Debug)]
-pub(super) struct FaultVerdict<'a> {
-    pub(super) run: &'a FinishedFaultRun,
-    pub(super) recovery: JudgedRecovery,
+pub struct FaultVerdict<'a> {
+    pub run: &'a FinishedFaultRun,
+    pub recovery: JudgedRecovery,
     /// The findings, worst first, each with the grade that it justifies.
-    pub(super) findings: Vec<(FaultGrade, String)>,
+    pub findings: Vec<(FaultGrade, String)>,
 }
 
 impl<'a> FaultVerdict<'a> {
-    pub(super) fn of(
-        run: &'a FinishedFaultRun,
-        baseline: &FinishedFaultRun,
-        timeout: Span,
-    ) -> Self {
+    pub fn of(run: &'a FinishedFaultRun, baseline: &FinishedFaultRun, timeout: Span) -> Self {
         let mut verdict =
             FaultVerdict { run, recovery: JudgedRecovery::Unknown, findings: Vec::new() };
         verdict.judge_stage(timeout);
@@ -75,7 +69,7 @@ impl<'a> FaultVerdict<'a> {
         verdict
     }
 
-    pub(super) fn grade(&self) -> FaultGrade {
+    pub fn grade(&self) -> FaultGrade {
         self.findings.first().map_or(FaultGrade::Pass, |(grade, _)| *grade)
     }
 
