@@ -1,14 +1,16 @@
 //! Fuzz campaigns.
 
 use std::fmt;
-
-use rayon::prelude::*;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::api::error::{Error, ErrorKind, Result};
-use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::driver::directory::CampaignDir;
+use sim_fuzz::driver::{CampaignError, CampaignRun, CampaignState, Limits, SeedShard, Unobserved};
 use sim_fuzz::known::Weakness;
 use sim_fuzz::profile::Profile;
-use sim_fuzz::tally::Tally;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, search};
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
@@ -32,17 +34,25 @@ use sim_store::rules::Defect;
 /// ```
 #[derive(Debug)]
 pub struct Fuzzer {
-    campaign: Campaign,
-    next_seed: u64,
-    tally: Tally,
-    cache: ShrinkCache,
+    run: CampaignRun,
 }
+
+// `Fuzzer` was released with these auto traits, which its thread pool lacks.
+impl UnwindSafe for Fuzzer {}
+impl RefUnwindSafe for Fuzzer {}
 
 impl Fuzzer {
     /// Returns a builder for a campaign whose test cases have consecutive seeds, from `first` on.
     pub fn build(first: Seed) -> FuzzerBuilder {
         let profile = "default".to_owned();
-        FuzzerBuilder { first, profile, version: None, defects: Vec::new(), scenario: None }
+        FuzzerBuilder {
+            first,
+            profile,
+            version: None,
+            defects: Vec::new(),
+            scenario: None,
+            directory: None,
+        }
     }
 
     /// Returns the names that [`FuzzerBuilder::defect`] accepts.
@@ -54,41 +64,69 @@ impl Fuzzer {
     /// [`findings`](Fuzzer::findings).
     ///
     /// # Errors
-    /// Returns an error if the seeds overflow, or if the settings lead to an invalid test case.
+    /// Returns an error if the seeds overflow, if the settings lead to an invalid test case, or if
+    /// the campaign cannot be stored.
     pub fn run(&mut self, cases: u64) -> Result {
-        let Some(end) = self.next_seed.checked_add(cases) else {
+        if cases == 0 {
+            return Ok(());
+        }
+        let next_seed = self.run.state.next_seeds(1, u64::MAX).pop();
+        let Some(end) = next_seed.and_then(|seed| seed.0.checked_add(cases)) else {
             let message = "the seeds overflow: start with a lower seed, or run fewer test cases";
             return Err(Error::new(ErrorKind::InvalidInput, message));
         };
-        let tally = self.campaign.run((self.next_seed..end).into_par_iter().map(Seed))?;
-        self.tally.merge(&tally);
-        self.next_seed = end;
-        Ok(())
+        self.run.extend_to(end - 1, &mut Unobserved).map_err(campaign_error)
+    }
+
+    /// Runs more test cases and shrinks the failures for about `limit` of wall-clock time, like
+    /// `sim fuzz --for`. Returns the findings of the whole campaign that are shrunk by then, which
+    /// depend on the machine's speed. [`findings`](Fuzzer::findings) shrinks the rest.
+    ///
+    /// # Errors
+    /// Returns an error if the settings lead to an invalid test case, or if the campaign cannot be
+    /// stored.
+    pub fn run_for(&mut self, limit: Duration) -> Result<Vec<FuzzFinding>> {
+        self.run.state.set_last_seed(None);
+        let limits = Limits { time: Some(limit), last: u64::MAX };
+        let (outcome, _) = self.run.search(&limits, &mut Unobserved).map_err(campaign_error)?;
+        Ok(outcome.findings.into_iter().map(FuzzFinding).collect())
+    }
+
+    /// Stores the campaign in its [directory](FuzzerBuilder::directory), if it has one. Running test
+    /// cases does so too, so this is only needed to keep the work of [`findings`](Fuzzer::findings)
+    /// or [`find`](Fuzzer::find).
+    ///
+    /// # Errors
+    /// Returns an error if the directory cannot be written.
+    pub fn save(&self) -> Result {
+        self.run.save().map_err(campaign_error)
     }
 
     /// Returns the number of test cases that have run.
     #[must_use]
     pub fn cases(&self) -> u64 {
-        self.tally.plans
+        self.run.state.tally.plans
     }
 
     /// Returns the invariants that no test case has exercised. The campaign is no evidence that they
     /// hold.
     pub fn untested(&self) -> impl Iterator<Item = &'static str> {
-        self.tally.untested().map(|invariant| invariant.name())
+        self.run.state.tally.untested().map(|invariant| invariant.name())
     }
 
     /// Shrinks the failures so far, and merges those with the same cause.
     pub fn findings(&mut self) -> Vec<FuzzFinding> {
-        self.cache.reset_findings();
-        let findings = self.campaign.findings(&self.tally, &mut self.cache, || true);
+        let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
+        shrink_cache.reset_findings();
+        let findings = self.run.campaign.findings(tally, shrink_cache, || true);
         findings.into_iter().map(FuzzFinding).collect()
     }
 
     /// Like [`findings`](Fuzzer::findings), but stops shrinking at the first one that is wanted.
     pub fn find(&mut self, mut is_wanted: impl FnMut(&FuzzFinding) -> bool) -> Option<FuzzFinding> {
         let mut is_wanted = |finding: &Finding| is_wanted(&FuzzFinding(finding.clone()));
-        search::first_finding(&self.campaign, &self.tally, &mut self.cache, &mut is_wanted)
+        let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
+        search::first_finding(&self.run.campaign, tally, shrink_cache, &mut is_wanted)
             .map(FuzzFinding)
     }
 }
@@ -102,6 +140,7 @@ pub struct FuzzerBuilder {
     version: Option<String>,
     defects: Vec<String>,
     scenario: Option<String>,
+    directory: Option<PathBuf>,
 }
 
 impl FuzzerBuilder {
@@ -129,10 +168,18 @@ impl FuzzerBuilder {
         self
     }
 
-    /// Creates the campaign. It has no test cases until [`Fuzzer::run`] is called.
+    /// Stores the campaign in this directory, like `sim fuzz --out`. If the directory already holds
+    /// a campaign with the same settings and first seed, that campaign is resumed. Results of an
+    /// earlier version of the simulator are moved to a subdirectory instead.
+    pub fn directory(self, path: impl Into<PathBuf>) -> FuzzerBuilder {
+        FuzzerBuilder { directory: Some(path.into()), ..self }
+    }
+
+    /// Creates or resumes the campaign, without running any of its test cases.
     ///
     /// # Errors
-    /// Returns an error if a setting is invalid, or if the scenario fails even without faults.
+    /// Returns an error if a setting is invalid, if the scenario fails even without faults, or if
+    /// the directory cannot be written or holds anything but this campaign.
     pub fn start(self) -> Result<Fuzzer> {
         let mut profile = if self.profile.contains('=') {
             Profile::read("profile", self.profile.as_bytes())?
@@ -145,12 +192,32 @@ impl FuzzerBuilder {
         profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
 
         let ground = self.scenario.map(|text| base_scenario(&text, &profile)).transpose()?;
-        Ok(Fuzzer {
-            campaign: Campaign { profile, ground },
-            next_seed: self.first.0,
-            tally: Tally::default(),
-            cache: ShrinkCache::new(),
-        })
+        let campaign = Campaign { profile, ground };
+        let state = CampaignState::new(&campaign, SeedShard::WHOLE, self.first.0, None);
+
+        // A time limit cancels all runs on the pool, so the campaign needs its own.
+        let jobs = rayon::ThreadPoolBuilder::new()
+            .num_threads(rayon::current_num_threads())
+            .build()
+            .map_err(|error| Error::new(ErrorKind::Impossible, error))?;
+        let mut run = CampaignRun::new(campaign, state, jobs);
+        run.answers_promises = false;
+
+        if let Some(path) = &self.directory {
+            let opened =
+                CampaignDir::open(path, &run.campaign, run.state).map_err(campaign_error)?;
+            run.dir = Some(opened.dir);
+            run.state = opened.state;
+        }
+        Ok(Fuzzer { run })
+    }
+}
+
+fn campaign_error(error: CampaignError) -> Error {
+    match error {
+        CampaignError::Rejected(rejected) => rejected.into(),
+        CampaignError::Write { .. } => Error::new(ErrorKind::Impossible, error),
+        _ => Error::new(ErrorKind::InvalidInput, error),
     }
 }
 

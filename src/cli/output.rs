@@ -5,13 +5,12 @@
 //! existing file is only replaced by output of the same kind. Input files are never replaced.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-
-use tempfile::NamedTempFile;
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
+use sim_fuzz::driver::atomic_file::{fill, replace, temporary};
 
 /// The number of bytes read from each end of an existing file to recognise its kind.
 const EXCERPT_BYTES: u64 = 4 << 10;
@@ -123,35 +122,6 @@ fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Replaces a file atomically, without the checks of [`OutputFile`]. Use it only in directories
-/// that `sim` owns.
-pub(super) fn replace(
-    path: &Path,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> io::Result<()> {
-    let new = temporary(path)?;
-    fill(new.as_file(), write)?;
-    if let Ok(old) = fs::metadata(path) {
-        new.as_file().set_permissions(old.permissions())?;
-    }
-    match new.persist(path) {
-        Ok(_) => Ok(()),
-        // Renaming fails if the target is bind-mounted into a container, so fall back to copying.
-        Err(failure) if failure.error.kind() == io::ErrorKind::ResourceBusy => {
-            fs::copy(failure.file.path(), path).map(drop)
-        }
-        Err(failure) => Err(failure.error),
-    }
-}
-
-/// Moves a file or directory. Fails instead of replacing anything at `to`.
-pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::symlink_metadata(to) {
-        Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
-        Err(_) => fs::rename(from, to),
-    }
-}
-
 /// Checks that a directory for results is empty or does not exist.
 pub(super) fn check_unused(directory: &Path) -> CliResult<()> {
     let name = directory.display().to_string();
@@ -178,18 +148,6 @@ pub(super) fn create(path: &Path, text: &str) -> CliResult<()> {
         new.persist_noclobber(path).map(drop).map_err(|failure| failure.error)
     });
     created.map_err(|error| CliError::Create(path.display().to_string(), error))
-}
-
-fn fill(file: &File, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
-    let mut file = BufWriter::new(file);
-    write(&mut file)?;
-    file.flush()
-}
-
-/// Creates a temporary file in the directory of `path`, with the permissions of an ordinary new file.
-fn temporary(path: &Path) -> io::Result<NamedTempFile> {
-    let directory = path.parent().unwrap_or(Path::new(""));
-    tempfile::Builder::new().prefix(".sim-").make_in(directory, |path| File::create_new(path))
 }
 
 #[cfg(test)]

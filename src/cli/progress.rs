@@ -1,4 +1,4 @@
-//! A progress line on stderr for long-running commands, and a wall-clock stopwatch.
+//! A progress line on stderr for long-running commands.
 //!
 //! The line appears after one second without output and is erased before anything else is printed.
 //! It is drawn by a separate thread, because a single simulation step can take a long time. When
@@ -10,10 +10,11 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::cli::input::note;
 use sim_runner::runner::record::{Record, Sink};
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
@@ -46,22 +47,6 @@ pub(super) fn note_slow_build() {
             "this build is unoptimised and about ten times slower; \
              use `cargo run --release --` or `cargo install --locked --path .`",
         );
-    }
-}
-
-/// Measures wall-clock time.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Stopwatch(Instant);
-
-impl Stopwatch {
-    // Wall-clock measurements are only reported and never affect a run.
-    #[allow(clippy::disallowed_methods)]
-    pub(super) fn start() -> Stopwatch {
-        Stopwatch(Instant::now())
-    }
-
-    pub(super) fn elapsed(&self) -> Duration {
-        self.0.elapsed()
     }
 }
 
@@ -162,6 +147,11 @@ impl Progress {
     /// Sets the current position.
     pub(super) fn set(&self, position: u64) {
         self.position.store(position, Ordering::Relaxed);
+    }
+
+    /// Returns the position, for a library to advance.
+    pub(super) fn position(&self) -> &AtomicU64 {
+        &self.position
     }
 
     /// Advances the position by one.

@@ -12,6 +12,8 @@ use std::time::Duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
+use sim_runner::runner::cancellation::CancellationToken;
+
 /// By shell convention, a process killed by signal N exits with 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
@@ -26,6 +28,8 @@ pub(super) struct Signals {
     number: Arc<AtomicUsize>,
     /// Whether the next signal exits the process immediately.
     is_fatal: Arc<AtomicBool>,
+    /// Set after `number`, so that the signal is known once work has been cancelled.
+    is_cancelled: Arc<AtomicBool>,
 }
 
 /// A termination signal.
@@ -37,7 +41,7 @@ impl Signals {
     /// on the second.
     pub(super) fn watch() -> Signals {
         let signals = Signals::default();
-        let Signals { number, is_fatal } = &signals;
+        let Signals { number, is_fatal, is_cancelled } = &signals;
         for signal in [SIGINT, SIGTERM] {
             // The handlers run in this order, so the first signal arms the shutdown for the second.
             // If registration fails, the first signal kills the process, leaving the last saved
@@ -46,6 +50,7 @@ impl Signals {
             let _ = flag::register_conditional_shutdown(signal, code, is_fatal.clone());
             let _ = flag::register(signal, is_fatal.clone());
             let _ = flag::register_usize(signal, number.clone(), signal as usize);
+            let _ = flag::register(signal, is_cancelled.clone());
         }
 
         // A watchdog thread enforces the grace period.
@@ -60,6 +65,11 @@ impl Signals {
             }
         });
         signals
+    }
+
+    /// Returns a token that the first signal cancels.
+    pub(super) fn token(&self) -> CancellationToken {
+        CancellationToken::from_flag(Arc::clone(&self.is_cancelled))
     }
 
     pub(super) fn caught(&self) -> Option<Signal> {

@@ -243,14 +243,15 @@ fn run_sweep(
     let total = sweep.seeds.count();
     note_slow_build_for(total);
     let progress = Progress::start(move |done| format!("{done} of {total} runs"));
-    let should_continue = || signals.caught().is_none();
+    let token = signals.token();
     let after_run = || progress.increment();
 
     let Some(real) = replay.real else {
+        let should_continue = || !token.is_cancelled();
         return sweep.run_while(threads, &should_continue, &after_run).map_err(jobs::no_threads);
     };
 
-    let results = real_runner::sweep(sweep, real.servers(), threads, &should_continue, &after_run);
+    let results = real_runner::sweep(sweep, real.servers(), threads, &token, &after_run);
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),

@@ -21,6 +21,7 @@ use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
 use sim_fuzz::tally::Tally;
 use sim_fuzz::trial;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
 use sim_store::rng::Seed;
@@ -109,4 +110,20 @@ fn stopping_at_convergence_finds_the_same_violations() {
         let plan = trial::load(&campaign().plan(seed)).unwrap();
         assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken, "{seed:?}");
     }
+}
+
+#[test]
+fn cancelled_shrinking_caches_nothing() {
+    // This seed generates a short case that has a violation.
+    let campaign = Campaign { profile: Profile::default(), ground: None };
+    let tally = campaign.run_one(Seed(19)).unwrap();
+    assert!(!tally.broken.is_empty());
+
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+    let token = CancellationToken::default();
+    token.cancel();
+    let mut cache = ShrinkCache::new();
+    let findings = token.apply_in(&pool, || campaign.findings(&tally, &mut cache, || true));
+    assert!(findings.is_empty());
+    assert_eq!(cache, ShrinkCache::new());
 }

@@ -65,6 +65,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["differential", "effects", "on_server", "remedy", "search"],
             &["comparison"],
             &["report"],
+            &["driver"],
         ],
     ),
     (

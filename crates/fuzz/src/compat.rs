@@ -1,16 +1,132 @@
-//! Aliases for methods that were renamed after a release. Nothing in the workspace calls them.
+//! Released methods that have since been renamed, or that take a callback instead of a
+//! [`CancellationToken`]. Only tests call them.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
 use sim_store::renamed_methods;
+use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
+use crate::campaign::dedup::{self, FailureSource, Postponed};
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::cause::{RuleChange, ViolationCause};
 use crate::kind::{FaultKind, FaultSource};
 use crate::known::Weakness;
+use crate::on_server::{FuzzedServer, IncompleteRun};
+use crate::remedy::RemedyReport;
+use crate::shrink::Shrunk;
 use crate::signature::Signature;
 use crate::tally::Tally;
+use crate::trial::TrialResult;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+type IsCancelled<'a> = &'a (dyn Fn() -> bool + Sync);
+
+/// Calls `work` with a token that is cancelled once the callback returns true.
+fn with_token<T>(is_cancelled: IsCancelled<'_>, work: impl FnOnce(&CancellationToken) -> T) -> T {
+    let token = &CancellationToken::default();
+    if is_cancelled() {
+        token.cancel();
+    }
+
+    thread::scope(|scope| {
+        // Dropping the sender ends the thread, even after a panic.
+        let (_sender, receiver) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                if is_cancelled() {
+                    token.cancel();
+                }
+            }
+        });
+        work(token)
+    })
+}
+
+/// Returns a pool as large as the current one, whose other work a token must not cancel.
+fn private_pool() -> rayon::ThreadPool {
+    let builder = rayon::ThreadPoolBuilder::new().num_threads(rayon::current_num_threads());
+    builder.build().expect("the worker threads start")
+}
+
+impl FuzzedServer {
+    #[doc(hidden)]
+    pub fn run(
+        &self,
+        campaign: &Campaign,
+        seeds: Vec<Seed>,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Result<Tally, Box<Rejected>> {
+        with_token(is_cancelled, |token| {
+            token.apply_in(&private_pool(), || self.run_cases(campaign, seeds))
+        })
+    }
+
+    #[doc(hidden)]
+    pub fn judge(
+        &self,
+        plan: &Plan,
+        ends_at_rest: bool,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Result<TrialResult, IncompleteRun> {
+        with_token(is_cancelled, |token| token.apply(|| self.judge_case(plan, ends_at_rest)))
+    }
+
+    #[doc(hidden)]
+    pub fn shrink(
+        &self,
+        file: &ScenarioFile,
+        target: &Signature,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Option<Shrunk> {
+        with_token(is_cancelled, |token| {
+            let shrunk = token.apply_in(&private_pool(), || self.shrink_case(file, target));
+            if token.is_cancelled() { None } else { shrunk }
+        })
+    }
+
+    #[doc(hidden)]
+    pub fn findings(
+        &self,
+        campaign: &Campaign,
+        tally: &Tally,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn(ShrinkProgress) -> bool,
+        is_cancelled: IsCancelled<'_>,
+    ) -> Vec<Finding> {
+        // `should_continue` cannot be sent to another thread, so only the shrinking gets the token.
+        let must_stop = || is_cancelled() || self.host_problem().is_some();
+        let shrink = |seed, target: &Signature| {
+            let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
+            if must_stop() { Err(Postponed) } else { Ok(shrunk) }
+        };
+        dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
+            should_continue(next) && !must_stop()
+        })
+    }
+}
 
 impl Campaign {
+    #[doc(hidden)]
+    pub fn find_remedy(
+        &self,
+        tally: &Tally,
+        finding: &Finding,
+        first_unused_seed: Seed,
+        is_cancelled: IsCancelled<'_>,
+    ) -> RemedyReport {
+        with_token(is_cancelled, |token| {
+            self.search_remedy(tally, finding, first_unused_seed, token)
+        })
+    }
+
     renamed_methods! {
         fn cut_down(self: &Self, tally: &Tally, cache: &mut ShrinkCache, should_continue: impl Fn(ShrinkProgress) -> bool) -> Vec<Finding> = findings_with_progress;
     }

@@ -12,6 +12,8 @@
 //! 5. [`cause`] names the finding after a [`known`] weakness if that weakness's [`trigger`] occurs
 //!    in the shrunk run and its fix ends the violation. Otherwise the finding is new.
 //!
+//! The [`driver`] takes a campaign through these stages within a time limit, and stores it.
+//!
 //! *Architecture invariant:* results depend only on the profile and the seeds, never on the number
 //! of threads or machines.
 
@@ -27,6 +29,7 @@ pub mod coverage;
 mod cut;
 #[cfg(all(feature = "servers", unix))]
 pub mod differential;
+pub mod driver;
 pub mod effects;
 mod evidence;
 pub mod exhaustive;

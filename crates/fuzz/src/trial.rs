@@ -12,7 +12,7 @@ use crate::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::observe::{Observer, Record, Wants};
 use sim_runner::runner::record::{Ending, Silence, Summary};
-use sim_runner::runner::{self, Options};
+use sim_runner::runner::{self, Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
@@ -157,6 +157,10 @@ pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
 pub(crate) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
+    // An analysis may have thousands of runs left, and each would still build its cluster.
+    if cancellation::is_cancelled() {
+        return BTreeSet::new();
+    }
     if targets.iter().any(|target| target.promise().is_some()) {
         let mut broken = judge_with_promises(plan).broken;
         broken.retain(|signature| targets.contains(&signature));

@@ -2,26 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::Duration;
 
 use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::search::CampaignRun;
-use crate::cli::progress::Stopwatch;
 use sim_fuzz::campaign::Campaign;
+use sim_fuzz::driver::CampaignRun;
 use sim_fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
 use sim_store::time::Span;
-
-/// How long to run sample test cases for the time estimate.
-const SAMPLE_TIME: Duration = Duration::from_millis(250);
-/// Sampling also stops after one in this many of the remaining test cases.
-const SAMPLE_RATIO: u64 = 64;
-/// The distance between sampled test cases. It is a prime larger than any search, so the sample
-/// does not follow a pattern in the numbering.
-const SAMPLE_STRIDE: u64 = 2_654_435_761;
 
 /// Turns `campaign` into an exhaustive search if `--exhaustive` is given.
 pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
@@ -90,33 +79,12 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
     // The messages are only informational, so ignore write errors.
     let _ = writeln!(err, "{size}");
 
-    if let Some(estimate) = estimate_time(run, cases, remaining)? {
+    if let Some(estimate) = run.estimate_time(cases, remaining)? {
         let time = approx_duration(estimate.max(Span::secs(1)));
         let jobs = plural(run.jobs.current_num_threads(), "job");
         let _ = writeln!(err, "estimated time: {time} with {jobs}, plus the analysis of failures");
     }
     Ok(())
-}
-
-/// Runs a sample of all `cases`, and extrapolates its duration to the `remaining` ones.
-fn estimate_time(run: &CampaignRun, cases: u64, remaining: u64) -> CliResult<Option<Span>> {
-    let watch = Stopwatch::start();
-    let threads = run.jobs.current_num_threads() as u64;
-
-    let mut sampled = 0;
-    while sampled < remaining.div_ceil(SAMPLE_RATIO) && watch.elapsed() < SAMPLE_TIME {
-        // Growing batches keep all threads busy, as they are during the search.
-        let batch_size = threads.max(sampled / 2);
-        let indices = sampled + 1..=sampled + batch_size;
-        run.run_batch(indices.map(|index| Seed(index * SAMPLE_STRIDE % cases)).collect())?;
-        sampled += batch_size;
-    }
-    if sampled == 0 {
-        return Ok(None);
-    }
-
-    let micros_per_case = watch.elapsed().as_micros() as f64 / sampled as f64;
-    Ok(Some(Span((micros_per_case * remaining as f64) as u64)))
 }
 
 /// Returns the options in `args` that were given, each with its value.

@@ -1,22 +1,17 @@
 //! `sim fuzz`: searches for fault schedules that violate an invariant, and shrinks them.
 
 mod base;
-mod budget;
 mod comparison;
-mod directory;
-mod earlier;
+mod errors;
 mod exhaustive;
 mod on_server;
 mod part;
 mod printer;
-mod promise;
 #[cfg(unix)]
 mod real;
-mod search;
-mod seeds;
 mod show;
+mod status;
 
-use std::cell::Cell;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -25,13 +20,7 @@ use crate::cli::args::{
     FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs,
 };
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
-use crate::cli::fuzz::on_server::ServerRecord;
-use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::printer::ResultPrinter;
-use crate::cli::fuzz::promise::PromiseAnswer;
-use crate::cli::fuzz::search::{CampaignRun, Limits};
-use crate::cli::fuzz::seeds::{GAPS_MAX, Gap};
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::note_slow_build;
@@ -40,6 +29,11 @@ use crate::cli::versions;
 use crate::cli::{input, jobs};
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::cause::RuleChange;
+use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, OpenedCampaign, TEXT_REPORT};
+use sim_fuzz::driver::{
+    CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Gap, Limits, PromiseAnswer, SeedShard,
+    ServerRecord, check_same_server, earlier,
+};
 use sim_fuzz::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{Profile, VariedSetting};
@@ -61,9 +55,6 @@ const WITH_EACH: u64 = 200;
 const LONG_SEARCH: Duration = Duration::from_secs(1);
 /// The exit code for a merged campaign or an exhaustive search that has untried test cases.
 const INCOMPLETE: u8 = 4;
-
-const TEXT_REPORT: &str = "report.txt";
-const HTML_REPORT: &str = "report.html";
 
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
@@ -103,10 +94,12 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     // Validate the remaining options before the campaign's directory is touched.
     #[cfg(unix)]
     let replay_servers = real::servers(args)?;
-    let shard = SeedShard::of(args.shard.as_deref(), variable)?;
+    let shard = part::parse(args.shard.as_deref(), variable)?;
     let limits = limits(args, &campaign)?;
 
+    let signals = Signals::watch();
     let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
+    run.token = signals.token();
     show::note_unsaved_input(args);
     exhaustive::announce(&run, err)?;
     if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
@@ -118,8 +111,11 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         replay.run_args.extend(server.run_args());
     }
     let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
-    let (findings, interruption) = run.search(&limits, &mut printer, err)?;
-    let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
+    let (CampaignOutcome { findings, unfinished }, throughput) =
+        run.search(&limits, &mut printer)?;
+    // The message is only informational, so ignore write errors.
+    let _ = writeln!(err, "{}", status::throughput(throughput, run.server.is_some()));
+    let status = report(&run, &findings, !unfinished.is_empty(), &mut printer)?;
 
     // Replay the findings on real servers, unless a signal has arrived.
     #[cfg(unix)]
@@ -128,10 +124,10 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     {
         out.flush()?;
         // Everything is saved, so a signal may now end the process at once.
-        let earlier_signal = run.signals.release();
+        let earlier_signal = signals.release();
         if let Some(signal) = earlier_signal {
             // A signal that interrupted the search is reported below instead.
-            if interruption.is_none() {
+            if unfinished.is_empty() {
                 return Err(CliError::ChildExited(signal.exit_code()));
             }
         } else if args.format == FuzzFormat::Json {
@@ -142,9 +138,11 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
 
-    if let Some(interruption) = interruption {
+    if !unfinished.is_empty()
+        && let Some(signal) = signals.caught()
+    {
         let is_resumable = run.dir.is_some();
-        return Err(interruption.error(is_resumable));
+        return Err(status::interruption(signal, &unfinished, is_resumable));
     }
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
@@ -184,8 +182,6 @@ fn open_campaign(
     limits: &Limits,
     err: &mut dyn io::Write,
 ) -> CliResult<CampaignRun> {
-    let signals = Signals::watch();
-
     let is_bounded = campaign.profile.exhaustive.is_some() || limits.time.is_none();
     let first_seed = args.seeds.map_or(0, |seeds| seeds.first().0);
     let last_seed = if is_bounded { Some(limits.last) } else { None };
@@ -194,23 +190,24 @@ fn open_campaign(
 
     let (dir, state) = match &args.out {
         Some(path) => {
-            let (dir, state) = CampaignDir::open(path, &campaign, new_state, err)?;
+            let OpenedCampaign { dir, state, archive } =
+                CampaignDir::open(path, &campaign, new_state)?;
+            if let Some(archive) = archive {
+                // The message is only informational, so ignore write errors.
+                let _ = writeln!(
+                    err,
+                    "the simulator has changed, so all test cases run again; the earlier \
+                     results are now in {}",
+                    archive.display()
+                );
+            }
             (Some(dir), state)
         }
         None => (None, new_state),
     };
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
-    Ok(CampaignRun {
-        campaign,
-        server,
-        state,
-        dir,
-        jobs: jobs::pool(&args.jobs)?,
-        signals,
-        is_detailed,
-        answer: PromiseAnswer::default(),
-        replays: ReplayCache::default(),
-    })
+    let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
+    Ok(CampaignRun { server, dir, is_detailed, ..run })
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
@@ -372,7 +369,7 @@ fn save_reports(
 
     let mut text = opening.into_bytes();
     report.write_full(Some(&dir.findings()), &mut text)?;
-    dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))
+    Ok(dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?)
 }
 
 /// Returns the campaign if its results come from the current model.
@@ -411,6 +408,8 @@ fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let mut run = open_merged(args)?;
+    let signals = Signals::watch();
+    run.token = signals.token();
 
     // Any shard can rebuild a finding, because they all have the same settings.
     let mut replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
@@ -423,12 +422,15 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let lacks_shards = !gaps.is_empty();
     let time_limit = None;
     run.show_counterexample(time_limit, &mut printer)?;
-    let (findings, interruption) = run.analyse(lacks_shards, time_limit, &mut printer)?;
-    let status = report(&run, &findings, interruption.is_some(), &mut printer)?;
+    let CampaignOutcome { findings, unfinished } =
+        run.analyse(lacks_shards, time_limit, &mut printer)?;
+    let status = report(&run, &findings, !unfinished.is_empty(), &mut printer)?;
 
-    if let Some(interruption) = interruption {
+    if !unfinished.is_empty()
+        && let Some(signal) = signals.caught()
+    {
         let is_resumable = false;
-        return Err(interruption.error(is_resumable));
+        return Err(status::interruption(signal, &unfinished, is_resumable));
     }
     if lacks_shards {
         return Err(incomplete(&gaps));
@@ -445,21 +447,12 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
 
     let server = on_server::probe(args.on_server.as_ref())?;
     let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
-    on_server::check_same(&args.from[0], state.server.as_ref(), record.as_ref())?;
+    check_same_server(&args.from[0], state.server.as_ref(), record.as_ref())?;
     state.server = record;
 
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
-    Ok(CampaignRun {
-        campaign,
-        server,
-        state,
-        dir,
-        jobs: jobs::pool(&args.jobs)?,
-        signals: Signals::watch(),
-        is_detailed: true,
-        answer: PromiseAnswer::default(),
-        replays: ReplayCache::default(),
-    })
+    let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
+    Ok(CampaignRun { server, dir, ..run })
 }
 
 /// Runs `sim fuzz report`.
@@ -468,7 +461,7 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let output = OutputFile::at(&path, REPORTS)?;
 
-    let (findings, is_complete) = stored_findings(&campaign, &mut state);
+    let (findings, is_complete) = state.stored_findings(&campaign);
     let report = CampaignReport {
         tally: &state.tally,
         findings: &findings,
@@ -490,25 +483,6 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
         )?;
     }
     Ok(ExitStatus::Success)
-}
-
-/// Returns the findings that need no further shrinking, and whether they cover all failures.
-fn stored_findings(campaign: &Campaign, state: &mut CampaignState) -> (Vec<Finding>, bool) {
-    if let Some(findings) = earlier::findings(state) {
-        return (findings, true);
-    }
-    state.begin_shrinking();
-    if state.server.is_some() {
-        return FuzzedServer::stored_findings(&state.tally, &mut state.shrink_cache);
-    }
-
-    // The callback declines all work that the cache lacks.
-    let is_complete = Cell::new(true);
-    let findings = campaign.findings(&state.tally, &mut state.shrink_cache, || {
-        is_complete.set(false);
-        false
-    });
-    (findings, is_complete.get())
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.

@@ -1,58 +1,19 @@
-//! `sim fuzz --on-server`: the real server that a campaign runs on, and its record in the campaign.
+//! `sim fuzz --on-server`: the real server that a campaign runs on.
 
 use std::path::{Path, PathBuf};
-
-use serde::{Deserialize, Serialize};
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::servers::{program_error, run_error};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::kind::FaultKind;
-use sim_fuzz::on_server::{FuzzedServer, ServerIdentity};
+use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::tally::Tally;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
 use sim_servers::real_runner::{RunError, preflight};
 use sim_store::rng::Seed;
-
-/// The server on which a campaign's test cases have run.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct ServerRecord {
-    identity: ServerIdentity,
-    /// The path as the user last gave it. It only appears in replay commands, and is never
-    /// executed, because a campaign directory may come from someone else.
-    path: String,
-}
-
-impl ServerRecord {
-    pub(super) fn of(
-        server: Option<&FuzzedServer>,
-        path: Option<&PathBuf>,
-    ) -> Option<ServerRecord> {
-        Some(ServerRecord {
-            identity: server?.identity().clone(),
-            path: path?.display().to_string(),
-        })
-    }
-
-    /// Returns the options of `sim run` that replay a test case.
-    pub(super) fn run_args(&self) -> Vec<String> {
-        vec!["--server".to_owned(), self.path.clone()]
-    }
-
-    /// Describes the server, the faults that were left out, and the runs without a result.
-    pub(super) fn notes(&self, tally: &Tally) -> Vec<String> {
-        let faults = FuzzedServer::UNSUPPORTED.map(FaultKind::name).join(", ");
-        let mut notes = vec![format!("on {}, without the faults {faults}", self.identity)];
-        if let Some((seed, error)) = tally.incomplete.first_key_value() {
-            let count = plural(tally.incomplete.len(), "test case");
-            notes.push(format!("{count} could not be completed, first seed {seed}: {error}"));
-        }
-        notes
-    }
-}
 
 pub(super) fn probe(path: Option<&PathBuf>) -> CliResult<Option<FuzzedServer>> {
     path.map(|path| probe_program(path)).transpose()
@@ -84,31 +45,6 @@ pub(super) fn restrict(server: &FuzzedServer, profile: &mut Profile) -> CliResul
 pub(super) fn check(server: &FuzzedServer, campaign: &Campaign) -> CliResult<()> {
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     preflight(&plan, server.servers()).map_err(|all| run_error(&plan, RunError::Refused(all)))
-}
-
-/// Fails unless the campaign in `dir` ran on the expected server, or on the model if that is `None`.
-pub(super) fn check_same(
-    dir: &Path,
-    stored: Option<&ServerRecord>,
-    expected: Option<&ServerRecord>,
-) -> CliResult<()> {
-    let stored = stored.map(|record| &record.identity);
-    let expected = expected.map(|record| &record.identity);
-    if stored == expected {
-        return Ok(());
-    }
-
-    let message = format!(
-        "{} contains a campaign that ran on {}, not on {}",
-        dir.display(),
-        target_name(stored),
-        target_name(expected)
-    );
-    Err(CliError::usage(message, "pass the same build to `--on-server` for the whole campaign"))
-}
-
-fn target_name(server: Option<&ServerIdentity>) -> String {
-    server.map_or("the model".into(), ToString::to_string)
 }
 
 /// Fails if any run had no result, because such a search must not count as a pass.

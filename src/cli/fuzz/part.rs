@@ -1,57 +1,45 @@
 //! Parses `--shard`, which splits a campaign's seeds across processes.
 
-use serde::{Deserialize, Serialize};
-
 use crate::cli::error::{CliError, CliResult};
+use sim_fuzz::driver::SeedShard;
 
 /// The environment variables in which job schedulers pass a task index. The index must start at 0.
 const INDEX_VARIABLES: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
 
-/// One shard of a campaign. The seeds are distributed across the shards in round-robin order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SeedShard {
-    /// The zero-based shard index.
-    pub(super) number: u64,
-    /// The total number of shards.
-    pub(super) of: u64,
+/// Parses the value of `--shard`. If the index is omitted, it is read from the environment
+/// through `variable`.
+pub(super) fn parse(
+    shard: Option<&str>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> CliResult<SeedShard> {
+    const EXAMPLE: &str = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
+
+    let Some(text) = shard else { return Ok(SeedShard::WHOLE) };
+    let Some((index, count)) = text.split_once('/') else {
+        return Err(invalid(text, "expected INDEX/COUNT", EXAMPLE));
+    };
+
+    let index = if !index.is_empty() {
+        index.to_owned()
+    } else if let Some(value) = INDEX_VARIABLES.into_iter().find_map(variable) {
+        value
+    } else {
+        let hint = format!("pass an index, or set one of {}", INDEX_VARIABLES.join(", "));
+        return Err(invalid(text, "the index is missing", &hint));
+    };
+
+    let (Ok(number), Ok(count)) = (index.parse::<u64>(), count.parse::<u64>()) else {
+        let problem = "the index and the count must be non-negative integers";
+        return Err(invalid(text, problem, EXAMPLE));
+    };
+    if number >= count {
+        return Err(invalid(text, &format!("index {index} is out of range"), EXAMPLE));
+    }
+    Ok(SeedShard { number, of: count })
 }
 
-impl SeedShard {
-    /// Parses the value of `--shard`. If the index is omitted, it is read from the environment
-    /// through `variable`.
-    pub(super) fn of(
-        shard: Option<&str>,
-        variable: impl Fn(&str) -> Option<String>,
-    ) -> CliResult<SeedShard> {
-        const EXAMPLE: &str = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
-
-        let Some(text) = shard else { return Ok(SeedShard { number: 0, of: 1 }) };
-        let Some((index, count)) = text.split_once('/') else {
-            return Err(Self::invalid(text, "expected INDEX/COUNT", EXAMPLE));
-        };
-
-        let index = if !index.is_empty() {
-            index.to_owned()
-        } else if let Some(value) = INDEX_VARIABLES.into_iter().find_map(variable) {
-            value
-        } else {
-            let hint = format!("pass an index, or set one of {}", INDEX_VARIABLES.join(", "));
-            return Err(Self::invalid(text, "the index is missing", &hint));
-        };
-
-        let (Ok(number), Ok(count)) = (index.parse::<u64>(), count.parse::<u64>()) else {
-            let problem = "the index and the count must be non-negative integers";
-            return Err(Self::invalid(text, problem, EXAMPLE));
-        };
-        if number >= count {
-            return Err(Self::invalid(text, &format!("index {index} is out of range"), EXAMPLE));
-        }
-        Ok(SeedShard { number, of: count })
-    }
-
-    fn invalid(text: &str, problem: &str, hint: &str) -> CliError {
-        CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint)
-    }
+fn invalid(text: &str, problem: &str, hint: &str) -> CliError {
+    CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint)
 }
 
 #[cfg(test)]
@@ -63,7 +51,7 @@ mod tests {
             let found = variables.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        SeedShard::of(Some(text), variable).ok().map(|part| (part.number, part.of))
+        parse(Some(text), variable).ok().map(|part| (part.number, part.of))
     }
 
     #[test]

@@ -4,7 +4,10 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::FuzzFormat;
+use crate::cli::fuzz::status;
+use crate::cli::progress::Progress;
 use sim_fuzz::campaign::Finding;
+use sim_fuzz::driver::{ActivityGuard, CampaignActivity, CampaignObserver};
 use sim_fuzz::remedy::RemedyReport;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, counterexample, json, remedy};
 
@@ -15,12 +18,12 @@ pub(super) struct ResultPrinter<'a> {
     pub(super) replay: ReplayCommand,
 }
 
-impl ResultPrinter<'_> {
-    pub(super) fn counterexample(
-        &mut self,
-        first: &Finding,
-        replays: &ReplayCache,
-    ) -> io::Result<()> {
+impl CampaignObserver for ResultPrinter<'_> {
+    fn begin(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
+        Some(Box::new(Progress::start_logged(move |_| status::activity(&activity))))
+    }
+
+    fn counterexample(&mut self, first: &Finding, replays: &ReplayCache) -> io::Result<()> {
         match self.format {
             FuzzFormat::Text => {
                 write!(self.out, "{}", counterexample::text(first, &self.replay, replays))?
@@ -32,14 +35,16 @@ impl ResultPrinter<'_> {
         self.out.flush()
     }
 
-    pub(super) fn remedy(&mut self, report: &RemedyReport) -> io::Result<()> {
+    fn remedy(&mut self, report: &RemedyReport) -> io::Result<()> {
         match self.format {
             FuzzFormat::Text => write!(self.out, "{}", remedy::text(report))?,
             FuzzFormat::Json => writeln!(self.out, "{}", json::remedy(report))?,
         }
         self.out.flush()
     }
+}
 
+impl ResultPrinter<'_> {
     /// Prints the final results. `folder` holds the saved findings.
     pub(super) fn results(
         &mut self,

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::directory::CampaignDir;
 use crate::cli::progress::Progress;
 use sim_fuzz::campaign::Finding;
+use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::{directory, exhaustive};
+use crate::cli::fuzz::exhaustive;
 use crate::cli::{input, jobs, load};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
+use sim_fuzz::driver::directory;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
@@ -112,9 +113,8 @@ fn rebuilt(
     seed: Seed,
     id: &str,
 ) -> CliResult<Option<String>> {
-    let is_cancelled = || false;
     let tally = match server {
-        Some(server) => server.run(campaign, vec![seed], &is_cancelled),
+        Some(server) => server.run_cases(campaign, vec![seed]),
         None => campaign.run_one(seed),
     };
     let tally = tally.map_err(CliError::Rejected)?;
@@ -122,7 +122,7 @@ fn rebuilt(
     let Some(signature) = signature else { return Ok(None) };
 
     let shrunk = match server {
-        Some(server) => server.shrink(&campaign.plan(seed), signature, &is_cancelled),
+        Some(server) => server.shrink_case(&campaign.plan(seed), signature),
         None => campaign.shrink(seed, signature),
     };
     Ok(shrunk.map(|shrunk| replay::diagnosed(&shrunk, signature)))

@@ -10,9 +10,9 @@ use std::time::Duration;
 use rustix::process::Signal as RawSignal;
 use signal_hook::flag;
 
-use crate::cli::progress::Stopwatch;
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_servers::real::RealError;
 use sim_servers::real::child::{SupervisedCommand, is_ignored};
 

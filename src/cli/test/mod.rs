@@ -25,12 +25,13 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::jobs;
 use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
-use crate::cli::progress::{Stopwatch, note_slow_build_for};
+use crate::cli::progress::note_slow_build_for;
 use crate::cli::test::case::{TestCase, TestMode};
 use crate::cli::test::outcome::CaseResult;
 use crate::cli::test::print::TestPrinter;
 use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_runner::sweep::Seeds;
 
 pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {

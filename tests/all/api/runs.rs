@@ -136,6 +136,49 @@ fn fuzzer_validates_its_settings_and_counts_its_cases() -> Result {
 }
 
 #[test]
+fn fuzzer_starts_no_work_after_its_time_limit() -> Result {
+    let mut fuzzer = Fuzzer::build(Seed(0)).profile(SMALL_PROFILE).start()?;
+    assert!(fuzzer.run_for(Duration::ZERO)?.is_empty());
+    assert_eq!(fuzzer.cases(), 0);
+
+    // The expired limit must not cancel later runs.
+    let mut unlimited = Fuzzer::build(Seed(0)).profile(SMALL_PROFILE).start()?;
+    unlimited.run(1)?;
+    fuzzer.run(1)?;
+    assert_eq!(fuzzer.cases(), 1);
+    assert!(fuzzer.untested().eq(unlimited.untested()));
+    Ok(())
+}
+
+#[test]
+fn fuzzer_and_command_line_resume_the_same_directory() -> Result {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::write(root.path().join("small.toml"), SMALL_PROFILE).unwrap();
+    let assert_runs_one_case = |seeds| {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_sim"))
+            .args(["fuzz", "--profile", "small.toml", "--out", "campaign", "--seeds", seeds])
+            .current_dir(root.path())
+            .output()
+            .unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && stderr.contains("1 test case in "), "{stderr}");
+    };
+    let stored = || Fuzzer::build(Seed(0)).directory(root.path().join("campaign"));
+
+    assert_runs_one_case("0..0");
+    let mut fuzzer = stored().profile(SMALL_PROFILE).start()?;
+    assert_eq!(fuzzer.cases(), 1);
+    fuzzer.run(1)?;
+    assert_runs_one_case("0..2");
+    assert_eq!(stored().profile(SMALL_PROFILE).start()?.cases(), 3);
+
+    let error = stored().start().unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::InvalidInput);
+    assert!(error.to_string().ends_with("a campaign with a different profile"), "{error}");
+    Ok(())
+}
+
+#[test]
 #[ignore = "slow"]
 fn fuzzer_finds_a_defect_and_its_scenario_replays() -> Result {
     let mut fuzzer =

@@ -18,6 +18,7 @@ use crate::signature::{Signature, property};
 use crate::tally::Tally;
 use crate::triage::{self, FailureClass, HarmClass};
 use crate::trial;
+use sim_runner::runner::cancellation::{self, CancellationToken};
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
 
@@ -42,6 +43,11 @@ pub(crate) struct Postponed;
 
 /// The shrunk test case, or `None` if the violation could not be reproduced.
 pub(crate) type ShrinkAttempt = Result<Option<Shrunk>, Postponed>;
+
+/// Discards a result that may be based on cancelled runs.
+pub(super) fn unless_cancelled<T>(result: T) -> Result<T, Postponed> {
+    if cancellation::is_cancelled() { Err(Postponed) } else { Ok(result) }
+}
 
 /// Triages and shrinks the failures in `tally`. `should_continue` is called before each step whose
 /// result is not in `cache`.
@@ -68,7 +74,11 @@ pub(crate) fn findings(
                 if !should_continue(progress) {
                     break;
                 }
-                triage_batch(campaign, &queue[index..], cache);
+                if triage_batch(campaign, &queue[index..], cache).is_err() {
+                    // The caller learns of the pending work from this call.
+                    should_continue(progress);
+                    break;
+                }
             }
             let likely_fix = cache.likely.get(&cache_key).copied().flatten();
             let Ok(plan) = campaign.case(case.seed).plan() else { continue };
@@ -216,12 +226,17 @@ fn unclassified_queue(tally: &Tally) -> Vec<QueuedFailure<'_>> {
 }
 
 /// Finds the likely fixes for the next few failures in parallel.
-fn triage_batch(campaign: &Campaign, queue: &[QueuedFailure<'_>], cache: &mut ShrinkCache) {
+fn triage_batch(
+    campaign: &Campaign,
+    queue: &[QueuedFailure<'_>],
+    cache: &mut ShrinkCache,
+) -> Result<(), Postponed> {
     let pending = queue.iter().filter(|case| !cache.likely.contains_key(&case.hit()));
     let batch: Vec<_> = pending.take(BATCH_SIZE).collect();
     let fixes: Vec<_> =
         batch.into_par_iter().map(|case| (case.hit(), case.likely_fix(campaign))).collect();
-    cache.likely.extend(fixes);
+    cache.likely.extend(unless_cancelled(fixes)?);
+    Ok(())
 }
 
 struct RankedFinding {
@@ -335,9 +350,13 @@ fn may_merge(one: &Signature, other: &Signature) -> bool {
 /// Returns true if the shrunk scenario of `finding` also has the violation `other`.
 fn also_violates(finding: &Finding, other: &Signature) -> bool {
     // The model is no evidence for a finding on a real server.
-    finding.shrunk.on_server.is_none()
-        && may_merge(&finding.signature, other)
-        && trial::load(&finding.shrunk.file).is_ok_and(|plan| trial::violates(&plan, other))
+    if finding.shrunk.on_server.is_some() || !may_merge(&finding.signature, other) {
+        return false;
+    }
+    let Ok(plan) = trial::load(&finding.shrunk.file) else { return false };
+
+    // A cancelled pass must still merge its cached findings, so this run gets its own token.
+    CancellationToken::default().apply(|| trial::violates(&plan, other))
 }
 
 fn add_signature(finding: &mut Finding, signature: &Signature) {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::dedup::FailureSource;
+use crate::campaign::dedup::{FailureSource, unless_cancelled};
 use crate::cause::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
 use crate::generate::{self, TestCase};
@@ -240,7 +240,7 @@ impl Campaign {
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        let shrink = |seed, target: &Signature| Ok(self.shrink(seed, target));
+        let shrink = |seed, target: &Signature| unless_cancelled(self.shrink(seed, target));
         dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
     }
 
@@ -252,7 +252,8 @@ impl Campaign {
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        let shrink = |seed, target: &Signature| Ok(self.shrink_and_name(seed, target));
+        let shrink =
+            |seed, target: &Signature| unless_cancelled(self.shrink_and_name(seed, target));
         dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
     }
 }

@@ -5,12 +5,11 @@ use crate::on_server::{FuzzedServer, IncompleteRun};
 use crate::signature::Signature;
 use crate::trial;
 use sim_engine::invariants::{Invariant, Report};
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::{Silence, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-
-pub type IsCancelled<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// The work was stopped by the caller, or by a [problem of the host](BuildPair::host_problem).
 #[derive(Debug, Clone, Copy)]
@@ -117,15 +116,19 @@ impl Build {
         &self,
         plan: &Plan,
         mode: RunMode,
-        is_cancelled: IsCancelled<'_>,
+        token: &CancellationToken,
     ) -> Result<RunOutcome, Cancelled> {
-        if is_cancelled() {
+        if token.is_cancelled() {
             return Err(Cancelled);
         }
-        let result = match mode {
-            RunMode::AsWritten => self.run_as_written(plan, is_cancelled),
-            RunMode::Search => self.search(plan, is_cancelled),
-        };
+        let result = token.apply(|| match mode {
+            RunMode::AsWritten => self.run_as_written(plan),
+            RunMode::Search => self.search(plan),
+        });
+        // Only a real server's run reports its cancellation as an error.
+        if self.server().is_none() && token.is_cancelled() {
+            return Err(Cancelled);
+        }
         // A problem that one run has reported may also have broken the concurrent ones.
         if self.server().is_some_and(|server| server.host_problem().is_some()) {
             return Err(Cancelled);
@@ -143,11 +146,7 @@ impl Build {
         Ok(RunOutcome::failing(symptom))
     }
 
-    fn run_as_written(
-        &self,
-        plan: &Plan,
-        is_cancelled: IsCancelled<'_>,
-    ) -> Result<RunOutcome, IncompleteRun> {
+    fn run_as_written(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
         let Some(server) = self.server() else {
             let run =
                 runner::run(plan, &Options { judged: true, ..Options::default() }, &mut Silence);
@@ -159,19 +158,15 @@ impl Build {
             ));
         };
 
-        let run = server.run_as_written(plan, is_cancelled)?;
+        let run = server.run_as_written(plan)?;
         let report = run.report.unwrap_or_default();
         Ok(RunOutcome::of_script(plan, run.summary, &report, run.crash_site.as_deref()))
     }
 
-    fn search(
-        &self,
-        plan: &Plan,
-        is_cancelled: IsCancelled<'_>,
-    ) -> Result<RunOutcome, IncompleteRun> {
+    fn search(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
         let ends_at_rest = true;
         let result = match self.server() {
-            Some(server) => server.judge(plan, ends_at_rest, is_cancelled)?,
+            Some(server) => server.judge_case(plan, ends_at_rest)?,
             None => trial::judge_with_promises(plan),
         };
         if result.is_cut_short() {

@@ -5,10 +5,11 @@ use std::fmt;
 
 use rayon::prelude::*;
 
-use crate::comparison::build::{Build, BuildPair, Cancelled, IsCancelled, RunMode, RunOutcome};
+use crate::comparison::build::{Build, BuildPair, Cancelled, RunMode, RunOutcome};
 use crate::comparison::symptom::Symptom;
 use crate::generate::with_version;
 use crate::trial;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
@@ -103,13 +104,13 @@ impl SeedRuns {
         &self,
         build: &Build,
         offset: usize,
-        is_cancelled: IsCancelled<'_>,
+        token: &CancellationToken,
     ) -> Result<RunOutcome, Cancelled> {
         let Some(plan) = self.plan_at(offset) else {
             let reason = format!("the scenario is invalid for {}", build.version());
             return Ok(RunOutcome::failing(Symptom::Untestable(reason)));
         };
-        build.run(&plan, self.mode, is_cancelled)
+        build.run(&plan, self.mode, token)
     }
 
     /// Returns the outcome of a seed. If a fresh seed has to run, other threads run the next ones.
@@ -117,14 +118,14 @@ impl SeedRuns {
         &mut self,
         build: &Build,
         offset: usize,
-        is_cancelled: IsCancelled<'_>,
+        token: &CancellationToken,
     ) -> Result<&RunOutcome, Cancelled> {
         if !self.outcomes.contains_key(&offset) {
             let count =
                 if offset == 0 { 1 } else { rayon::current_num_threads().min(PARALLEL_SEEDS) };
             let outcomes: Result<Vec<_>, _> = (offset..offset + count)
                 .into_par_iter()
-                .map(|offset| self.run(build, offset, is_cancelled))
+                .map(|offset| self.run(build, offset, token))
                 .collect();
             self.outcomes.extend((offset..).zip(outcomes?));
         }

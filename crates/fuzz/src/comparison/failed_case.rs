@@ -1,9 +1,10 @@
 //! Decides whether the failure of a case is specific to the new build.
 
-use crate::comparison::build::{BuildPair, Cancelled, IsCancelled};
+use crate::comparison::build::{BuildPair, Cancelled};
 use crate::comparison::case::ComparedCase;
 use crate::comparison::sequential::{self, Patience};
 use crate::comparison::symptom::Symptom;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_store::rng::Seed;
 
 /// The number of fresh seeds that the baseline must survive for a rare crash to count as new.
@@ -91,7 +92,7 @@ impl SymptomTest {
         case: &mut ComparedCase,
         builds: &BuildPair,
         patience: Patience,
-        is_cancelled: IsCancelled<'_>,
+        token: &CancellationToken,
     ) -> Result<(), Cancelled> {
         while self.is_open() && !self.counts.is_decisive(self.required_evidence) {
             let SeedCounts { new_failures, new_runs, .. } = self.counts;
@@ -100,14 +101,14 @@ impl SymptomTest {
                     self.standing = Standing::Rare;
                     return Ok(());
                 }
-                self.run_baseline(1 + SEEDS_FOR_RARE_CRASH, case, builds, is_cancelled)?;
+                self.run_baseline(1 + SEEDS_FOR_RARE_CRASH, case, builds, token)?;
                 break;
             }
 
             // A pass adds little or no evidence, so the baseline catches up only after a failure.
-            let outcome = case.new.get(&builds.new, self.offset(new_runs), is_cancelled)?;
+            let outcome = case.new.get(&builds.new, self.offset(new_runs), token)?;
             if outcome.shows(&self.symptom) {
-                self.run_baseline(new_runs + 1, case, builds, is_cancelled)?;
+                self.run_baseline(new_runs + 1, case, builds, token)?;
                 self.counts.new_failures += 1;
             }
             self.counts.new_runs += 1;
@@ -125,11 +126,11 @@ impl SymptomTest {
         total: usize,
         case: &mut ComparedCase,
         builds: &BuildPair,
-        is_cancelled: IsCancelled<'_>,
+        token: &CancellationToken,
     ) -> Result<(), Cancelled> {
         while self.is_open() && self.counts.baseline_runs < total {
             let offset = self.offset(self.counts.baseline_runs);
-            let outcome = case.baseline.get(&builds.baseline, offset, is_cancelled)?;
+            let outcome = case.baseline.get(&builds.baseline, offset, token)?;
             self.counts.baseline_runs += 1;
 
             if outcome.shares(&self.symptom) {
@@ -197,14 +198,9 @@ impl FailedCase {
     }
 
     /// Runs fresh seeds until a symptom is confirmed, all tests have ended, or the work is cancelled.
-    pub fn examine(
-        &mut self,
-        builds: &BuildPair,
-        patience: Patience,
-        is_cancelled: IsCancelled<'_>,
-    ) {
+    pub fn examine(&mut self, builds: &BuildPair, patience: Patience, token: &CancellationToken) {
         for test in &mut self.tests {
-            let result = test.resume(&mut self.case, builds, patience, is_cancelled);
+            let result = test.resume(&mut self.case, builds, patience, token);
             if result.is_err() || test.standing == Standing::Confirmed {
                 return;
             }
@@ -236,7 +232,9 @@ mod tests {
         test.required_evidence = sequential::required_evidence(0);
         let mut failed = FailedCase { case, tests: vec![test] };
         let builds = BuildPair { new: Build::Model("6.2.3"), baseline: Build::Model("6.2.3") };
-        failed.examine(&builds, Patience::Brief, &|| true);
+        let token = CancellationToken::default();
+        token.cancel();
+        failed.examine(&builds, Patience::Brief, &token);
         failed.standing()
     }
 

@@ -10,14 +10,16 @@ mod case;
 mod failed_case;
 mod regression;
 mod results;
+mod schedule;
 mod sequential;
 mod symptom;
 
-pub use build::{Build, BuildPair, Cancelled, IsCancelled};
+pub use build::{Build, BuildPair, Cancelled};
 pub use case::{CaseId, ComparedCase};
 pub use failed_case::{FailedCase, SeedCounts, Standing};
 pub use regression::Regression;
 pub use results::{
     CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, EvidenceGap,
 };
+pub use schedule::{ComparisonError, ComparisonObserver, ComparisonRun, Suite};
 pub use sequential::Patience;

@@ -1,12 +1,13 @@
 //! Turns a confirmed difference into a short scenario that `sim run` replays.
 
-use crate::comparison::build::{BuildPair, Cancelled, IsCancelled, RunMode};
+use crate::comparison::build::{BuildPair, Cancelled, RunMode};
 use crate::comparison::case::ComparedCase;
 use crate::comparison::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
 use crate::comparison::sequential::{self, Patience};
 use crate::comparison::symptom::Symptom;
 use crate::shrink::{ShrinkScope, focused_on, shrink_while};
 use crate::trial;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
@@ -31,28 +32,24 @@ pub struct Regression {
 impl FailedCase {
     /// Returns a confirmed case as it is. Returns `None` if a complete run does not fail.
     #[must_use]
-    pub fn unshrunk(
-        &self,
-        builds: &BuildPair,
-        is_cancelled: IsCancelled<'_>,
-    ) -> Option<Regression> {
-        replay(&self.case, self.leading_test(), builds, is_cancelled)
+    pub fn unshrunk(&self, builds: &BuildPair, token: &CancellationToken) -> Option<Regression> {
+        replay(&self.case, self.leading_test(), builds, token)
     }
 
-    /// Shrinks a confirmed test case until `stops_shrinking`, and rechecks the result with fresh
-    /// seeds. Returns `None` if that yields no smaller regression.
+    /// Shrinks a confirmed test case until `shrink_token` is cancelled, and rechecks the result with
+    /// fresh seeds. Returns `None` if that yields no smaller regression.
     #[must_use]
     pub fn shrunk(
         &self,
         builds: &BuildPair,
-        stops_shrinking: IsCancelled<'_>,
-        is_cancelled: IsCancelled<'_>,
+        shrink_token: &CancellationToken,
+        token: &CancellationToken,
     ) -> Option<Regression> {
         let original = self.case.file.as_ref()?;
         let confirmed = self.leading_test();
         let scope = confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of);
         let (file, _) = shrink_while(original, scope, CANDIDATES_MAX, &|candidate| {
-            still_differs(candidate, confirmed, builds, stops_shrinking).unwrap_or(false)
+            still_differs(candidate, confirmed, builds, shrink_token).unwrap_or(false)
         });
         if file == *original {
             return None;
@@ -66,11 +63,11 @@ impl FailedCase {
             skipped_seeds: confirmed.counts.new_runs.max(confirmed.counts.baseline_runs),
             ..SymptomTest::new(confirmed.symptom.clone())
         };
-        recheck.resume(&mut case, builds, Patience::Thorough, is_cancelled).ok()?;
+        recheck.resume(&mut case, builds, Patience::Thorough, token).ok()?;
         if recheck.standing != Standing::Confirmed {
             return None;
         }
-        Some(Regression { is_shrunk: true, ..replay(&case, &recheck, builds, is_cancelled)? })
+        Some(Regression { is_shrunk: true, ..replay(&case, &recheck, builds, token)? })
     }
 }
 
@@ -78,19 +75,19 @@ fn still_differs(
     candidate: &ScenarioFile,
     test: &SymptomTest,
     builds: &BuildPair,
-    is_cancelled: IsCancelled<'_>,
+    token: &CancellationToken,
 ) -> Result<bool, Cancelled> {
     let Ok(case) = ComparedCase::generated(candidate.clone(), builds) else { return Ok(false) };
 
     // A second seed keeps a reliable failure from shrinking to a race.
     let seeds = if test.counts.new_failures == test.counts.new_runs { 2 } else { 1 };
     for offset in 0..seeds {
-        if !case.new.run(&builds.new, offset, is_cancelled)?.shows(&test.symptom) {
+        if !case.new.run(&builds.new, offset, token)?.shows(&test.symptom) {
             return Ok(false);
         }
     }
 
-    let baseline = case.baseline.run(&builds.baseline, 0, is_cancelled)?;
+    let baseline = case.baseline.run(&builds.baseline, 0, token)?;
     Ok(!baseline.shares(&test.symptom) && baseline.obstacle().is_none())
 }
 
@@ -99,7 +96,7 @@ fn replay(
     case: &ComparedCase,
     test: &SymptomTest,
     builds: &BuildPair,
-    is_cancelled: IsCancelled<'_>,
+    token: &CancellationToken,
 ) -> Option<Regression> {
     let mut file = case.file.clone();
     let mut plan = case.new.plan_at(0)?;
@@ -111,7 +108,7 @@ fn replay(
     }
 
     // A violation appears as the failure of the step that checks it, if the script has one.
-    let outcome = builds.new.run(&plan, RunMode::AsWritten, is_cancelled).ok()?;
+    let outcome = builds.new.run(&plan, RunMode::AsWritten, token).ok()?;
     if outcome.failure.is_none() && !outcome.shows(&test.symptom) {
         return None;
     }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::comparison::build::{BuildPair, IsCancelled, RunOutcome};
+use crate::comparison::build::{BuildPair, RunOutcome};
 use crate::comparison::case::{CaseId, ComparedCase};
 use crate::comparison::failed_case::{FailedCase, Standing, SymptomTest};
 use crate::comparison::regression::Regression;
 use crate::comparison::sequential;
 use crate::comparison::symptom::Symptom;
 use sim_engine::invariants::Invariant;
+use sim_runner::runner::cancellation::CancellationToken;
 
 #[derive(Debug)]
 pub enum CaseStatus {
@@ -54,10 +55,10 @@ impl CaseRecord {
         id: CaseId,
         mut case: ComparedCase,
         builds: &BuildPair,
-        cancels_new: IsCancelled<'_>,
-        cancels_baseline: IsCancelled<'_>,
+        new_token: &CancellationToken,
+        baseline_token: &CancellationToken,
     ) -> CaseRecord {
-        let Ok(RunOutcome { symptoms, checked, .. }) = case.new.run(&builds.new, 0, cancels_new)
+        let Ok(RunOutcome { symptoms, checked, .. }) = case.new.run(&builds.new, 0, new_token)
         else {
             return CaseRecord::new(id, CaseStatus::NotRun);
         };
@@ -68,7 +69,7 @@ impl CaseRecord {
         let mut tests: Vec<SymptomTest> = symptoms.into_iter().map(SymptomTest::new).collect();
         for test in &mut tests {
             // A cancelled test stays pending.
-            let _ = test.run_baseline(1, &mut case, builds, cancels_baseline);
+            let _ = test.run_baseline(1, &mut case, builds, baseline_token);
         }
         let status = CaseStatus::Failed(Box::new(FailedCase { case, tests }));
         CaseRecord { checked, ..CaseRecord::new(id, status) }

@@ -14,8 +14,8 @@ use crate::signature::Signature;
 use crate::tally::Tally;
 use crate::trial::{self, TrialResult};
 use sim_runner::report::timeline::TimelineReport;
-use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
+use sim_runner::runner::{Options, cancellation};
 use sim_runner::story::Timeline;
 use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_scenario::file::ScenarioFile;
@@ -32,23 +32,25 @@ const COMMON: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
     /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
-    /// is called before each test case. `is_cancelled` abandons the one that is being shrunk.
-    pub fn findings(
+    /// is called before each test case. Cancellation postpones the one that is being shrunk.
+    pub(crate) fn shrink_failures(
         &self,
         campaign: &Campaign,
         tally: &Tally,
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Vec<Finding> {
-        let is_cancelled = &|| is_cancelled() || self.host_problem().is_some();
         let shrink = |seed, target: &Signature| {
-            let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
-            if is_cancelled() { Err(Postponed) } else { Ok(shrunk) }
+            let shrunk = self.shrink_case(&campaign.plan(seed), target);
+            if self.must_stop() { Err(Postponed) } else { Ok(shrunk) }
         };
         dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
-            should_continue(next) && !is_cancelled()
+            should_continue(next) && !self.must_stop()
         })
+    }
+
+    fn must_stop(&self) -> bool {
+        cancellation::is_cancelled() || self.host_problem().is_some()
     }
 
     /// Returns the findings that have already been shrunk, and whether they are all. This needs
@@ -64,13 +66,8 @@ impl FuzzedServer {
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.
-    pub fn shrink(
-        &self,
-        file: &ScenarioFile,
-        target: &Signature,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
-    ) -> Option<Shrunk> {
-        let oracle = ServerOracle { server: self, target, is_cancelled };
+    pub fn shrink_case(&self, file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
+        let oracle = ServerOracle { server: self, target };
         let scope = ShrinkScope::of(target);
         if target.is_crash() {
             return oracle.shrink(file, scope, &|_| true);
@@ -86,7 +83,7 @@ impl FuzzedServer {
         if target.promise().is_none()
             && let Some(failing) = in_model.first()
             && (in_model.len() == COMMON || !with_next_seeds(file, SERVER_SEEDS).all(recurs))
-            && !is_cancelled()
+            && !self.must_stop()
             && let Some(on_model) = shrink::named(failing, target, Effort::Campaign)
         {
             return oracle.adopt(on_model.analysed(target), file);
@@ -109,6 +106,9 @@ impl FuzzedServer {
             real_runner::run(&plan, &self.servers, &Options::default(), &mut script)
                 .inspect_err(|error| self.note_error(error))
                 .ok()?;
+        if self.must_stop() {
+            return None;
+        }
         let failure = match &summary.failure {
             Some(failure) => format!("{}: {}", failure.message, failure.label),
             None => String::new(),
@@ -164,7 +164,6 @@ impl FuzzedServer {
 struct ServerOracle<'a> {
     server: &'a FuzzedServer,
     target: &'a Signature,
-    is_cancelled: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl ServerOracle<'_> {
@@ -220,8 +219,11 @@ impl ServerOracle<'_> {
     }
 
     fn failing_run(&self, file: &ScenarioFile, ends_at_rest: bool) -> Option<TrialResult> {
+        if self.server.must_stop() {
+            return None;
+        }
         let plan = trial::load(file).ok()?;
-        let result = self.server.judge(&plan, ends_at_rest, self.is_cancelled).ok()?;
+        let result = self.server.judge_case(&plan, ends_at_rest).ok()?;
         result.broken.contains(self.target).then_some(result)
     }
 }

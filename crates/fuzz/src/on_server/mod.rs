@@ -5,7 +5,6 @@ mod findings;
 pub use crate::server_evidence::ServerEvidence;
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -21,8 +20,8 @@ use crate::signature::Signature;
 use crate::tally::Tally;
 use crate::trial::{self, TrialResult};
 use sim_engine::world::Stats;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Record, Sink, Summary};
+use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::{Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_servers::real_runner::{self, RealFinished, RunError, Servers};
@@ -61,19 +60,6 @@ pub enum IncompleteRun {
     Script(String),
     #[error("the run was cancelled")]
     Cancelled,
-}
-
-/// A sink that ignores all records, and ends the run on request.
-struct Cancellation<'a>(&'a (dyn Fn() -> bool + Sync));
-
-impl Sink for Cancellation<'_> {
-    fn record(&mut self, _: &Record) -> ControlFlow<()> {
-        ControlFlow::Continue(())
-    }
-
-    fn is_cancelled(&self) -> bool {
-        (self.0)()
-    }
 }
 
 impl FuzzedServer {
@@ -126,13 +112,9 @@ impl FuzzedServer {
     }
 
     /// Runs a scenario as `sim run --check` does.
-    pub(crate) fn run_as_written(
-        &self,
-        plan: &Plan,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
-    ) -> Result<RealFinished, IncompleteRun> {
+    pub(crate) fn run_as_written(&self, plan: &Plan) -> Result<RealFinished, IncompleteRun> {
         let options = Options { judged: true, ..Options::default() };
-        let run = real_runner::run(plan, &self.servers, &options, &mut Cancellation(is_cancelled))
+        let run = real_runner::run(plan, &self.servers, &options, &mut Silence)
             .inspect_err(|error| self.note_error(error))?;
         if run.summary.ending == Ending::CANCELLED {
             return Err(IncompleteRun::Cancelled);
@@ -149,38 +131,26 @@ impl FuzzedServer {
     }
 
     /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`],
-    /// and so are those that end because `is_cancelled` returns true.
+    /// and so are those that are cancelled.
     ///
     /// # Errors
     /// Fails if a generated test case is invalid, which indicates a bug in the generator.
-    pub fn run(
-        &self,
-        campaign: &Campaign,
-        seeds: Vec<Seed>,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
-    ) -> Result<Tally, Box<Rejected>> {
-        seeds
-            .into_par_iter()
-            .with_max_len(1)
-            .map(|seed| self.run_one(campaign, seed, is_cancelled))
-            .try_reduce(Tally::default, |mut total, tally| {
-                total.merge(&tally);
-                Ok(total)
-            })
+    pub fn run_cases(&self, campaign: &Campaign, seeds: Vec<Seed>) -> Result<Tally, Box<Rejected>> {
+        let tallies =
+            seeds.into_par_iter().with_max_len(1).map(|seed| self.run_one(campaign, seed));
+        tallies.try_reduce(Tally::default, |mut total, tally| {
+            total.merge(&tally);
+            Ok(total)
+        })
     }
 
-    fn run_one(
-        &self,
-        campaign: &Campaign,
-        seed: Seed,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
-    ) -> Result<Tally, Box<Rejected>> {
+    fn run_one(&self, campaign: &Campaign, seed: Seed) -> Result<Tally, Box<Rejected>> {
         // Load the text, so that the run is exactly that of `sim run`.
         let file = campaign.plan(seed);
         let plan = trial::load(&file)?;
 
         let mut tally = Tally::default();
-        match self.judge(&plan, true, is_cancelled) {
+        match self.judge_case(&plan, true) {
             Ok(result) => tally.add(seed, Kinds::of(&file), &result),
             Err(error) => tally.add_incomplete(seed, error.to_string()),
         }
@@ -191,13 +161,12 @@ impl FuzzedServer {
     ///
     /// # Errors
     /// Fails if a server hangs or does not start, or if the script does not finish.
-    pub fn judge(
+    pub fn judge_case(
         &self,
         plan: &Plan,
         ends_at_rest: bool,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Result<TrialResult, IncompleteRun> {
-        if is_cancelled() {
+        if cancellation::is_cancelled() {
             return Err(IncompleteRun::Cancelled);
         }
 
@@ -210,9 +179,9 @@ impl FuzzedServer {
         // The plan is rerun after each broken promise, so the last run gets furthest.
         let mut last_run = None;
         let mut broken = trial::broken_promises(plan, |variant| {
-            let mut sink = Cancellation(is_cancelled);
-            let run = real_runner::run_variant(variant, plan, &self.servers, &options, &mut sink)
-                .inspect_err(|error| self.note_error(error));
+            let run =
+                real_runner::run_variant(variant, plan, &self.servers, &options, &mut Silence)
+                    .inspect_err(|error| self.note_error(error));
             let summary = match &run {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
                 _ => undecided_summary(),
@@ -248,12 +217,11 @@ impl FuzzedServer {
     ) -> Result<Option<usize>, IncompleteRun> {
         let mut plan = plan.clone();
         let ends_at_rest = true;
-        let is_cancelled = || false;
 
         let mut count = 0;
         let mut has_evidence = false;
         for _ in 0..runs {
-            let result = self.judge(&plan, ends_at_rest, &is_cancelled)?;
+            let result = self.judge_case(&plan, ends_at_rest)?;
             let is_reproduced = result.broken.iter().any(|signature| {
                 signature.invariant == target.invariant && signature.promise() == target.promise()
             });

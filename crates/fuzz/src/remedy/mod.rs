@@ -21,6 +21,7 @@ use crate::exhaustive::ScheduleSpace;
 use crate::tally::Tally;
 use crate::trial;
 use sim_runner::runner::Options;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::Story;
 use sim_scenario::file::ScenarioFile;
@@ -108,13 +109,13 @@ pub struct RemedyEvidence {
 impl Campaign {
     /// Looks for a configuration change with which all of the user's `expect` steps pass. `finding`
     /// is a shrunk counterexample, and the seeds from `first_unused_seed` on are not part of
-    /// `tally`. `is_cancelled` is called before each test case.
-    pub fn find_remedy(
+    /// `tally`. `token` is checked before each test case.
+    pub fn search_remedy(
         &self,
         tally: &Tally,
         finding: &Finding,
         first_unused_seed: Seed,
-        is_cancelled: &(dyn Fn() -> bool + Sync),
+        token: &CancellationToken,
     ) -> RemedyReport {
         let Some((base, faultless)) = self.ground.as_ref().zip(self.faultless_plan()) else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
@@ -136,7 +137,7 @@ impl Campaign {
             first_unused_seed,
             cases_per_search,
             searched: 0,
-            is_cancelled,
+            token,
         };
         search.run(&Remedy::candidates(base, &faultless))
     }
@@ -200,7 +201,7 @@ struct RemedySearch<'a> {
     cases_per_search: u64,
     /// The number of test cases in all new searches so far.
     searched: u64,
-    is_cancelled: &'a (dyn Fn() -> bool + Sync),
+    token: &'a CancellationToken,
 }
 
 /// The result of one test case of a new search.
@@ -235,7 +236,7 @@ impl RemedySearch<'_> {
     /// Tests one candidate, starting with the cheapest checks.
     fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, Rejection> {
         for (index, file) in self.counterexamples.iter().enumerate() {
-            if (self.is_cancelled)() {
+            if self.token.is_cancelled() {
                 return Ok(RemedyVerdict::CutShort(None));
             }
 
@@ -326,7 +327,7 @@ impl RemedySearch<'_> {
 
     /// Runs one test case with the remedy. The first few also run without it, to measure its cost.
     fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> CaseResult {
-        if (self.is_cancelled)() {
+        if self.token.is_cancelled() {
             return CaseResult::Cancelled;
         }
         let file = remedy.applied_to(&schedules.plan(self.seed(schedules, index)));

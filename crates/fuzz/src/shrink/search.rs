@@ -10,6 +10,7 @@ use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{Goal, PredicateGoal, ShrinkGoal, ShrinkScope};
 use crate::shrink::{added, ending, idle, nodes, settings, times};
 use crate::trial;
+use sim_runner::runner::cancellation;
 
 /// A test case with more steps than this, apart from waits and the ending, probably has some that
 /// only shift the timing.
@@ -201,6 +202,10 @@ impl<G: Goal> ShrinkSearch<G> {
     /// Replaces the current test case with the first candidate that still fails as the goal
     /// requires. Returns false if there is none.
     fn accept_first(&mut self, mut candidates: Vec<ParsedCase>) -> bool {
+        if cancellation::is_cancelled() {
+            return false;
+        }
+
         self.proposals += candidates.len() as u64;
         if self.with_other_seeds {
             candidates = candidates.iter().flat_map(ParsedCase::with_few_seeds).collect();

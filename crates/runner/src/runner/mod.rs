@@ -12,6 +12,7 @@ pub mod record;
 pub mod session;
 pub mod setup;
 mod simulator;
+pub mod stopwatch;
 pub mod warnings;
 
 #[cfg(test)]

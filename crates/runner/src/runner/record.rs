@@ -30,7 +30,8 @@ pub trait Sink {
     fn progress(&mut self, _now: Time) {}
 
     /// Returns true to cancel a run on real servers. This is checked with each call to
-    /// [`Sink::progress`], so it also interrupts a long wait.
+    /// [`Sink::progress`], so it also interrupts a long wait. It remains only because it was
+    /// released: new code uses a `CancellationToken`.
     #[doc(hidden)]
     fn is_cancelled(&self) -> bool {
         false

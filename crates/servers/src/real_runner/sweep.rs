@@ -1,11 +1,11 @@
 //! Sweeps on real servers. The measures are computed from each run's [`Trace`](super::Trace).
 
 use std::num::NonZeroUsize;
-use std::ops::ControlFlow;
 
 use crate::real_runner::{RunError, Servers, run};
 use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Record, Sink};
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::record::Ending;
 use sim_runner::sweep::event::NodeChange;
 use sim_runner::sweep::{
     Count, Event, Instruments, Measure, NoThreads, Quantity, Results, Run, Sweep, Total,
@@ -54,11 +54,11 @@ pub fn sweep(
     sweep: &Sweep<'_>,
     servers: &Servers,
     threads: NonZeroUsize,
-    should_continue: &(dyn Fn() -> bool + Sync),
+    token: &CancellationToken,
     done: &(dyn Fn() + Sync),
 ) -> Result<Results, SweepError> {
     let runs = in_parallel(sweep.seeds.count(), threads, &|index| {
-        let run = measure_seed(sweep, servers, sweep.seeds.at(index), should_continue)?;
+        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token)?;
         if run.is_some() {
             done();
         }
@@ -72,15 +72,16 @@ fn measure_seed(
     sweep: &Sweep<'_>,
     servers: &Servers,
     seed: Seed,
-    should_continue: &dyn Fn() -> bool,
+    token: &CancellationToken,
 ) -> Result<Option<Run>, SweepError> {
-    if !should_continue() {
+    if token.is_cancelled() {
         return Ok(None);
     }
 
-    let mut sink = Cancellable { writes: WriteCounts::default(), should_continue };
+    let mut writes = WriteCounts::default();
     let options = Options { seed: Some(seed), ..Options::default() };
-    let finished = run(sweep.plan, servers, &options, &mut sink)
+    let finished = token
+        .apply(|| run(sweep.plan, servers, &options, &mut writes))
         .map_err(|error| SweepError::Run { seed, error })?;
     let summary = &finished.summary;
     let was_cancelled = summary.ending == Ending::Unheard;
@@ -91,24 +92,8 @@ fn measure_seed(
     let mut instruments = Instruments::new(sweep.measures);
     finished.trace.replay(sweep.plan, &mut instruments);
     instruments.data = finished.trace.data_record();
-    let values = instruments.read(sweep.measures, &sink.writes, &summary.stats);
+    let values = instruments.read(sweep.measures, &writes, &summary.stats);
 
     let failure = summary.failure.clone().map(Box::new);
     Ok(Some(Run { seed, ending: summary.ending, failure, values }))
-}
-
-/// A sink that collects the workloads' summaries, and cancels the run on request.
-struct Cancellable<'a> {
-    writes: WriteCounts,
-    should_continue: &'a dyn Fn() -> bool,
-}
-
-impl Sink for Cancellable<'_> {
-    fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        self.writes.record(record)
-    }
-
-    fn is_cancelled(&self) -> bool {
-        !(self.should_continue)()
-    }
 }

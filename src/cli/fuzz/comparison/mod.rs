@@ -1,7 +1,6 @@
 //! `sim fuzz --baseline`: decides whether a build fails where another one does not.
 
 mod output;
-mod schedule;
 mod suite;
 
 use std::io;
@@ -10,11 +9,13 @@ use std::path::Path;
 
 use crate::cli::args::{ComparisonStage, SearchArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::comparison::output::ComparisonOutput;
-use crate::cli::fuzz::comparison::schedule::{ComparisonClock, ComparisonRun};
+use crate::cli::fuzz::comparison::output::{ComparisonOutput, StagePrinter};
 use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
 use crate::cli::jobs;
-use sim_fuzz::comparison::{Build, BuildPair, ComparisonResults, ComparisonVerdict, EvidenceGap};
+use crate::cli::progress::Progress;
+use crate::cli::signal::Signals;
+use sim_fuzz::comparison::{Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap};
+use sim_scenario::units::plural;
 
 /// The number of generated test cases if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 100;
@@ -33,21 +34,21 @@ pub(super) fn run(
     let suite = suite::load(args, &builds)?;
     show::note_unsaved_input(args);
 
-    let mut run = ComparisonRun {
-        builds: &builds,
-        jobs: jobs::pool(&args.jobs)?,
-        clock: ComparisonClock::start(limit),
-        output: ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?,
-        results: ComparisonResults::default(),
-    };
-    run.run_suite(suite)?;
+    let signals = Signals::watch();
+    let mut run = ComparisonRun::start(&builds, jobs::pool(&args.jobs)?, limit, signals.token());
+    let mut output = ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?;
+
+    let total = plural(suite.cases.len(), "scenario");
+    let progress = Progress::start_logged(move |done| format!("{done} of {total}"));
+    run.run_suite(suite, &mut StagePrinter { output: &mut output, progress })?;
     if args.comparison.only != Some(ComparisonStage::Suite) {
-        run.search(&campaign, seeds(args))?;
+        let progress = Progress::start_logged(|done| plural(done as usize, "test case"));
+        run.search(&campaign, seeds(args), &mut StagePrinter { output: &mut output, progress })?;
     }
 
-    let signal = run.clock.signal();
+    let signal = signals.caught();
     run.results.is_interrupted = signal.is_some();
-    run.output.finish(&run.results, run.clock.elapsed())?;
+    output.finish(&run.results, run.elapsed())?;
     if let Some(signal) = signal {
         let message = format!("comparison stopped by {}", signal.name());
         return Err(CliError::Partial(message, String::new(), signal.exit_code()));

@@ -3,23 +3,52 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::cli::args::{FuzzFormat, SearchArgs};
-use crate::cli::error::{CliResult, cannot_write};
-use crate::cli::fuzz::{TEXT_REPORT, show};
+use crate::cli::error::{CliError, CliResult, cannot_write};
+use crate::cli::fuzz::show;
 use crate::cli::output::{self, OutputFile};
 use crate::cli::progress::Progress;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use crate::cli::test::junit_file;
 use sim_fuzz::comparison::{
-    BuildPair, CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict,
+    BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver, ComparisonResults,
+    ComparisonVerdict,
 };
+use sim_fuzz::driver::directory::TEXT_REPORT;
 use sim_fuzz::report::comparison::{ComparisonReport, describe_case, describe_verdict};
 use sim_fuzz::report::{ReplayCommand, replay};
 
 /// The search ends at its first regression, so one file suffices.
 const SCENARIO: &str = "regression.toml";
+
+/// Prints the progress and the regressions of the suite or the search.
+pub(super) struct StagePrinter<'a, 'o> {
+    pub(super) output: &'a mut ComparisonOutput<'o>,
+    pub(super) progress: Progress,
+}
+
+impl ComparisonObserver for StagePrinter<'_, '_> {
+    type Error = CliError;
+
+    fn finished_cases(&self) -> &AtomicU64 {
+        self.progress.position()
+    }
+
+    fn shrinking(&mut self, id: &CaseId) {
+        // The message is only informational, so ignore write errors.
+        let _ = writeln!(
+            self.progress.above(&mut io::stderr()),
+            "confirmed a regression in {id}; shrinking it"
+        );
+    }
+
+    fn regression(&mut self, record: &CaseRecord) -> CliResult<()> {
+        self.output.regression(record, &self.progress)
+    }
+}
 
 pub(super) struct ComparisonOutput<'a> {
     report: ComparisonReport<'a>,
@@ -65,7 +94,7 @@ impl<'a> ComparisonOutput<'a> {
         Ok(ComparisonOutput { report, out, format: args.format, dir, junit, text })
     }
 
-    pub(super) fn regression(&mut self, record: &CaseRecord, progress: &Progress) -> CliResult<()> {
+    fn regression(&mut self, record: &CaseRecord, progress: &Progress) -> CliResult<()> {
         let CaseStatus::Regressed(regression) = &record.status else { return Ok(()) };
         if let Some(file) = &regression.file
             && let Some(path) = &self.report.scenario_path

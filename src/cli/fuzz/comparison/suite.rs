@@ -8,17 +8,10 @@ use crate::cli::load;
 use crate::cli::test::discover::{self, Discovered};
 use crate::cli::warnings::ScenarioWarnings;
 use crate::shipped::BuiltIn;
-use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase};
+use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase, Suite};
 use sim_scenario::plan::Plan;
 use sim_servers::real_runner::preflight;
 use sim_store::shared_sort::SharedSort;
-
-#[derive(Default)]
-pub(super) struct Suite {
-    pub(super) cases: Vec<(CaseId, ComparedCase)>,
-    /// The scenarios that do not apply to the builds, each with the reason.
-    pub(super) skipped: Vec<(CaseId, String)>,
-}
 
 pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
     let options = &args.comparison;
@@ -48,7 +41,7 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
         discover::scenarios(&options.suite)?
     };
     for path in discover::filter(&found, &options.filter)? {
-        suite.add(path, builds)?;
+        add(&mut suite, path, builds)?;
     }
     Ok(suite)
 }
@@ -67,24 +60,22 @@ fn conformance_suite() -> Discovered {
     Discovered { files, ..Discovered::default() }
 }
 
-impl Suite {
-    fn add(&mut self, path: &Path, builds: &BuildPair) -> CliResult<()> {
-        let id = CaseId::Suite(discover::display_name(path));
-        let text = load::text(path)?;
-        if let Some(reason) = declared_skip(&text, builds) {
-            self.skipped.push((id, reason));
-            return Ok(());
-        }
-
-        let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
-        ScenarioWarnings::on_servers(&new).print(&new);
-        let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
-        match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
-            Some(reason) => self.skipped.push((id, reason)),
-            None => self.cases.push((id, ComparedCase::written(new, baseline))),
-        }
-        Ok(())
+fn add(suite: &mut Suite, path: &Path, builds: &BuildPair) -> CliResult<()> {
+    let id = CaseId::Suite(discover::display_name(path));
+    let text = load::text(path)?;
+    if let Some(reason) = declared_skip(&text, builds) {
+        suite.skipped.push((id, reason));
+        return Ok(());
     }
+
+    let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
+    ScenarioWarnings::on_servers(&new).print(&new);
+    let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
+    match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
+        Some(reason) => suite.skipped.push((id, reason)),
+        None => suite.cases.push((id, ComparedCase::written(new, baseline))),
+    }
+    Ok(())
 }
 
 /// Returns the reason why the scenario's `test` table excludes one of the builds.

@@ -18,11 +18,11 @@ use crate::cli::args::{FaultFormat, ServeArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::{is_stdin, note};
 use crate::cli::output::check_unused;
-use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::processes::{FaultAbort, FaultProcesses};
 use crate::cli::serve::faults::report::FaultReport;
 use crate::cli::serve::origin::ScenarioOrigin;
 use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun};
+use sim_runner::runner::stopwatch::Stopwatch;
 
 /// The exit code if no run failed, but some verdict is unknown.
 const INCOMPLETE: u8 = 4;

@@ -14,11 +14,11 @@ use rustix::process::{Pid, Signal as RawSignal, kill_process};
 
 use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::create_log;
-use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::run_file;
 use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
 use sim_advice::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_store::shared_sort::SharedSort;
 
 const TICK: Duration = Duration::from_millis(20);

@@ -20,7 +20,7 @@ use std::rc::Rc;
 
 pub(crate) use invariants::describe_violation;
 
-use crate::runner::cancellation::CancellationToken;
+use crate::runner::cancellation::RunCancellation;
 use crate::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use crate::runner::record::{Ending, RecordEvent, Sink, Summary};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, Sampler, setup};
@@ -62,7 +62,7 @@ pub(super) struct Runner<'a> {
     /// The most virtual time that may pass between two calls of the pacer, if it is limited.
     pub(super) pace: Option<Span>,
     pub(super) sampler: Option<&'a mut dyn Sampler>,
-    cancellation: Option<CancellationToken>,
+    cancellation: Option<RunCancellation>,
 }
 
 /// The state of a run between two steps, detached from its plan.
@@ -164,14 +164,14 @@ impl<'a> Runner<'a> {
             pacer: None,
             pace: None,
             sampler: None,
-            cancellation: CancellationToken::of_this_thread(),
+            cancellation: RunCancellation::of_this_thread(),
         }
     }
 
     /// Ends the run if it has been cancelled or has exceeded its memory budget.
     #[inline(always)]
     fn check_limits(&self) -> RunResult {
-        if self.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
+        if self.cancellation.as_ref().is_some_and(RunCancellation::is_cancelled) {
             return Err(Halt::Cancelled);
         }
         self.check_memory_budget()

@@ -37,7 +37,7 @@ use sim_engine::stage::machines::MachineActions;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
-use sim_runner::runner::{Halt, Options, RunResult};
+use sim_runner::runner::{Halt, Options, RunResult, cancellation};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
@@ -356,7 +356,10 @@ impl<'a> VirtualRun<'a> {
 
         self.next_progress = now + PROGRESS;
         self.sink.progress(now);
-        if self.sink.is_cancelled() { Err(Halt::Cancelled) } else { Ok(()) }
+        if cancellation::is_cancelled() || self.sink.is_cancelled() {
+            return Err(Halt::Cancelled);
+        }
+        Ok(())
     }
 
     fn advance_clients(&mut self) {

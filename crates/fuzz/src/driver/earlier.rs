@@ -3,13 +3,13 @@
 //! Such results cannot be compared with new ones, so they are never extended. They can still be
 //! reported, and merged with each other. Resuming the campaign moves them aside and starts again.
 
-use crate::cli::fuzz::directory::CampaignState;
-use sim_fuzz::campaign::Finding;
-use sim_fuzz::kind::Kinds;
+use crate::campaign::Finding;
+use crate::driver::state::CampaignState;
+use crate::kind::Kinds;
 use sim_store::rng::Seed;
 
 /// The note on a report of earlier results.
-pub(super) const NOTE: [&str; 2] = [
+pub const NOTE: [&str; 2] = [
     "These are the stored results of an earlier version of sim.",
     "To check the test cases again, rerun the campaign's command.",
 ];

@@ -4,8 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::fuzz::part::SeedShard;
 use sim_scenario::units::plural;
+
+/// One shard of a campaign. The seeds are distributed across the shards in round-robin order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeedShard {
+    /// The zero-based shard index.
+    pub number: u64,
+    /// The total number of shards.
+    pub of: u64,
+}
+
+impl SeedShard {
+    /// The only shard of a campaign that is not split.
+    pub const WHOLE: SeedShard = SeedShard { number: 0, of: 1 };
+}
 
 /// The seed range of one shard and its progress through that range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +74,7 @@ impl TriedSeeds {
 
 /// A range of seeds that no shard has tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Gap {
+pub struct Gap {
     part: SeedShard,
     /// The first missing seed.
     from: u64,
@@ -83,7 +96,7 @@ impl std::fmt::Display for Gap {
 }
 
 /// The maximum number of gaps to report.
-pub(super) const GAPS_MAX: usize = 20;
+pub const GAPS_MAX: usize = 20;
 
 /// Returns the seed ranges that none of the given shards has tried.
 pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {

@@ -1,4 +1,4 @@
-//! Divides the time of `--for` between searching and analysing the failures.
+//! Divides a campaign's time limit between searching and analysing the failures.
 
 use std::time::Duration;
 

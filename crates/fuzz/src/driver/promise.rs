@@ -2,28 +2,29 @@
 
 use std::time::Duration;
 
-use crate::cli::error::CliResult;
-use crate::cli::fuzz::printer::ResultPrinter;
-use crate::cli::fuzz::search::{CampaignRun, Interruption};
-use crate::cli::progress::{Progress, Stopwatch};
-use sim_fuzz::Signature;
-use sim_fuzz::campaign::{Finding, Hit};
-use sim_fuzz::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
-use sim_fuzz::shrink::Shrunk;
+use crate::Signature;
+use crate::campaign::{Finding, Hit};
+use crate::driver::error::{CampaignError, CampaignResult};
+use crate::driver::observer::{CampaignActivity, CampaignObserver};
+use crate::driver::search::{CampaignRun, UnfinishedWork};
+use crate::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
+use crate::shrink::Shrunk;
 use sim_store::rng::Seed;
 
-/// The results about the user's promises that have been printed.
-#[derive(Default)]
-pub(super) struct PromiseAnswer {
+/// The results about the user's promises that have been reported.
+#[derive(Debug, Default)]
+pub struct PromiseAnswer {
     /// Whether the first failure has been shrunk, successfully or not.
     is_examined: bool,
-    pub(super) counterexample: Option<Finding>,
-    pub(super) remedy: Option<RemedyReport>,
+    pub counterexample: Option<Finding>,
+    pub remedy: Option<RemedyReport>,
 }
 
 impl CampaignRun {
     pub(super) fn awaits_counterexample(&self) -> bool {
-        !self.answer.is_examined && self.campaign.ground.iter().any(|base| base.has_promises())
+        self.answers_promises
+            && !self.answer.is_examined
+            && self.campaign.ground.iter().any(|base| base.has_promises())
     }
 
     pub(super) fn has_unshown_counterexample(&self) -> bool {
@@ -33,6 +34,9 @@ impl CampaignRun {
     /// Returns the broken promise with the lowest seed. Seeds run in ascending order, so the result
     /// is the same after any batch, and after a merge.
     pub(super) fn first_broken_promise(&self) -> Option<Hit> {
+        if !self.answers_promises {
+            return None;
+        }
         let base = self.campaign.ground.as_ref()?;
         let broken = self.state.tally.broken.iter();
         broken
@@ -41,25 +45,25 @@ impl CampaignRun {
             .min_by_key(|&(_, seed)| seed)
     }
 
-    /// Shrinks and prints the first test case that fails an `expect` step of the base scenario.
+    /// Shrinks and reports the first test case that fails an `expect` step of the base scenario.
     /// Does nothing if there is none, or if it has already been examined.
-    pub(super) fn show_counterexample(
+    pub fn show_counterexample(
         &mut self,
         limit: Option<Duration>,
-        printer: &mut ResultPrinter<'_>,
-    ) -> CliResult<()> {
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
         if !self.awaits_counterexample() || self.state.is_of_earlier_checker() {
             return Ok(());
         }
         let Some((signature, seed)) = self.first_broken_promise() else { return Ok(()) };
         // Set this first, so that a failed attempt to shrink is not repeated.
         self.answer.is_examined = true;
-        let shrunk = self.shrink_one(&signature, Seed(seed), limit);
+        let shrunk = self.shrink_one(&signature, Seed(seed), limit, observer);
         self.check_host()?;
         let Some(shrunk) = shrunk else { return Ok(()) };
 
         let finding = Finding::new(&signature, Seed(seed), &shrunk);
-        printer.counterexample(&finding, &self.replays)?;
+        observer.counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
         self.answer.counterexample = Some(finding);
 
         // Shrinking on the model has skipped the analysis that a detailed report needs.
@@ -76,53 +80,53 @@ impl CampaignRun {
         target: &Signature,
         seed: Seed,
         limit: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
     ) -> Option<Shrunk> {
         if let Some(stored) = self.state.shrink_cache.shrunk.get(&(target.clone(), seed.0)) {
             return stored.clone();
         }
-        let is_cancelled = self.cancellation(limit);
-        if is_cancelled() {
+        let token = self.token.with_timeout(limit);
+        if token.is_cancelled() {
             return None;
         }
 
-        let _progress = Progress::start_logged(|_| "shrinking the first counterexample".to_owned());
-        if let Some(server) = &self.server {
-            let file = self.campaign.plan(seed);
-            let shrunk = self.jobs.install(|| server.shrink(&file, target, &is_cancelled));
-            return if is_cancelled() { None } else { shrunk };
-        }
-
-        // On the model, shrinking cannot be cancelled, so it works on copies and may be abandoned.
-        let campaign = self.campaign.clone();
-        let target = target.clone();
-        self.abandon_after(limit, move || campaign.shrink_and_name(seed, &target)).flatten()
+        let _activity = observer.begin(CampaignActivity::ShrinkingCounterexample);
+        let shrunk = token.apply_in(&self.jobs, || match &self.server {
+            Some(server) => server.shrink_case(&self.campaign.plan(seed), target),
+            None => self.campaign.shrink_and_name(seed, target),
+        });
+        if token.is_cancelled() { None } else { shrunk }
     }
 
     /// If an `expect` step of the base scenario has failed, looks for a change that makes it hold
-    /// and prints the result. Returns an interruption only if a signal cut the search short.
+    /// and reports the result. Returns unfinished work only if the campaign was cancelled.
     pub(super) fn show_remedy(
         &mut self,
         lacks_shards: bool,
         limit: Option<Duration>,
-        printer: &mut ResultPrinter<'_>,
-    ) -> CliResult<Option<Interruption>> {
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<Option<UnfinishedWork>> {
         if self.first_broken_promise().is_none() {
             return Ok(None);
         }
-        let report = self.find_remedy(lacks_shards, limit);
-        printer.remedy(&report)?;
+        let report = self.find_remedy(lacks_shards, limit, observer);
+        observer.remedy(&report).map_err(CampaignError::Output)?;
 
         let is_cut_short = matches!(report.verdict, RemedyVerdict::CutShort(_));
         self.answer.remedy = Some(report);
-        if is_cut_short && let Some(signal) = self.signals.caught() {
-            let unfinished = "the search for a remedy is unfinished".to_owned();
-            return Ok(Some(Interruption { signal, unfinished }));
+        if is_cut_short && self.token.is_cancelled() {
+            return Ok(Some(UnfinishedWork::Remedy));
         }
         Ok(None)
     }
 
     /// Searches for a change that prevents the counterexample, or reports why none was tried.
-    fn find_remedy(&self, lacks_shards: bool, limit: Option<Duration>) -> RemedyReport {
+    fn find_remedy(
+        &self,
+        lacks_shards: bool,
+        limit: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
+    ) -> RemedyReport {
         if self.state.is_of_earlier_checker() {
             return RemedyVerdict::NotTried(RemedyObstacle::EarlierResults).into();
         }
@@ -132,31 +136,23 @@ impl CampaignRun {
         if lacks_shards {
             return RemedyVerdict::NotTried(RemedyObstacle::MissingShards).into();
         }
-        // After the time limit, abandoned work may still occupy the threads.
-        let is_cancelled = self.cancellation(limit);
-        if is_cancelled() {
+        let token = self.token.with_timeout(limit);
+        if token.is_cancelled() {
             return RemedyVerdict::CutShort(None).into();
         }
         let Some(counterexample) = &self.answer.counterexample else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
         };
 
-        let _progress = Progress::start_logged(|_| "testing remedies".to_owned());
+        let _activity = observer.begin(CampaignActivity::TestingRemedies);
         let first_unused_seed = self.state.first_unused_seed();
         self.jobs.install(|| {
-            self.campaign.find_remedy(
+            self.campaign.search_remedy(
                 &self.state.tally,
                 counterexample,
                 first_unused_seed,
-                &is_cancelled,
+                &token,
             )
         })
-    }
-
-    /// Returns a function that is true after a signal, or once `limit` has passed.
-    pub(super) fn cancellation(&self, limit: Option<Duration>) -> impl Fn() -> bool + Sync + use<> {
-        let signals = self.signals.clone();
-        let watch = Stopwatch::start();
-        move || signals.caught().is_some() || limit.is_some_and(|limit| watch.elapsed() >= limit)
     }
 }

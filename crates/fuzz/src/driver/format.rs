@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::fuzz::directory::CampaignState;
-use crate::cli::fuzz::on_server::ServerRecord;
-use crate::cli::fuzz::seeds::TriedSeeds;
+use crate::campaign::{Hit, ShrinkCache};
+use crate::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use crate::driver::seeds::TriedSeeds;
+use crate::driver::server_record::ServerRecord;
+use crate::driver::state::CampaignState;
+use crate::exhaustive::{Numbering, SearchBounds};
+use crate::on_server::ServerEvidence;
+use crate::report::replay;
+use crate::shrink::Shrunk;
+use crate::tally::Tally;
+use crate::{Signature, harm};
 use sim_engine::invariants::Harm;
-use sim_fuzz::campaign::{Hit, ShrinkCache};
-use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use sim_fuzz::exhaustive::{Numbering, SearchBounds};
-use sim_fuzz::on_server::ServerEvidence;
-use sim_fuzz::report::replay;
-use sim_fuzz::shrink::Shrunk;
-use sim_fuzz::tally::Tally;
-use sim_fuzz::{Signature, harm};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::revision::MODEL_REVISION;
 use sim_store::rules::Version;
 
 /// The format version of the file. It follows the model revision, of which 2 wrote version 6. Older
-/// versions are still accepted, but their results are kept apart (see `fuzz::earlier`). Version 1
+/// versions are still accepted, but their results are kept apart (see `driver::earlier`). Version 1
 /// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
 /// the faults that overlapped it.
 /// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.

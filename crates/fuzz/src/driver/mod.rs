@@ -1,0 +1,29 @@
+//! Drives a campaign from its first seed to its findings, for `sim fuzz` and the Rust API.
+//!
+//! A [`CampaignRun`] alternates between its `search` and `shrinking` as the time `budget` allows,
+//! and answers a broken `promise` first. Its `state` records the `seeds` that have run, and is
+//! stored in a [`directory`]. Progress and early results go to an `observer`.
+
+pub mod atomic_file;
+mod budget;
+pub mod directory;
+pub mod earlier;
+mod error;
+mod estimate;
+mod format;
+mod observer;
+mod promise;
+mod search;
+mod seeds;
+mod server_record;
+mod shrinking;
+mod state;
+
+pub use error::{CampaignError, CampaignResult, CampaignSetting, MergeObstacle};
+pub use observer::{ActivityGuard, CampaignActivity, CampaignObserver, SearchProgress, Unobserved};
+pub use promise::PromiseAnswer;
+pub use search::{CampaignOutcome, CampaignRun, Limits, Throughput, UnfinishedWork};
+pub use seeds::{GAPS_MAX, Gap, SeedShard};
+pub use server_record::{ServerRecord, check_same_server};
+pub use shrinking::ShrinkPhase;
+pub use state::CampaignState;

@@ -1,0 +1,57 @@
+//! Reports the progress and the early results of a campaign.
+
+use std::any::Any;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use crate::campaign::Finding;
+use crate::driver::shrinking::ShrinkPhase;
+use crate::remedy::RemedyReport;
+use crate::report::ReplayCache;
+use sim_runner::runner::stopwatch::Stopwatch;
+
+/// A value that is dropped when its activity ends, such as a progress line.
+pub type ActivityGuard = Box<dyn Any>;
+
+pub trait CampaignObserver {
+    fn begin(&mut self, _activity: CampaignActivity) -> Option<ActivityGuard> {
+        None
+    }
+
+    /// Receives the first test case that breaks a promise, as soon as it is shrunk.
+    fn counterexample(&mut self, _first: &Finding, _replays: &ReplayCache) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn remedy(&mut self, _report: &RemedyReport) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// An observer that ignores everything.
+pub struct Unobserved;
+
+impl CampaignObserver for Unobserved {}
+
+/// Work that may take long. Another thread can read its progress meanwhile.
+pub enum CampaignActivity {
+    Searching(Arc<SearchProgress>),
+    Shrinking(Arc<ShrinkPhase>),
+    ShrinkingCounterexample,
+    TestingRemedies,
+}
+
+/// The progress of one round of searching.
+pub struct SearchProgress {
+    pub watch: Stopwatch,
+    /// The time that the campaign had left when the round began.
+    pub time_limit: Option<Duration>,
+    /// The test cases that the campaign had left when the round began.
+    pub total_cases: u64,
+    pub finished_cases: AtomicU64,
+    /// The number of distinct violations in the whole campaign.
+    pub violations: AtomicU64,
+    pub is_on_server: bool,
+}

@@ -1,0 +1,319 @@
+//! The main loop of a campaign: runs test cases in batches, shrinks the failures, and saves
+//! progress.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::campaign::{Campaign, Finding};
+use crate::driver::budget::TimeBudget;
+use crate::driver::directory::CampaignDir;
+use crate::driver::error::{CampaignError, CampaignResult};
+use crate::driver::observer::{CampaignActivity, CampaignObserver, SearchProgress};
+use crate::driver::promise::PromiseAnswer;
+use crate::driver::state::CampaignState;
+use crate::on_server::FuzzedServer;
+use crate::report::ReplayCache;
+use crate::tally::Tally;
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::stopwatch::Stopwatch;
+use sim_store::rng::Seed;
+
+/// The maximum number of test cases to run between checks of the clock and the token.
+const BATCH_MAX: usize = 256;
+/// The target duration of a batch. It is kept short because job schedulers allow only a brief grace
+/// period after SIGTERM.
+const BATCH_DURATION: Duration = Duration::from_secs(2);
+/// The target duration of a batch that may contain the first counterexample to a promise.
+const SHORT_BATCH_DURATION: Duration = Duration::from_millis(250);
+/// The interval between saves of the campaign state.
+pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The time limit and last seed of a campaign.
+pub struct Limits {
+    pub time: Option<Duration>,
+    pub last: u64,
+}
+
+impl Limits {
+    /// Returns the state of the time limit, if there is one.
+    fn budget(&self, watch: Stopwatch, searched: Duration) -> Option<TimeBudget> {
+        self.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), searched })
+    }
+}
+
+/// Returns the part of `limit` that has not passed on `watch`.
+pub(super) fn time_left(limit: Option<Duration>, watch: Stopwatch) -> Option<Duration> {
+    limit.map(|limit| limit.saturating_sub(watch.elapsed()))
+}
+
+pub struct CampaignOutcome {
+    pub findings: Vec<Finding>,
+    /// The work that a cancellation has left. Reaching the time limit adds nothing here.
+    pub unfinished: Vec<UnfinishedWork>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnfinishedWork {
+    /// The rest of the time limit.
+    Time(Duration),
+    Cases {
+        count: u64,
+        next_seed: Seed,
+    },
+    Remedy,
+    /// Failures are left to shrink, and `uncovered` of the distinct `violations` have no finding.
+    Shrinking {
+        uncovered: usize,
+        violations: usize,
+    },
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Throughput {
+    pub cases: u64,
+    pub searching: Duration,
+    pub analysing: Duration,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RoundEnd {
+    Finished,
+    Cancelled,
+}
+
+#[derive(Debug)]
+pub struct CampaignRun {
+    pub campaign: Campaign,
+    /// The real server that replaces the model.
+    pub server: Option<FuzzedServer>,
+    pub state: CampaignState,
+    pub dir: Option<CampaignDir>,
+    pub jobs: rayon::ThreadPool,
+    /// Stops the campaign in a state from which it can resume.
+    pub token: CancellationToken,
+    /// Whether the output includes the affected versions, and the rules that end new findings.
+    pub is_detailed: bool,
+    /// Whether a broken promise gets an early counterexample and a remedy.
+    pub answers_promises: bool,
+    pub answer: PromiseAnswer,
+    pub replays: ReplayCache,
+}
+
+impl CampaignRun {
+    /// Creates a run on the model with the full analysis, and without a directory.
+    #[must_use]
+    pub fn new(campaign: Campaign, state: CampaignState, jobs: rayon::ThreadPool) -> CampaignRun {
+        CampaignRun {
+            campaign,
+            server: None,
+            state,
+            dir: None,
+            jobs,
+            token: CancellationToken::default(),
+            is_detailed: true,
+            answers_promises: true,
+            answer: PromiseAnswer::default(),
+            replays: ReplayCache::default(),
+        }
+    }
+
+    /// Runs test cases and analyses the failures.
+    ///
+    /// The analysis follows the order of the report: the first counterexample to a promise, its
+    /// remedy, and then the other failures.
+    ///
+    /// # Errors
+    /// Fails if the output or the campaign directory cannot be written.
+    pub fn search(
+        &mut self,
+        limits: &Limits,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<(CampaignOutcome, Throughput)> {
+        let watch = Stopwatch::start();
+        let cases_before = self.state.tally.plans;
+        let (searching, end) = self.run_rounds(limits, watch, observer)?;
+
+        let analysis_limit = time_left(limits.time, watch);
+        let mut outcome = self.analyse(self.state.is_sharded(), analysis_limit, observer)?;
+
+        // A cancelled search leaves test cases to run, and perhaps failures to analyse.
+        if end == RoundEnd::Cancelled {
+            outcome.unfinished.insert(0, self.remaining_search(limits, watch));
+        }
+
+        let cases = self.state.tally.plans - cases_before;
+        let analysing = watch.elapsed().saturating_sub(searching);
+        Ok((outcome, Throughput { cases, searching, analysing }))
+    }
+
+    /// Extends the campaign to the seed `last`, and leaves out the final analysis.
+    ///
+    /// # Errors
+    /// Fails if the output or the campaign directory cannot be written.
+    pub fn extend_to(
+        &mut self,
+        last: u64,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
+        self.state.set_last_seed(Some(last));
+        self.run_rounds(&Limits { time: None, last }, Stopwatch::start(), observer)?;
+        Ok(())
+    }
+
+    /// Alternates between searching and shrinking until it is time for the final analysis. Returns
+    /// the time spent searching, and how the last round ended.
+    fn run_rounds(
+        &mut self,
+        limits: &Limits,
+        watch: Stopwatch,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<(Duration, RoundEnd)> {
+        let cases_before = self.state.tally.plans;
+        let mut search_time = Duration::ZERO;
+        loop {
+            let round_length = limits.budget(watch, search_time).map(TimeBudget::round);
+            let round_watch = Stopwatch::start();
+            let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
+            let end = self.run_round(&remaining, round_length, observer)?;
+            search_time += round_watch.elapsed();
+
+            // Extending a campaign must give the same findings as running the full range at once,
+            // so new test cases invalidate the findings so far.
+            if self.state.is_bounded() && self.state.tally.plans > cases_before {
+                self.state.shrink_cache.reset_findings();
+            }
+
+            // A round ends early at the first counterexample. Check for it before it is shown.
+            let stopped_for_counterexample = self.has_unshown_counterexample();
+            self.show_counterexample(time_left(limits.time, watch), observer)?;
+
+            let budget = limits.budget(watch, search_time);
+            if end == RoundEnd::Cancelled || self.is_search_over(limits.last, budget) {
+                return Ok((search_time, end));
+            }
+            if !stopped_for_counterexample {
+                let shrink_time = budget.map(TimeBudget::pause);
+                self.shrink_within(shrink_time, time_left(limits.time, watch), observer)?;
+            }
+        }
+    }
+
+    fn is_search_over(&self, last_seed: u64, budget: Option<TimeBudget>) -> bool {
+        if self.state.remaining(last_seed) == 0 {
+            return true;
+        }
+        let Some(budget) = budget else { return false };
+
+        // A remedy must hold for all known failures, so no test case runs after it.
+        let is_remedy_due = budget.reserved().is_zero() && self.first_broken_promise().is_some();
+        budget.is_spent() || is_remedy_due
+    }
+
+    /// Runs test cases until the last seed, the end of `round_length`, or the first failure of an
+    /// `expect` step.
+    fn run_round(
+        &mut self,
+        limits: &Limits,
+        round_length: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<RoundEnd> {
+        let watch = Stopwatch::start();
+        let cases_before = self.state.tally.plans;
+        let progress = Arc::new(self.initial_progress(limits, watch));
+        let activity = observer.begin(CampaignActivity::Searching(Arc::clone(&progress)));
+        let mut since_save = Stopwatch::start();
+        // Start small. Later batches are sized by the measured throughput.
+        let mut next_batch_size = 2 * self.jobs.current_num_threads();
+
+        let end = loop {
+            let batch = self.state.next_seeds(next_batch_size.min(BATCH_MAX), limits.last);
+            let round_left = time_left(round_length, watch).unwrap_or(Duration::MAX);
+            if batch.is_empty() {
+                break RoundEnd::Finished;
+            }
+            if self.token.is_cancelled() {
+                break RoundEnd::Cancelled;
+            }
+            if round_left.is_zero() || self.has_unshown_counterexample() {
+                break RoundEnd::Finished;
+            }
+
+            let size = batch.len();
+            let batch_watch = Stopwatch::start();
+            let tally = self.run_batch(batch)?;
+            if self.server.is_some() && self.token.is_cancelled() {
+                // The runs may be incomplete, so the batch is repeated on resuming.
+                break RoundEnd::Cancelled;
+            }
+            self.state.record_batch(size, &tally);
+
+            let took = batch_watch.elapsed();
+            let cases_per_second = size as f64 / took.as_secs_f64();
+            next_batch_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
+
+            progress.finished_cases.store(self.state.tally.plans - cases_before, Ordering::Relaxed);
+            progress.violations.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
+            if since_save.elapsed() > SAVE_INTERVAL {
+                self.save()?;
+                since_save = Stopwatch::start();
+            }
+        };
+
+        drop(activity);
+        self.save()?;
+        Ok(end)
+    }
+
+    /// Returns the number of test cases that fit in the next batch, but at least one per thread.
+    fn batch_size(&self, cases_per_second: f64, time_left: Duration) -> usize {
+        let is_urgent = self.awaits_counterexample() && self.server.is_none();
+        let target = if is_urgent { SHORT_BATCH_DURATION } else { BATCH_DURATION };
+        let size = cases_per_second * target.min(time_left).as_secs_f64();
+        (size as usize).max(self.jobs.current_num_threads())
+    }
+
+    /// Runs the test cases of `seeds` without recording them.
+    pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CampaignResult<Tally> {
+        let tally = match &self.server {
+            Some(server) => {
+                self.token.apply_in(&self.jobs, || server.run_cases(&self.campaign, seeds))
+            }
+            // A batch on the model is short, so it is finished and kept even after a cancellation.
+            None => self.jobs.install(|| self.campaign.run(seeds)),
+        };
+        self.check_host()?;
+        tally.map_err(CampaignError::Rejected)
+    }
+
+    pub(super) fn check_host(&self) -> CampaignResult<()> {
+        match self.server.as_ref().and_then(FuzzedServer::host_problem) {
+            Some(problem) => Err(CampaignError::Host(problem.to_owned())),
+            None => Ok(()),
+        }
+    }
+
+    fn initial_progress(&self, limits: &Limits, watch: Stopwatch) -> SearchProgress {
+        SearchProgress {
+            watch,
+            time_limit: limits.time,
+            total_cases: self.state.remaining(limits.last),
+            finished_cases: AtomicU64::new(0),
+            violations: AtomicU64::new(self.state.tally.broken.len() as u64),
+            is_on_server: self.server.is_some(),
+        }
+    }
+
+    fn remaining_search(&self, limits: &Limits, watch: Stopwatch) -> UnfinishedWork {
+        if let Some(left) = time_left(limits.time, watch) {
+            return UnfinishedWork::Time(left);
+        }
+        let next_seed = self.state.next_seeds(1, limits.last).pop().unwrap_or(Seed(0));
+        UnfinishedWork::Cases { count: self.state.remaining(limits.last), next_seed }
+    }
+
+    /// Stores the state, if the campaign has a directory.
+    pub fn save(&self) -> CampaignResult<()> {
+        self.dir.as_ref().map_or(Ok(()), |dir| dir.save(&self.state))
+    }
+}

@@ -1,0 +1,158 @@
+//! The progress and the results of a campaign.
+
+use std::cell::Cell;
+
+use crate::campaign::{Campaign, Finding, ShrinkCache};
+use crate::driver::earlier;
+use crate::driver::format::VERSION;
+use crate::driver::seeds::{self, Gap, SeedShard, TriedSeeds};
+use crate::driver::server_record::ServerRecord;
+use crate::exhaustive::SearchBounds;
+use crate::on_server::FuzzedServer;
+use crate::tally::Tally;
+use sim_store::rng::Seed;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CampaignState {
+    /// The format version of the build that produced the results.
+    pub(super) version: u32,
+    /// The bounds of an exhaustive search, whose test cases are numbered like seeds.
+    pub(super) exhaustive: Option<SearchBounds>,
+    pub(super) tried: Vec<TriedSeeds>,
+    pub tally: Tally,
+    pub shrink_cache: ShrinkCache,
+    /// The real server on which the test cases ran, or `None` for the model.
+    pub server: Option<ServerRecord>,
+}
+
+impl CampaignState {
+    /// Creates the state for a new campaign. `last` is the last seed, or `None` if the campaign has
+    /// only a time limit.
+    pub fn new(
+        campaign: &Campaign,
+        part: SeedShard,
+        first: u64,
+        last: Option<u64>,
+    ) -> CampaignState {
+        let tried = vec![TriedSeeds { first, part, count: 0, last }];
+        CampaignState {
+            version: VERSION,
+            exhaustive: campaign.profile.exhaustive.as_ref().map(|space| space.bounds().clone()),
+            tried,
+            tally: Tally::default(),
+            shrink_cache: ShrinkCache::new(),
+            server: None,
+        }
+    }
+
+    /// Returns a number that is equal for comparable results. Formats 1 and 2 differ only in their
+    /// encoding.
+    pub(super) fn generation(&self) -> u32 {
+        self.version.max(2)
+    }
+
+    /// Returns true if the results come from an earlier version of the simulator or its checker.
+    pub fn is_of_earlier_checker(&self) -> bool {
+        self.version < VERSION
+    }
+
+    /// Returns true if the campaign has a fixed range of seeds.
+    pub(super) fn is_bounded(&self) -> bool {
+        self.tried.iter().all(|tried| tried.last.is_some())
+    }
+
+    /// Returns up to `count` untried seeds of this shard, none greater than `last`.
+    pub fn next_seeds(&self, count: usize, last: u64) -> Vec<Seed> {
+        let [tried] = self.tried[..] else { return Vec::new() };
+        let seeds = (tried.count..).map_while(|index| tried.seed(index));
+        seeds.take_while(|&seed| seed <= last).take(count).map(Seed).collect()
+    }
+
+    /// Returns the number of untried seeds in this shard, up to and including `last`.
+    pub fn remaining(&self, last: u64) -> u64 {
+        self.tried.first().map_or(0, |tried| tried.all(last).saturating_sub(tried.count))
+    }
+
+    /// Returns true if the seeds are split across several processes.
+    pub(super) fn is_sharded(&self) -> bool {
+        self.tried.iter().any(|tried| tried.part.of > 1)
+    }
+
+    /// Returns the seed after the last one that any shard has tried.
+    pub(super) fn first_unused_seed(&self) -> Seed {
+        let last = self.tried.iter().filter_map(|tried| tried.seed(tried.count.checked_sub(1)?));
+        Seed(last.max().map_or(0, |last| last.wrapping_add(1)))
+    }
+
+    /// Returns the seed ranges that no shard has tried.
+    pub fn gaps(&self) -> Vec<Gap> {
+        seeds::gaps(&self.tried)
+    }
+
+    /// Prepares for a pass over the failing test cases.
+    ///
+    /// A time-limited campaign keeps its findings. A campaign with a fixed seed range rebuilds them
+    /// from the cached results, so that an interruption does not change the outcome.
+    pub(super) fn begin_shrinking(&mut self) {
+        if self.is_bounded() {
+            self.shrink_cache.found.clear();
+        }
+    }
+
+    /// Returns the findings that need no further shrinking, and whether they cover all failures.
+    pub fn stored_findings(&mut self, campaign: &Campaign) -> (Vec<Finding>, bool) {
+        if let Some(findings) = earlier::findings(self) {
+            return (findings, true);
+        }
+        self.begin_shrinking();
+        if self.server.is_some() {
+            return FuzzedServer::stored_findings(&self.tally, &mut self.shrink_cache);
+        }
+
+        // The callback declines all work that the cache lacks.
+        let is_complete = Cell::new(true);
+        let findings = campaign.findings(&self.tally, &mut self.shrink_cache, || {
+            is_complete.set(false);
+            false
+        });
+        (findings, is_complete.get())
+    }
+
+    /// Sets the last seed, or `None` for a campaign with only a time limit.
+    pub fn set_last_seed(&mut self, last: Option<u64>) {
+        for tried in &mut self.tried {
+            tried.last = last;
+        }
+    }
+
+    /// Records the results of the next `count` seeds.
+    pub(super) fn record_batch(&mut self, count: usize, tally: &Tally) {
+        self.tried[0].count += count as u64;
+        self.tally.merge(tally);
+    }
+
+    /// Returns the first seed and the shard of each seed range.
+    pub(super) fn shards(&self) -> impl Iterator<Item = (u64, SeedShard)> {
+        self.tried.iter().map(|tried| (tried.first, tried.part))
+    }
+
+    /// Returns true if both campaigns have tried the same seed.
+    pub(super) fn overlaps(&self, other: &CampaignState) -> bool {
+        self.tried.iter().any(|left| other.tried.iter().any(|right| left.overlaps(*right)))
+    }
+
+    /// Adds the results of another shard of the same campaign.
+    pub(super) fn merge(&mut self, shard: CampaignState) {
+        self.tried.extend(shard.tried);
+        self.tally.merge(&shard.tally);
+        self.shrink_cache.shrunk.extend(shard.shrink_cache.shrunk);
+        self.shrink_cache.likely.extend(shard.shrink_cache.likely);
+
+        if self.is_of_earlier_checker() {
+            // These findings cannot be rebuilt, because that would run the current checker.
+            self.shrink_cache.found.extend(shard.shrink_cache.found);
+        } else {
+            self.shrink_cache.reset_findings();
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Adds hints about the command line to the fuzzer's errors.
+
+use crate::cli::error::CliError;
+use sim_fuzz::comparison::ComparisonError;
+use sim_fuzz::driver::directory::PROFILE;
+use sim_fuzz::driver::{CampaignError, CampaignSetting, MergeObstacle};
+
+impl From<CampaignError> for CliError {
+    fn from(error: CampaignError) -> CliError {
+        let message = error.to_string();
+        let hint = match error {
+            CampaignError::Rejected(rejected) => return CliError::Rejected(rejected),
+            CampaignError::Output(error) => return CliError::Write(error),
+            CampaignError::Write { path, error } => {
+                return CliError::Create(path.display().to_string(), error);
+            }
+            CampaignError::NotResumable { path, reason } => {
+                return CliError::Campaign(path.display().to_string(), reason);
+            }
+            CampaignError::Mismatch { path, setting: CampaignSetting::Profile } => {
+                let hint = format!(
+                    "resume it with `--profile {}`, or use a new `--out` directory",
+                    path.join(PROFILE).display()
+                );
+                return CliError::Usage(message, hint);
+            }
+            CampaignError::Mismatch { .. } => "use a new `--out` directory for this campaign",
+            CampaignError::Host(_) => "",
+            CampaignError::NotEmpty(_) => "use a new or empty directory",
+            CampaignError::ArchiveInUse(_) => "move it elsewhere, then resume again",
+            CampaignError::OtherServer { .. } => {
+                "pass the same build to `--on-server` for the whole campaign"
+            }
+            CampaignError::NothingToMerge => "pass one or more campaign directories",
+            CampaignError::Unmergeable { obstacle, .. } => merge_hint(obstacle),
+        };
+        CliError::usage(message, hint)
+    }
+}
+
+fn merge_hint(obstacle: MergeObstacle) -> &'static str {
+    match obstacle {
+        MergeObstacle::EarlierResults => "rerun the command of that shard, then merge again",
+        MergeObstacle::OtherBounds | MergeObstacle::OtherSettings => {
+            "only shards of the same campaign can be merged"
+        }
+        MergeObstacle::Overlap => "pass each shard only once",
+    }
+}
+
+impl From<ComparisonError> for CliError {
+    fn from(error: ComparisonError) -> CliError {
+        match error {
+            ComparisonError::Rejected(rejected) => CliError::Rejected(rejected),
+            ComparisonError::Host(problem) => CliError::usage(problem, ""),
+        }
+    }
+}

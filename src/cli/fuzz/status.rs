@@ -1,0 +1,88 @@
+//! Describes a campaign's progress, its throughput and the work that a signal has left.
+
+use std::sync::atomic::Ordering;
+
+use crate::cli::error::CliError;
+use crate::cli::signal::Signal;
+use sim_fuzz::campaign::ShrinkProgress;
+use sim_fuzz::driver::{CampaignActivity, SearchProgress, Throughput, UnfinishedWork};
+use sim_scenario::units::plural;
+
+pub(super) fn activity(activity: &CampaignActivity) -> String {
+    match activity {
+        CampaignActivity::Searching(progress) => search_progress(progress),
+        CampaignActivity::Shrinking(phase) => {
+            let ShrinkProgress { number, of } = phase.progress();
+            format!("shrinking {number} of {}", plural(of, "failure"))
+        }
+        CampaignActivity::ShrinkingCounterexample => {
+            "shrinking the first counterexample".to_owned()
+        }
+        CampaignActivity::TestingRemedies => "testing remedies".to_owned(),
+    }
+}
+
+fn search_progress(progress: &SearchProgress) -> String {
+    let done = progress.finished_cases.load(Ordering::Relaxed);
+    let elapsed = progress.watch.elapsed();
+    let position = match progress.time_limit {
+        Some(limit) => {
+            let left = limit.saturating_sub(elapsed).as_secs();
+            format!("{}, {left} s left", plural(done as usize, "test case"))
+        }
+        None => format!("{done} of {}", plural(progress.total_cases as usize, "test case")),
+    };
+
+    let speed = speed(done, elapsed.as_secs_f64(), progress.is_on_server);
+    let violations = progress.violations.load(Ordering::Relaxed) as usize;
+    format!("{position}, {speed}, {}", plural(violations, "distinct violation"))
+}
+
+pub(super) fn throughput(throughput: Throughput, is_on_server: bool) -> String {
+    let searching = throughput.searching.as_secs_f64();
+    let analysing = throughput.analysing.as_secs_f64();
+    let speed = speed(throughput.cases, searching, is_on_server);
+    let cases = plural(throughput.cases as usize, "test case");
+    format!("{cases} in {searching:.1} s, {speed}; {analysing:.1} s analysing")
+}
+
+fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {
+    let digits = if is_on_server { 1 } else { 0 };
+    format!("{:.digits$} per second", cases as f64 / seconds)
+}
+
+/// Returns the error for a campaign that a signal has stopped with work remaining.
+pub(super) fn interruption(
+    signal: Signal,
+    unfinished: &[UnfinishedWork],
+    is_resumable: bool,
+) -> CliError {
+    let clauses: Vec<String> = unfinished.iter().copied().map(unfinished_work).collect();
+    let message = format!("campaign stopped by {}: {}", signal.name(), clauses.join(", and "));
+    let hint = if is_resumable {
+        "run the same command again to resume"
+    } else {
+        "pass `--out DIR` to make a campaign resumable"
+    };
+    CliError::Partial(message, hint.to_owned(), signal.exit_code())
+}
+
+fn unfinished_work(work: UnfinishedWork) -> String {
+    match work {
+        UnfinishedWork::Time(left) => {
+            format!("{:.0} s of the time limit remained", left.as_secs_f64())
+        }
+        UnfinishedWork::Cases { count, next_seed } => {
+            let left = plural(count as usize, "test case");
+            format!("{left} remaining, starting at seed {}", next_seed.0)
+        }
+        UnfinishedWork::Remedy => "the search for a remedy is unfinished".to_owned(),
+        UnfinishedWork::Shrinking { uncovered: 0, .. } => {
+            "some failing test cases have not been analysed".to_owned()
+        }
+        UnfinishedWork::Shrinking { uncovered, violations } => {
+            let total = plural(violations, "distinct violation");
+            format!("no finding yet for {uncovered} of {total}")
+        }
+    }
+}
