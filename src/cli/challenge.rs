@@ -24,7 +24,7 @@ use sim_store::time::Span;
 
 impl From<ChallengeError> for CliError {
     fn from(error: ChallengeError) -> CliError {
-        CliError::Usage(error.to_string(), error.hint())
+        CliError::Usage { message: error.to_string(), hint: error.hint() }
     }
 }
 
@@ -79,7 +79,7 @@ fn report_review(
     if let Some(step) = &review.first_invalid {
         let message = format!("invalid step `{}`", Visible(step));
         let hint = format!("`sim challenge {}` lists the allowed steps", challenge.name);
-        return Err(CliError::Usage(message, hint));
+        return Err(CliError::Usage { message, hint });
     }
     Ok(ExitStatus::Failure)
 }
@@ -87,7 +87,7 @@ fn report_review(
 fn play(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
     describe(challenge, sheet)?;
     let prompt = Prompt::open(challenge)
-        .map_err(|refusal| CliError::Usage(refusal.to_string(), String::new()))?;
+        .map_err(|refusal| CliError::Usage { message: refusal.to_string(), hint: String::new() })?;
     Ok(match prompt.run(sheet)? {
         PromptExit::Solved | PromptExit::NotAttempted => ExitStatus::Success,
         PromptExit::Unsolved => ExitStatus::Failure,

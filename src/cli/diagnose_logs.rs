@@ -136,7 +136,8 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
     let mut remainders = Vec::new();
 
     for path in &args.files {
-        let read_error = |error| CliError::Read(name(path), error, EXPECTED.to_owned());
+        let read_error =
+            |error| CliError::Read { name: name(path), error, hint: EXPECTED.to_owned() };
         let file = input::open(path).map_err(read_error)?;
         let mut input = io::BufReader::with_capacity(READ_BUFFER_BYTES, file);
         let content =

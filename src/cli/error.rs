@@ -29,20 +29,20 @@ pub(super) enum ExitStatus {
 /// An error that aborts a command.
 #[derive(Debug)]
 pub(super) enum CliError {
-    /// A file could not be read. Holds its name, the cause and a hint.
-    Read(String, io::Error, String),
+    /// A file could not be read.
+    Read { name: String, error: io::Error, hint: String },
     /// A file could not be written.
-    Create(String, io::Error),
-    /// A directory does not contain a resumable campaign. Holds its name and the reason.
-    Campaign(String, String),
+    Create { name: String, error: io::Error },
+    /// A directory does not contain a resumable campaign.
+    Campaign { name: String, reason: String },
     /// A scenario failed validation.
     Rejected(Box<Rejected>),
-    /// The command did only part of its work. Holds a message, a hint and the exit code.
-    Partial(String, String, u8),
+    /// The command did only part of its work.
+    Partial { message: String, hint: String, exit_code: u8 },
     /// A child process exited with this code, which `sim` passes on.
     ChildExited(u8),
-    /// An argument is invalid. Holds a message and a hint.
-    Usage(String, String),
+    /// An argument is invalid.
+    Usage { message: String, hint: String },
     /// Standard output could not be written.
     Write(io::Error),
 }
@@ -64,7 +64,7 @@ impl From<io::Error> for CliError {
 impl CliError {
     /// Returns a [`CliError::Usage`] with a fixed hint.
     pub(super) fn usage(message: impl Into<String>, hint: &str) -> CliError {
-        CliError::Usage(message.into(), hint.to_owned())
+        CliError::Usage { message: message.into(), hint: hint.to_owned() }
     }
 
     /// Prints the error and returns the exit code.
@@ -72,24 +72,26 @@ impl CliError {
         // If stderr is closed, the exit code still reports the failure.
         let _ = self.print(err);
         match self {
-            CliError::ChildExited(code) | CliError::Partial(_, _, code) => ExitCode::from(*code),
+            CliError::ChildExited(code) | CliError::Partial { exit_code: code, .. } => {
+                ExitCode::from(*code)
+            }
             _ => ExitStatus::Invalid.into(),
         }
     }
 
     fn print(&self, err: &mut dyn io::Write) -> io::Result<()> {
         match self {
-            CliError::Read(name, error, hint) => {
+            CliError::Read { name, error, hint } => {
                 print_error(err, &format!("cannot read {name}: {}", os_message(error)), hint)
             }
-            CliError::Create(name, error) => {
+            CliError::Create { name, error } => {
                 print_error(err, &format!("cannot write {name}: {}", os_message(error)), "")
             }
-            CliError::Campaign(name, reason) => {
+            CliError::Campaign { name, reason } => {
                 print_error(err, &format!("{name} is not a campaign that can be resumed"), reason)
             }
             CliError::Rejected(rejected) => write!(err, "{}", rejected.render()),
-            CliError::Usage(message, hint) | CliError::Partial(message, hint, _) => {
+            CliError::Usage { message, hint } | CliError::Partial { message, hint, .. } => {
                 print_error(err, message, hint)
             }
             CliError::ChildExited(_) => Ok(()),
@@ -102,7 +104,7 @@ impl CliError {
 
 /// Returns a function for `map_err` that reports a failure to write `path`.
 pub(super) fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> CliError {
-    move |error| CliError::Create(path.display().to_string(), error)
+    move |error| CliError::Create { name: path.display().to_string(), error }
 }
 
 /// Prints an `error:` line, followed by a `hint:` line unless the hint is empty.
@@ -153,6 +155,6 @@ pub(super) fn time(option: &str, text: Option<&String>, plan: &Plan) -> CliResul
     let Some(text) = text else { return Ok(None) };
     units::instant(text, plan.header.start).map(Some).map_err(|error| {
         let message = format!("`{option} {text}`: {}", error.problem);
-        CliError::Usage(message, error.hint.unwrap_or_default())
+        CliError::Usage { message, hint: error.hint.unwrap_or_default() }
     })
 }

@@ -44,7 +44,7 @@ fn text(name: &str) -> CliResult<&'static [u8]> {
     let known: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
     let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>())
         .unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
-    Err(CliError::Usage(format!("no built-in scenario named `@{name}`"), hint))
+    Err(CliError::Usage { message: format!("no built-in scenario named `@{name}`"), hint })
 }
 
 /// Suggests a built-in scenario for a missing file such as `scenarios/node_down.toml` or
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn misspelled_name_gets_a_hint() {
-        let Some(Err(CliError::Usage(message, hint))) = at(Path::new("@node_donw")) else {
+        let Some(Err(CliError::Usage { message, hint })) = at(Path::new("@node_donw")) else {
             panic!("expected a usage error")
         };
         assert_eq!(message, "no built-in scenario named `@node_donw`");

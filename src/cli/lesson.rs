@@ -110,7 +110,7 @@ fn lesson_path(requested: &str) -> CliResult<PathBuf> {
         let shipped = number.checked_sub(1).and_then(|index| BuiltIn::lessons().nth(index));
         let Some(shipped) = shipped else {
             let hint = format!("lessons are numbered from 1 to {count}");
-            return Err(CliError::Usage(format!("no lesson {number}"), hint));
+            return Err(CliError::Usage { message: format!("no lesson {number}"), hint });
         };
         return Ok(PathBuf::from(format!("@{}", shipped.name())));
     }
@@ -119,7 +119,7 @@ fn lesson_path(requested: &str) -> CliResult<PathBuf> {
     if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() {
         let message = format!("no lesson `{}`", Visible(requested));
         let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
-        return Err(CliError::Usage(message, hint));
+        return Err(CliError::Usage { message, hint });
     }
     Ok(PathBuf::from(requested))
 }

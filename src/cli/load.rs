@@ -107,7 +107,7 @@ pub(super) fn reject_ignored_override(
     if key == "seed" && seeds.is_some() {
         let message = format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
         let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
-        return Err(CliError::Usage(message, hint));
+        return Err(CliError::Usage { message, hint });
     }
     Ok(())
 }
@@ -120,7 +120,7 @@ pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
             let hint = examples::suggest_built_in(path).unwrap_or_else(|| {
                 "expected a scenario file in TOML format (see `sim help scenario`)".to_owned()
             });
-            CliError::Read(name(path), error, hint)
+            CliError::Read { name: name(path), error, hint }
         }),
     }
 }
@@ -129,6 +129,6 @@ pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
 pub(super) fn listing(path: &Path) -> CliResult<Vec<u8>> {
     read(path).map_err(|error| {
         let hint = "expected a file with the output of `redis-cli cluster nodes`, or `-` for standard input";
-        CliError::Read(name(path), error, hint.to_owned())
+        CliError::Read { name: name(path), error, hint: hint.to_owned() }
     })
 }

@@ -198,7 +198,7 @@ fn unknown_page(name: &str) -> CliError {
         "use a command, a step, `steps`, `conditions`, `faults`, or one of these pages: {}",
         pages.join(", ")
     );
-    CliError::Usage(format!("the manual has no page `{name}`"), hint)
+    CliError::Usage { message: format!("the manual has no page `{name}`"), hint }
 }
 
 fn write_man_pages(directory: &Path) -> CliResult {

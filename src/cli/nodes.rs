@@ -13,7 +13,10 @@ pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> CliResult<Ve
     for name in names {
         let Ok(node) = plan.roster.find(name) else {
             let hint = unknown_node_hint(name, plan).unwrap_or_default();
-            return Err(CliError::Usage(format!("`{option} {name}`: no such node"), hint));
+            return Err(CliError::Usage {
+                message: format!("`{option} {name}`: no such node"),
+                hint,
+            });
         };
         nodes.insert(node);
     }

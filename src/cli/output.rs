@@ -85,7 +85,7 @@ impl OutputFile {
     }
 
     fn error(&self, error: io::Error) -> CliError {
-        CliError::Create(self.name.clone(), error)
+        CliError::Create { name: self.name.clone(), error }
     }
 
     fn refusal(&self, reason: &str) -> CliError {
@@ -128,9 +128,11 @@ pub(super) fn check_unused(directory: &Path) -> CliResult<()> {
     match fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
         Ok(true) => {
             let hint = "choose another directory, or remove this one".to_owned();
-            Err(CliError::Usage(format!("{name} exists and is not empty"), hint))
+            Err(CliError::Usage { message: format!("{name} exists and is not empty"), hint })
         }
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(CliError::Create(name, error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(CliError::Create { name, error })
+        }
         _ => Ok(()),
     }
 }
@@ -147,7 +149,7 @@ pub(super) fn create(path: &Path, text: &str) -> CliResult<()> {
         fill(new.as_file(), |file| file.write_all(text.as_bytes()))?;
         new.persist_noclobber(path).map(drop).map_err(|failure| failure.error)
     });
-    created.map_err(|error| CliError::Create(path.display().to_string(), error))
+    created.map_err(|error| CliError::Create { name: path.display().to_string(), error })
 }
 
 #[cfg(test)]

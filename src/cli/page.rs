@@ -122,7 +122,7 @@ fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let message =
         format!("a page can show at most {NODES_MAX} nodes, but {} were selected", nodes.len());
     let hint = "each node selects its whole shard, so name only one node per shard".to_owned();
-    Err(CliError::Usage(message, hint))
+    Err(CliError::Usage { message, hint })
 }
 
 fn play<'a>(run: &'a LoadedRun, real: Option<&RealServers>) -> CliResult<RecordedRun<'a>> {

@@ -81,7 +81,11 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         let message =
             format!("interrupted after {} of {} {unit}", count(finished_runs), count(total_runs));
         let hint = if keeps_old_file { "the output file was left unchanged" } else { "" };
-        return Err(CliError::Partial(message, hint.to_owned(), signal.exit_code()));
+        return Err(CliError::Partial {
+            message,
+            hint: hint.to_owned(),
+            exit_code: signal.exit_code(),
+        });
     }
     // Among failures, the lowest exit code is the most severe.
     let failures = results.iter().map(outcome).filter(|status| *status != ExitStatus::Success);
@@ -208,7 +212,7 @@ fn requested_measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> 
     for text in &args.measure {
         match Measure::parse_all(text, plan) {
             Ok(parsed) => measures.extend(parsed),
-            Err(BadMeasure { message, hint }) => return Err(CliError::Usage(message, hint)),
+            Err(BadMeasure { message, hint }) => return Err(CliError::Usage { message, hint }),
         }
     }
 
@@ -256,7 +260,9 @@ fn run_sweep(
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
         SweepError::Run { error, .. } if error.is_host_problem() => run_error(sweep.plan, error),
-        SweepError::Run { seed, .. } => CliError::Usage(error.to_string(), replay.hint(seed)),
+        SweepError::Run { seed, .. } => {
+            CliError::Usage { message: error.to_string(), hint: replay.hint(seed) }
+        }
     })
 }
 

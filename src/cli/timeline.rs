@@ -149,5 +149,5 @@ pub(super) fn timeline_time(
     let text = text.map_or("", String::as_str);
     let end = offset(story.ended, zero);
     let message = format!("`{option} {text}` is after the end of the run");
-    Err(CliError::Usage(message, format!("the run ends at +{end}s")))
+    Err(CliError::Usage { message, hint: format!("the run ends at +{end}s") })
 }

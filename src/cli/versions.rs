@@ -70,8 +70,8 @@ pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
 
 /// Resolves a version from the command line, and prints a note if it is not a canonical name.
 pub(super) fn named(text: &str) -> CliResult<(&'static str, Version)> {
-    let resolved =
-        Version::resolve(text).map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
+    let resolved = Version::resolve(text)
+        .map_err(|error| CliError::Usage { message: error.to_string(), hint: error.hint() })?;
     print_notes(resolved.note.as_slice());
     Ok((resolved.name, resolved.version))
 }

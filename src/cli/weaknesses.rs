@@ -186,7 +186,14 @@ fn open(path: &Path) -> CliResult<(OutputFile, Vec<Measurement>)> {
     }
     let earlier = input::read(path).and_then(|bytes| Ok(Measurement::parse_all(&bytes)?));
     let hint = "repair or remove the file".to_owned();
-    Ok((file, earlier.map_err(|error| CliError::Read(path.display().to_string(), error, hint))?))
+    Ok((
+        file,
+        earlier.map_err(|error| CliError::Read {
+            name: path.display().to_string(),
+            error,
+            hint,
+        })?,
+    ))
 }
 
 fn cell(measurement: &Measurement) -> String {

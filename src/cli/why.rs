@@ -28,7 +28,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     {
         answer = find(args, &plan, &fallback)?;
     }
-    let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage(message, hint))?;
+    let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
 
     let report = WhyReport { question: text, answer: &answer };
     match args.format {

@@ -34,7 +34,7 @@ pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<
                 return Err(CliError::Rejected(rejected));
             }
             let message = format!("cannot use {name} as the base scenario for fuzzing");
-            return Err(CliError::Usage(message, error.to_string()));
+            return Err(CliError::Usage { message, hint: error.to_string() });
         }
     };
 

@@ -12,17 +12,17 @@ impl From<CampaignError> for CliError {
             CampaignError::Rejected(rejected) => return CliError::Rejected(rejected),
             CampaignError::Output(error) => return CliError::Write(error),
             CampaignError::Write { path, error } => {
-                return CliError::Create(path.display().to_string(), error);
+                return CliError::Create { name: path.display().to_string(), error };
             }
             CampaignError::NotResumable { path, reason } => {
-                return CliError::Campaign(path.display().to_string(), reason);
+                return CliError::Campaign { name: path.display().to_string(), reason };
             }
             CampaignError::Mismatch { path, setting: CampaignSetting::Profile } => {
                 let hint = format!(
                     "resume it with `--profile {}`, or use a new `--out` directory",
                     path.join(PROFILE).display()
                 );
-                return CliError::Usage(message, hint);
+                return CliError::Usage { message, hint };
             }
             CampaignError::Mismatch { .. } => "use a new `--out` directory for this campaign",
             CampaignError::Host(_) => "",

@@ -168,7 +168,7 @@ fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
 fn parse_time_limit(text: &str) -> CliResult<Duration> {
     let span = units::positive(text).map_err(|error| {
         let message = format!("invalid `--for {text}`: {}", error.problem);
-        CliError::Usage(message, error.hint.unwrap_or_default())
+        CliError::Usage { message, hint: error.hint.unwrap_or_default() }
     })?;
     Ok(Duration::from_micros(span.as_micros()))
 }
@@ -285,7 +285,7 @@ fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
         let message =
             format!("`{}` is neither a built-in profile nor a readable file", args.profile);
         let hint = format!("use {}, or the path of a profile file", names.join(", "));
-        return Err(CliError::Usage(message, hint));
+        return Err(CliError::Usage { message, hint });
     };
     Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)
 }
@@ -493,7 +493,7 @@ fn incomplete(gaps: &[Gap]) -> CliError {
     }
     let message = format!("the campaign is incomplete: missing {}", named.join(", "));
     let hint = "rerun the command of each unfinished shard to resume it, then merge again";
-    CliError::Partial(message, hint.to_owned(), INCOMPLETE)
+    CliError::Partial { message, hint: hint.to_owned(), exit_code: INCOMPLETE }
 }
 
 /// Runs `sim fuzz shrink`.

@@ -56,5 +56,9 @@ pub(super) fn check_completed(tally: &Tally) -> CliResult<()> {
     let seeds: Vec<String> = tally.incomplete.keys().take(10).map(u64::to_string).collect();
     let count = plural(tally.incomplete.len(), "test case");
     let hint = format!("replay them with `--show SEED`; the first seeds are {}", seeds.join(", "));
-    Err(CliError::Partial(format!("{count} could not be completed"), hint, INCOMPLETE))
+    Err(CliError::Partial {
+        message: format!("{count} could not be completed"),
+        hint,
+        exit_code: INCOMPLETE,
+    })
 }

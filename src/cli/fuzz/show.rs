@@ -45,7 +45,7 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         && seed.0 > last
     {
         let hint = format!("this search has the test cases 0 to {last}");
-        return Err(CliError::Usage(format!("invalid `--show {id}`"), hint));
+        return Err(CliError::Usage { message: format!("invalid `--show {id}`"), hint });
     }
 
     let is_finding = id.contains('-');

@@ -64,7 +64,7 @@ pub(super) fn interruption(
     } else {
         "pass `--out DIR` to make a campaign resumable"
     };
-    CliError::Partial(message, hint.to_owned(), signal.exit_code())
+    CliError::Partial { message, hint: hint.to_owned(), exit_code: signal.exit_code() }
 }
 
 fn unfinished_work(work: UnfinishedWork) -> String {

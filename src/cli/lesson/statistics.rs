@@ -47,7 +47,9 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
         let prepared = prepare_figure_with(figure, &name(path), bytes, &loader(path));
         let prepared = prepared.map_err(|error| match error {
             FigureError::Rejected(rejected) => CliError::Rejected(rejected),
-            FigureError::Measure(error) => CliError::Usage(error.message, error.hint),
+            FigureError::Measure(error) => {
+                CliError::Usage { message: error.message, hint: error.hint }
+            }
         })?;
 
         let seeds = Seeds::up_to(Seed(u64::from(runs - 1)));
@@ -56,7 +58,7 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
         let progress = Progress::start(move |done| format!("{done} of {runs} runs"));
         let results = sweep
             .run(threads, &|| progress.increment())
-            .map_err(|error| CliError::Usage(error.to_string(), String::new()))?;
+            .map_err(|error| CliError::Usage { message: error.to_string(), hint: String::new() })?;
         drop(progress);
 
         let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();

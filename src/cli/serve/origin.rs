@@ -164,7 +164,7 @@ fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     let is_built_in = |offset: usize| source.piece(offset).name == DEFAULT_NAME;
     if let Some(error) = diagnostics.iter().find(|error| is_built_in(error.span.start)) {
         let message = format!("{}: {}", error.message, error.label);
-        return CliError::Usage(message, error.hint.clone().unwrap_or_default());
+        return CliError::Usage { message, hint: error.hint.clone().unwrap_or_default() };
     }
     for diagnostic in diagnostics {
         diagnostic.context.retain(|(span, _)| !is_built_in(span.start));

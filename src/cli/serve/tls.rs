@@ -28,7 +28,7 @@ pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResul
         matches: |text| text.starts_with(HEADER),
     };
 
-    let failed = |error| CliError::Create("the TLS certificate".to_owned(), error);
+    let failed = |error| CliError::Create { name: "the TLS certificate".to_owned(), error };
     let (path, directory) = match &args.tls_ca {
         Some(path) => (path.clone(), None),
         None => {

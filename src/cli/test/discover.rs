@@ -38,7 +38,7 @@ pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
             }
             Ok(metadata) if metadata.is_file() => found.files.push(path.clone()),
             Err(error) if !input::is_stdin(path) && !name.starts_with('@') => {
-                return Err(CliError::Read(name, error, HINT.to_owned()));
+                return Err(CliError::Read { name, error, hint: HINT.to_owned() });
             }
             // Standard input, a built-in scenario, a pipe or a device.
             _ => {
@@ -70,7 +70,7 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
     for entry in WalkDir::new(directory).sort_by_file_name().into_iter().filter_entry(is_wanted) {
         let path = entry.map(DirEntry::into_path).map_err(|error| {
             let name = error.path().unwrap_or(directory).display().to_string();
-            CliError::Read(name, error.into(), String::new())
+            CliError::Read { name, error: error.into(), hint: String::new() }
         })?;
 
         if path.is_dir() && path.is_symlink() && path != directory {

@@ -44,7 +44,10 @@ pub(super) fn normalise(text: &str) -> String {
 pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let invalid = |why: String| {
         let hint = "restore it, or delete it and run `sim test --update`".to_owned();
-        CliError::Usage(format!("cannot read the snapshot {}: {why}", path.display()), hint)
+        CliError::Usage {
+            message: format!("cannot read the snapshot {}: {why}", path.display()),
+            hint,
+        }
     };
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => {}
@@ -97,7 +100,7 @@ fn migrate(text: &str) -> String {
 pub(super) fn prepare(path: &Path) -> CliResult<OutputFile> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)
-            .map_err(|error| CliError::Create(directory.display().to_string(), error))?;
+            .map_err(|error| CliError::Create { name: directory.display().to_string(), error })?;
     }
     OutputFile::at(path, SNAPSHOT_FILES)
 }

@@ -61,7 +61,7 @@ fn timeouts(args: &TradeoffArgs) -> CliResult<Vec<Span>> {
     timeouts.dedup();
     if timeouts.len() > TIMEOUTS_MAX {
         let hint = format!("`--timeouts` accepts at most {TIMEOUTS_MAX} values");
-        return Err(CliError::Usage("too many timeouts".to_owned(), hint));
+        return Err(CliError::Usage { message: "too many timeouts".to_owned(), hint });
     }
     Ok(timeouts)
 }

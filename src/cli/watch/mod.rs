@@ -59,7 +59,10 @@ pub(super) fn run(
         let hint = format!(
             "`sim watch {file} --at 5s` prints a single frame, and `sim timeline {file}` prints the whole run"
         );
-        return Err(CliError::Usage("`sim watch` needs an interactive terminal".to_owned(), hint));
+        return Err(CliError::Usage {
+            message: "`sim watch` needs an interactive terminal".to_owned(),
+            hint,
+        });
     }
 
     let plan = load_to_run(&args.scenario)?;

@@ -51,7 +51,11 @@ pub(super) fn run(
     output.finish(&run.results, run.elapsed())?;
     if let Some(signal) = signal {
         let message = format!("comparison stopped by {}", signal.name());
-        return Err(CliError::Partial(message, String::new(), signal.exit_code()));
+        return Err(CliError::Partial {
+            message,
+            hint: String::new(),
+            exit_code: signal.exit_code(),
+        });
     }
     exit_status(run.results.verdict())
 }
@@ -86,5 +90,9 @@ fn exit_status(verdict: ComparisonVerdict) -> CliResult {
         EvidenceGap::Interrupted | EvidenceGap::UnfinishedSuite => "allow more time with `--for`",
         _ => "replay any failures that the report lists, or allow more time with `--for`",
     };
-    Err(CliError::Partial(gap.to_string(), hint.to_owned(), INCOMPLETE))
+    Err(CliError::Partial {
+        message: gap.to_string(),
+        hint: hint.to_owned(),
+        exit_code: INCOMPLETE,
+    })
 }

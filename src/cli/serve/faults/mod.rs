@@ -118,12 +118,14 @@ fn report_abort(abort: FaultAbort, err: &mut dyn Write) -> CliError {
 fn directory(keep: Option<&Path>) -> CliResult<(PathBuf, Option<tempfile::TempDir>)> {
     let Some(path) = keep else {
         let temporary = tempfile::Builder::new().prefix("sim-faults-").tempdir();
-        let temporary = temporary
-            .map_err(|error| CliError::Create("a temporary directory".to_owned(), error))?;
+        let temporary = temporary.map_err(|error| CliError::Create {
+            name: "a temporary directory".to_owned(),
+            error,
+        })?;
         return Ok((temporary.path().to_owned(), Some(temporary)));
     };
     check_unused(path)?;
     fs::create_dir_all(path)
-        .map_err(|error| CliError::Create(path.display().to_string(), error))?;
+        .map_err(|error| CliError::Create { name: path.display().to_string(), error })?;
     Ok((path.to_owned(), None))
 }
