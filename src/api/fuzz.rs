@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::api::error::{Error, ErrorKind, Result};
+use sim_fuzz::campaign::search;
 use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::causes::known::Weakness;
 use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::driver::{CampaignError, CampaignRun, CampaignState, Limits, SeedShard, Unobserved};
-use sim_fuzz::known::Weakness;
 use sim_fuzz::profile::Profile;
-use sim_fuzz::{BaseScenario, InvalidBaseScenario, search};
+use sim_fuzz::{BaseScenario, InvalidBaseScenario};
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Defect;

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use crate::shipped::BuiltIn;
 pub use measurement::Measurement;
 pub use probe::{Outcome, Probe};
-use sim_fuzz::catalogue::{CauseScenario, RootCause};
+use sim_fuzz::causes::catalogue::{CauseScenario, RootCause};
 use sim_store::shared_sort::SharedSort;
 
 /// A scenario of the catalogue, together with the upstream reports of its root cause.

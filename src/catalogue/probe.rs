@@ -9,7 +9,7 @@ use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_servers::real_runner::{self, RunError, Servers};
+use sim_servers::virtual_time::{self, RunError, Servers};
 use sim_store::rng::Seed;
 
 /// A scenario that passes if a finding's symptom appears.
@@ -101,7 +101,7 @@ impl Outcome {
     /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
     pub fn on_servers(plan: &Plan, servers: &Servers, seed: Seed) -> Result<Outcome, RunError> {
         let mut sink = UnknownCommands::default();
-        let finished = match real_runner::run_coarse(plan, servers, &options(seed), &mut sink) {
+        let finished = match virtual_time::run_coarse(plan, servers, &options(seed), &mut sink) {
             Ok(finished) => finished,
             Err(RunError::Refused(refusals)) if !refusals.is_empty() => {
                 return Ok(Outcome::not_run(plan, &refusals[0]));

@@ -24,7 +24,7 @@ use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
-use sim_servers::real_runner::{DebuggerStop, RealFinished, Repetition, run_with_stop};
+use sim_servers::virtual_time::{DebuggerStop, RealFinished, Repetition, run_with_stop};
 use sim_store::time::Span;
 
 pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {

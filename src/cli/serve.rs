@@ -30,8 +30,8 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::SESSION_END;
-use sim_servers::real::RealError;
-use sim_servers::verify::foreign_addresses;
+use sim_servers::comparison::foreign_addresses;
+use sim_servers::process::RealError;
 
 /// The number of attempts to find free ports. Retries are needed because another process may take a
 /// port before it is bound.

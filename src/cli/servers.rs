@@ -14,7 +14,7 @@ use sim_runner::runner::record::Sink;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, is_group_name};
 use sim_scenario::visible::sanitised;
-use sim_servers::real_runner::{self, RealFinished, RunError, Servers};
+use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
@@ -110,7 +110,7 @@ impl RealServers {
         overrides: &[String],
     ) -> CliResult<Plan> {
         let plan = self.load_unchecked(path, text, overrides)?;
-        real_runner::preflight(&plan, &self.servers)
+        virtual_time::preflight(&plan, &self.servers)
             .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
         ScenarioWarnings::on_servers(&plan).print(&plan);
         for label in self.servers.unused_labels(&plan) {
@@ -167,7 +167,7 @@ impl RealServers {
         options: &Options,
         sink: &mut dyn Sink,
     ) -> CliResult<RealFinished> {
-        real_runner::run(plan, self.servers(), options, sink)
+        virtual_time::run(plan, self.servers(), options, sink)
             .map_err(|error| run_error(plan, error))
     }
 

@@ -20,7 +20,7 @@ use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_servers::real_runner::{self, RunError, SweepError, unobservable};
+use sim_servers::virtual_time::{self, RunError, SweepError, unobservable};
 use sim_store::rng::Seed;
 use sim_store::rules::Rule;
 
@@ -255,7 +255,7 @@ fn run_sweep(
         return sweep.run_while(threads, &should_continue, &after_run).map_err(jobs::no_threads);
     };
 
-    let results = real_runner::sweep(sweep, real.servers(), threads, &token, &after_run);
+    let results = virtual_time::sweep(sweep, real.servers(), threads, &token, &after_run);
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),

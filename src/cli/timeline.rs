@@ -17,7 +17,7 @@ use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::RealFinished;
+use sim_servers::virtual_time::RealFinished;
 use sim_store::time::{Span, Time};
 
 /// `--output` may overwrite an earlier timeline, in any format.

@@ -13,14 +13,14 @@ use crate::cli::{jobs, output};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::DEFAULT_IP;
-use sim_servers::real::RealError;
-use sim_servers::real_runner::RunError;
-use sim_servers::report::VerifyReport;
-use sim_servers::verify::significance::RUNS_MIN;
-use sim_servers::verify::{
+use sim_servers::comparison::significance::RUNS_MIN;
+use sim_servers::comparison::{
     BackendKind, Experiment, RealServer, Refusal, RunBackend, Sample, VerifyError, forbidden,
     is_unchecked, refusal_at, run_directory, skip_model_only_parts,
 };
+use sim_servers::process::RealError;
+use sim_servers::report::VerifyReport;
+use sim_servers::virtual_time::RunError;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 

@@ -9,9 +9,9 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, cannot_write};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
-use sim_fuzz::differential::{Campaign, CampaignError, CaseResult, Reference};
+use sim_fuzz::model_check::{Campaign, CampaignError, CaseResult, Reference};
 use sim_fuzz::report::differential::{DifferentialReport, file_path};
-use sim_servers::real_runner::Servers;
+use sim_servers::virtual_time::Servers;
 
 impl From<CampaignError> for CliError {
     fn from(error: CampaignError) -> CliError {

@@ -915,7 +915,7 @@ pub mod scenario {
     }
 
     pub mod phrases {
-        pub use sim_scenario::phrases::parse_condition;
+        pub use sim_scenario::step::phrases::parse_condition;
     }
 
     pub mod plan {

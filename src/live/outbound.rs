@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use sim_engine::codec::{Requests, bus};
-use sim_servers::real::allowlist::{Allowlist, NotAllowed};
+use sim_servers::process::allowlist::{Allowlist, NotAllowed};
 use sim_store::id::{Endpoint, Ids};
 
 /// Applies the [`Allowlist`] to commands and bus packets. Packets need checking because a real

@@ -8,7 +8,7 @@ use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::live::silence;
-use sim_servers::real::ports::reserve;
+use sim_servers::process::ports::reserve;
 
 /// The length of the accept queue. The kernel may lower it.
 const BACKLOG: i32 = 4_096;

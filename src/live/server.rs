@@ -29,7 +29,7 @@ use crate::live::server::watches::PendingWatch;
 use crate::live::tls::TlsAuthority;
 use sim_node::effect::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
-use sim_servers::real::allowlist::NotAllowed;
+use sim_servers::process::allowlist::NotAllowed;
 use sim_store::connection_map::ConnectionMap;
 use sim_store::resp::Args;
 use sim_store::time::Time;

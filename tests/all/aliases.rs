@@ -4,7 +4,7 @@
 use redis_cluster_sim::{Seed, load};
 use sim_engine::invariants::Invariant;
 use sim_fuzz::Signature;
-use sim_fuzz::cause::RuleChange;
+use sim_fuzz::causes::RuleChange;
 use sim_fuzz::report::finding_id;
 use sim_scenario::step::Step;
 use sim_store::rules::Rule;

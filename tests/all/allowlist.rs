@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use redis_cluster_sim::scenario::shipped::BuiltIn;
-use sim_servers::verify::impossible;
+use sim_servers::comparison::impossible;
 
 use crate::common;
 use crate::support::process::{sim_command, write_script};
@@ -165,9 +165,9 @@ fn the_allow_list_refuses_no_shipped_scenario() {
 
 #[test]
 fn only_the_checked_types_talk_to_real_processes() {
-    let inside = common::path("crates/servers/src/real");
+    let inside = common::path("crates/servers/src/process");
     for (path, code) in common::sources().iter().filter(|(path, _)| !path.starts_with(&inside)) {
-        if !code.contains("crate::real") && !code.contains("sim_servers::real") {
+        if !code.contains("crate::real") && !code.contains("sim_servers::process") {
             continue;
         }
         // This file only re-exports the released names.

@@ -1,7 +1,7 @@
 //! Tests of `sim verify --random` that use the unmodified model in place of a server.
 #![cfg(unix)]
 
-use sim_fuzz::differential::{Campaign, CaseResult, Fact, Reference, Verdict};
+use sim_fuzz::model_check::{Campaign, CaseResult, Fact, Reference, Verdict};
 use sim_fuzz::report::differential::DifferentialReport;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;

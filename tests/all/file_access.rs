@@ -195,9 +195,12 @@ fn a_recording_replaces_an_earlier_one_unless_it_is_being_served() {
 fn only_the_output_modules_and_the_harness_of_real_servers_write_files() {
     let calls =
         ["fs::write(", "File::create", "fs::rename(", "fs::copy(", ".write(true)", ".append(true)"];
-    let allowed =
-        ["src/cli/output.rs", "crates/fuzz/src/driver/atomic_file.rs", "crates/servers/src/real"]
-            .map(common::path);
+    let allowed = [
+        "src/cli/output.rs",
+        "crates/fuzz/src/driver/atomic_file.rs",
+        "crates/servers/src/process",
+    ]
+    .map(common::path);
     let is_allowed = |file: &PathBuf| allowed.iter().any(|path| file.starts_with(path));
     for (file, code) in common::sources().iter().filter(|(file, _)| !is_allowed(file)) {
         let code = code.split("#[cfg(test)]\nmod tests {").next().unwrap();

@@ -16,10 +16,10 @@ mod stored;
 
 use std::collections::BTreeSet;
 
+use sim_fuzz::campaign::tally::Tally;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
-use sim_fuzz::tally::Tally;
 use sim_fuzz::trial;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::{Ending, Silence};

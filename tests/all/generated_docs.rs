@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use sim_engine::invariants::{Exemption, Invariant};
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_runner::sweep;
 use sim_store::rules::{Defect, Rule, Version};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::common::{self, files_below};
 
 /// The modules of each crate, grouped into layers with the lowest layer first. A module may only
-/// import from lower layers, not from its own layer. The scenario crate is not layered.
+/// import from lower layers, not from its own layer.
 const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/store/src",
@@ -44,26 +44,43 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         ],
     ),
     (
+        "crates/scenario/src",
+        &[
+            &["characters", "durations", "files", "hash_tag", "revision", "suggest", "visible"],
+            &["spelling", "units"],
+            &["pod_options", "shell", "source"],
+            &["diagnostic", "located", "roster"],
+            &["file", "template", "text", "tree"],
+            &["relocate", "schema", "shape", "words"],
+            &["condition"],
+            &["inquiry"],
+            &["step"],
+            &["listing"],
+            &["imports", "plan"],
+            &["aliases", "draft"],
+        ],
+    ),
+    (
         "crates/runner/src",
         &[&["runner", "server_log"], &["story"], &["sweep"], &["lesson"], &["report"]],
     ),
-    ("crates/servers/src", &[&["real"], &["real_runner"], &["verify"], &["report"]]),
+    (
+        "crates/servers/src",
+        &[&["process"], &["virtual_time"], &["wall_clock"], &["comparison"], &["report"]],
+    ),
     (
         "crates/fuzz/src",
         &[
-            &["coverage", "cut", "find_first", "legacy", "names", "server_evidence", "trigger"],
-            &["change", "kind", "signature"],
-            &["catalogue", "promise"],
-            &["known", "trial"],
-            &["aftermath", "base", "harm", "related"],
-            &["exhaustive", "hits"],
-            &["profile", "triage"],
-            &["evidence", "generate", "tally"],
-            &["cause"],
+            &["trigger"],
+            &["trial"],
+            &["base", "faults"],
+            &["causes", "exhaustive"],
+            &["profile"],
+            &["generate"],
             &["shrink"],
-            &["campaign"],
-            &["differential", "effects", "on_server", "remedy", "search"],
-            &["comparison"],
+            &["campaign", "model_check"],
+            &["on_server", "remedy"],
+            &["baseline"],
             &["report"],
             &["driver"],
         ],

@@ -187,8 +187,8 @@ fn interrupted_sweep_prints_partial_results() {
 #[cfg(unix)]
 fn assert_interrupted_sweep(jobs: &str) -> usize {
     use rustix::process::{Pid, Signal, kill_process};
-    use sim_servers::real::group::ProcessGroup;
-    use sim_servers::real::terminal::TerminalProgram;
+    use sim_servers::process::group::ProcessGroup;
+    use sim_servers::process::terminal::TerminalProgram;
 
     use crate::support::served::wait_until;
 

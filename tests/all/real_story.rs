@@ -16,7 +16,7 @@ use sim_runner::story::observed::ObservedStory;
 use sim_runner::story::{Story, Timeline};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{NodeSnapshot, ObservedService, Trace, TraceEvent};
+use sim_servers::virtual_time::{NodeSnapshot, ObservedService, Trace, TraceEvent};
 use sim_store::time::{Span, Time, Wall};
 
 use crate::common;

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use sim_engine::codec::write_command;
-use sim_servers::real::ports;
+use sim_servers::process::ports;
 use sim_store::resp::{Reply, args};
 
 use crate::support::process::sim_command;

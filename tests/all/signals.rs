@@ -7,8 +7,8 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-use sim_servers::real::group::ProcessGroup;
-use sim_servers::real::terminal::TerminalProgram;
+use sim_servers::process::group::ProcessGroup;
+use sim_servers::process::terminal::TerminalProgram;
 use sim_store::resp::Reply;
 use tempfile::TempDir;
 

@@ -261,8 +261,8 @@ fn invalid_arguments_are_rejected() {
 /// key to press) pairs. The output ends with `stty -a`, which shows the terminal state after exit.
 #[cfg(unix)]
 pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
-    use sim_servers::real::group::ProcessGroup;
-    use sim_servers::real::terminal::TerminalProgram;
+    use sim_servers::process::group::ProcessGroup;
+    use sim_servers::process::terminal::TerminalProgram;
 
     use crate::support::served::wait_until;
 

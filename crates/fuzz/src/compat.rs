@@ -14,16 +14,16 @@ use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
 use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
-use crate::cause::{RuleChange, ViolationCause};
-use crate::kind::{FaultKind, FaultSource};
-use crate::known::Weakness;
+use crate::causes::known::Weakness;
+use crate::causes::{RuleChange, ViolationCause};
+use crate::faults::kind::{FaultKind, FaultSource};
 use crate::on_server::{FuzzedServer, IncompleteRun};
 use crate::remedy::RemedyReport;
 use crate::shrink::Shrunk;
-use crate::signature::Signature;
-use crate::tally::Tally;
 use crate::trial::TrialResult;
+use crate::trial::signature::Signature;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -112,6 +112,14 @@ impl FuzzedServer {
         })
     }
 }
+
+pub use crate::campaign::{effects, search, tally};
+pub use crate::causes::{catalogue, known, triage};
+pub use crate::faults::kind;
+#[cfg(all(feature = "servers", unix))]
+pub use crate::model_check as differential;
+pub use crate::trial::{coverage, harm};
+pub use crate::{baseline as comparison, causes as cause};
 
 impl Campaign {
     #[doc(hidden)]

@@ -3,13 +3,14 @@
 //! A test case is an ordinary [scenario file](sim_scenario::file::ScenarioFile), so it can be
 //! printed, edited and replayed with `sim run`. A [`campaign`] has five stages:
 //!
-//! 1. `generate` generates a test case from a seed and a [`profile`].
+//! 1. `generate` generates a schedule of [`faults`] from a seed and a [`profile`].
 //! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
 //!    which omits times and nodes so that it can be compared across runs.
-//! 3. [`tally`] counts the failing seeds, and [`triage`] groups them by their likely cause.
+//! 3. [`campaign::tally`] counts the failing seeds, and [`causes::triage`] groups them by their
+//!    likely cause.
 //! 4. [`shrink`] removes clients, steps, nodes and settings from a failing test case and rounds its
 //!    durations, keeping each change only if the same signature still occurs.
-//! 5. [`cause`] names the finding after a [`known`] weakness if that weakness's [`trigger`] occurs
+//! 5. [`causes`] names the finding after a known weakness if that weakness's [`trigger`] occurs
 //!    in the shrunk run and its fix ends the violation. Otherwise the finding is new.
 //!
 //! The [`driver`] takes a campaign through these stages within a time limit, and stores it.
@@ -17,47 +18,28 @@
 //! *Architecture invariant:* results depend only on the profile and the seeds, never on the number
 //! of threads or machines.
 
-mod aftermath;
 mod base;
+pub mod baseline;
 pub mod campaign;
-pub mod catalogue;
-pub mod cause;
-mod change;
-pub mod comparison;
+pub mod causes;
 mod compat;
-pub mod coverage;
-mod cut;
-#[cfg(all(feature = "servers", unix))]
-pub mod differential;
 pub mod driver;
-pub mod effects;
-mod evidence;
 pub mod exhaustive;
-mod find_first;
+pub mod faults;
 mod generate;
-pub mod harm;
-mod hits;
-pub mod kind;
-pub mod known;
-mod legacy;
-mod names;
+#[cfg(all(feature = "servers", unix))]
+pub mod model_check;
 pub mod on_server;
 pub mod profile;
-mod promise;
-mod related;
 pub mod remedy;
 pub mod report;
-pub mod search;
-mod server_evidence;
 pub mod shrink;
-mod signature;
-pub mod tally;
-pub mod triage;
 pub mod trial;
 pub mod trigger;
 
 pub use base::topology::{Topology, TopologyShard};
 pub use base::{BaseScenario, InvalidBaseScenario};
-pub use cut::two_way_cut;
+pub use compat::*;
+pub use faults::cut::two_way_cut;
 pub use generate::embed_files;
-pub use signature::Signature;
+pub use trial::signature::Signature;

@@ -1,10 +1,11 @@
-//! Old names of renamed methods, kept for backwards compatibility. Nothing in the workspace calls
-//! them.
+//! Old names of modules and methods, kept for backwards compatibility. New code does not use them.
 
 use sim_engine::network::NodeNo;
 use sim_store::renamed_methods;
 use sim_store::time::Span;
 use std::net::SocketAddr;
+
+pub use crate::step::phrases;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;

@@ -1,7 +1,7 @@
 //! Conditions for `wait until` and `expect`, such as `7000 sees 7002 fail` or `cluster ok`.
 //!
 //! Conditions inspect the processes, the network, and what the nodes report or store. This
-//! module has the canonical grammar; [`phrases`](crate::phrases) handles the alternative wordings.
+//! module has the canonical grammar; [`phrases`](crate::step::phrases) handles the alternative wordings.
 
 pub(super) mod fields;
 

@@ -6,7 +6,7 @@
 
 use crate::condition::{COMPARISONS, Comparison, Condition, PeerStatus};
 use crate::diagnostic::Diagnostic;
-use crate::step::not_modelled;
+use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units;
 use crate::words::{ArgTemplate, Cursor, Word, expand, unknown};
@@ -424,4 +424,10 @@ fn check_command(cursor: &Cursor<'_>, words: &[Word]) -> Result<(), Diagnostic> 
         return Err(not_modelled(&name.text, name.span.clone()));
     }
     Ok(())
+}
+
+/// Returns the error for a Redis command that the simulator does not model.
+pub(crate) fn not_modelled(name: &str, span: ByteSpan) -> Diagnostic {
+    let label = "a simulated node would reply with an error";
+    Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }

@@ -23,9 +23,8 @@ mod imports;
 pub mod inquiry;
 pub mod listing;
 pub mod located;
-pub mod phrases;
 pub mod plan;
-mod redis_conf;
+mod pod_options;
 pub mod relocate;
 pub mod revision;
 pub mod roster;
@@ -47,6 +46,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
 
+pub use crate::compat::*;
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
 use crate::file::{ScenarioFile, ScriptTable};
 use crate::imports::Imports;

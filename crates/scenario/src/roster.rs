@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::files::FileNames;
-use crate::step::PodOptions;
+use crate::pod_options::PodOptions;
 use sim_engine::network::NodeNo;
 use sim_node::config::{Config, Mode};
 

@@ -6,7 +6,6 @@
 
 use std::ops::Range;
 
-use crate::diagnostic::Diagnostic;
 use crate::spelling::as_toml;
 
 /// A byte range in a scenario's source.
@@ -16,9 +15,6 @@ pub type ByteSpan = Range<usize>;
 #[derive(Debug, Clone)]
 pub struct Source {
     pieces: Vec<SourcePart>,
-    /// The warnings from parsing the text. Unlike other warnings, they concern its wording, and
-    /// cannot be derived from the plan.
-    pub(crate) warnings: Vec<Diagnostic>,
 }
 
 /// A named part of a [`Source`], such as a file or an override.
@@ -48,7 +44,7 @@ impl Source {
         let text = text.into();
         let toml = as_toml(&text);
         let file = SourcePart { name: name.into(), text, toml, start: 0 };
-        Source { pieces: vec![file], warnings: Vec::new() }
+        Source { pieces: vec![file] }
     }
 
     /// Appends a named text and returns its starting offset.

@@ -16,6 +16,7 @@ use crate::suggest;
 use crate::units::InvalidValue;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
+use sim_store::rules::UnknownVersion;
 
 /// A cursor over the words of a line. All of its errors have a source span.
 #[derive(Debug, Clone)]
@@ -299,4 +300,10 @@ fn unresolved_node_hint(word: &str, roster: &Roster) -> String {
         return suggest::node_hint(word, &roster.names());
     };
     hint.to_owned()
+}
+
+/// Builds the diagnostic for an unknown version at `span`.
+pub(crate) fn unknown_version(error: &UnknownVersion, span: ByteSpan) -> Diagnostic {
+    let label = "expected a Redis or Valkey version";
+    Diagnostic::new(error.to_string(), span, label).hint(error.hint())
 }

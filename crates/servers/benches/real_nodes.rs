@@ -14,7 +14,7 @@ fn main() {}
 #[cfg(all(feature = "servers", target_os = "linux", target_env = "gnu"))]
 fn main() {
     use sim_engine::network::NodeNo;
-    use sim_servers::real::lockstep::Cluster;
+    use sim_servers::process::lockstep::Cluster;
     use sim_store::resp::args;
     use sim_store::time::{Span, Time};
     use support::{CLUSTER, address, for_each_server, form, start, wait_for};

@@ -1,9 +1,14 @@
 //! Runs scenarios on real Redis and Valkey servers, and compares them with the model.
 
 #[cfg(all(feature = "servers", unix))]
-pub mod real;
-pub mod real_runner;
+pub mod comparison;
+mod compat;
+#[cfg(all(feature = "servers", unix))]
+pub mod process;
 #[cfg(all(feature = "servers", unix))]
 pub mod report;
+pub mod virtual_time;
 #[cfg(all(feature = "servers", unix))]
-pub mod verify;
+mod wall_clock;
+
+pub use compat::*;

@@ -5,9 +5,9 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use crate::verify::evidence::Topic;
-use crate::verify::significance::Significance;
-use crate::verify::{BackendKind, Comparison, LineDifference, TextRow, TimeRow};
+use crate::comparison::evidence::Topic;
+use crate::comparison::significance::Significance;
+use crate::comparison::{BackendKind, Comparison, LineDifference, TextRow, TimeRow};
 use sim_runner::report::table::{Column, padded_row, table};
 use sim_runner::sweep::Distribution;
 use sim_scenario::durations::{rounded_seconds, seconds};
@@ -307,7 +307,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::verify::CompletionRow;
+    use crate::comparison::CompletionRow;
 
     #[test]
     fn table_has_a_verdict_in_each_row() {

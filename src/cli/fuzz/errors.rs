@@ -1,7 +1,7 @@
 //! Adds hints about the command line to the fuzzer's errors.
 
 use crate::cli::error::CliError;
-use sim_fuzz::comparison::ComparisonError;
+use sim_fuzz::baseline::ComparisonError;
 use sim_fuzz::driver::directory::PROFILE;
 use sim_fuzz::driver::{CampaignError, CampaignSetting, MergeObstacle};
 

@@ -28,13 +28,13 @@ use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
 use sim_fuzz::campaign::{Campaign, Finding};
-use sim_fuzz::cause::RuleChange;
+use sim_fuzz::causes::RuleChange;
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, OpenedCampaign, TEXT_REPORT};
 use sim_fuzz::driver::{
     CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Gap, Limits, PromiseAnswer, SeedShard,
     ServerRecord, check_same_server, earlier,
 };
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{Profile, VariedSetting};
 use sim_fuzz::report::exhaustive::verdict;

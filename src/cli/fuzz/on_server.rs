@@ -6,13 +6,13 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::servers::{program_error, run_error};
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
-use sim_fuzz::tally::Tally;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
-use sim_servers::real_runner::{RunError, preflight};
+use sim_servers::virtual_time::{RunError, preflight};
 use sim_store::rng::Seed;
 
 pub(super) fn probe(path: Option<&PathBuf>) -> CliResult<Option<FuzzedServer>> {

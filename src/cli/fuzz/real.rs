@@ -13,7 +13,7 @@ use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
-use sim_servers::verify::{
+use sim_servers::comparison::{
     BackendKind, Experiment, RealReproduction, RealServer, RunBackend, Sample,
     skip_model_only_parts,
 };

@@ -13,8 +13,8 @@ use signal_hook::flag;
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
 use sim_runner::runner::stopwatch::Stopwatch;
-use sim_servers::real::RealError;
-use sim_servers::real::child::{SupervisedCommand, is_ignored};
+use sim_servers::process::RealError;
+use sim_servers::process::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
 /// Signals that arrive within this interval are treated as one signal, because `timeout` signals

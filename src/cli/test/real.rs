@@ -12,7 +12,7 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::{Sink, Summary};
 use sim_scenario::diagnostic::render;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{RealFinished, RunError, preflight};
+use sim_servers::virtual_time::{RealFinished, RunError, preflight};
 
 /// Loads a scenario. One that real servers cannot run is an error if the command line names it, and
 /// is reported as ignored if it was found in a directory.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use rayon::prelude::*;
 use redis_cluster_sim::catalogue::{Finding, Probe};
-use sim_fuzz::cause::{ViolationCause, ViolationOrigin};
-use sim_fuzz::known::Weakness;
+use sim_fuzz::causes::known::Weakness;
+use sim_fuzz::causes::{ViolationCause, ViolationOrigin};
 use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use redis_cluster_sim::catalogue::{Finding, Measurement};
-use sim_fuzz::catalogue::{RootCause, UpstreamReport, WeaknessKind};
+use sim_fuzz::causes::catalogue::{RootCause, UpstreamReport, WeaknessKind};
 
 use crate::catalogue::{SERVERS, measurements};
 use crate::generated_docs::table;

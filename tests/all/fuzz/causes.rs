@@ -1,7 +1,7 @@
 //! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
-use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_fuzz::causes::{RuleChange, ViolationCause, ViolationOrigin};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{shrink, trial};
 use sim_scenario::file::ScenarioFile;

@@ -1,10 +1,10 @@
 //! Runs a campaign until it reports a planted bug as new.
 
+use sim_fuzz::campaign::search::{first_finding, needs_planted_bug};
+use sim_fuzz::campaign::tally::Tally;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use sim_fuzz::known::Weakness;
+use sim_fuzz::causes::known::Weakness;
 use sim_fuzz::profile::Profile;
-use sim_fuzz::search::{first_finding, needs_planted_bug};
-use sim_fuzz::tally::Tally;
 use sim_store::rng::Seed;
 
 /// The sizes of the campaign at which its findings are examined.

@@ -2,7 +2,7 @@
 //! releases.
 
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
 use sim_fuzz::trial;

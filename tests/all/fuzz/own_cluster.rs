@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
 use sim_fuzz::{BaseScenario, Signature, shrink, trial};

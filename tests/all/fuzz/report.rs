@@ -2,15 +2,15 @@
 
 use sim_engine::invariants::{Exemption, Harm, Invariant};
 use sim_fuzz::campaign::Finding;
-use sim_fuzz::cause::ViolationCause;
-use sim_fuzz::harm::{CaseHarm, HarmCount, HarmKind};
-use sim_fuzz::kind::Kinds;
-use sim_fuzz::known::Weakness;
+use sim_fuzz::campaign::tally::{Hits, Tally};
+use sim_fuzz::causes::ViolationCause;
+use sim_fuzz::causes::known::Weakness;
+use sim_fuzz::faults::kind::Kinds;
 use sim_fuzz::report::{
     FuzzReport, ReplayCommand, ReportContext, directory_name_in, folder_name, replay,
 };
 use sim_fuzz::shrink::Shrunk;
-use sim_fuzz::tally::{Hits, Tally};
+use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use sim_fuzz::{Signature, trial};
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;

@@ -1,7 +1,7 @@
 //! Tests that a shrunk scenario has the stated cause and harm.
 
 use sim_fuzz::campaign::ShrinkCache;
-use sim_fuzz::cause::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
+use sim_fuzz::causes::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
 use sim_fuzz::report::replay;
 use sim_fuzz::shrink::{self, Shrunk};
 use sim_fuzz::{Signature, trial};

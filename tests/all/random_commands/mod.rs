@@ -20,9 +20,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use sim_servers::real::group::ProcessGroup;
-use sim_servers::real::ports;
-use sim_servers::real::server::Server;
+use sim_servers::process::group::ProcessGroup;
+use sim_servers::process::ports;
+use sim_servers::process::server::Server;
 use sim_store::resp::args;
 use sim_store::rules::Version;
 

@@ -3,7 +3,7 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{self, Servers};
+use sim_servers::virtual_time::{self, Servers};
 
 use crate::support::operator::{self, Backend};
 
@@ -14,7 +14,7 @@ fn advice_recovers_real_clusters_and_announces_every_loss() {
     let backend = |servers: Servers| {
         let version = servers.version();
         let run = move |plan: &Plan, sink: &mut dyn Sink| {
-            real_runner::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
+            virtual_time::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
         };
         (version, run)
     };
@@ -29,7 +29,7 @@ fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
     let path = super::servers().pop().expect("REAL_SERVERS names a server");
     let servers = Servers::single(&path).unwrap();
     let run = |plan: &Plan, sink: &mut dyn Sink| {
-        real_runner::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
+        virtual_time::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
     };
     operator::cases::stale_replica(servers.version(), &run);
     operator::cases::failed_over_target(servers.version(), &run, true);

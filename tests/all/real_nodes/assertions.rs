@@ -3,13 +3,13 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Silence, Summary};
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{self, Servers};
+use sim_servers::virtual_time::{self, Servers};
 
 use crate::assertions::{table, timing};
 use crate::real_nodes::servers;
 
 fn run(servers: &Servers, plan: &Plan) -> Summary {
-    real_runner::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
+    virtual_time::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
 }
 
 /// The table needs hundreds of runs, so it uses only the first server.

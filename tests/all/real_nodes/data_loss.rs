@@ -8,7 +8,7 @@ use sim_fuzz::profile::Profile;
 use sim_runner::runner::Options;
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::record::Ending;
-use sim_servers::real_runner::{self, RealFinished};
+use sim_servers::virtual_time::{self, RealFinished};
 use sim_store::resp::{Args, Reply};
 
 use crate::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
@@ -48,7 +48,7 @@ fn clients_miss_exactly_the_lost_keys() {
         let (plan, text) = closed_loop::scenario(seed, profile);
 
         let mut acks = Acknowledgements::default();
-        let run = real_runner::run_coarse(&plan, server.servers(), &Options::default(), &mut acks)
+        let run = virtual_time::run_coarse(&plan, server.servers(), &Options::default(), &mut acks)
             .unwrap();
         assert_eq!(run.script_ending, Ending::Done, "{:?}\n{text}", run.summary.failure);
         let record = run.trace.data_record();

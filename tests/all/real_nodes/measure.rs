@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, Stats};
 use sim_runner::sweep::{Instruments, Measure, WriteCounts};
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{NodeSnapshot, Trace, TraceEvent, unobservable};
+use sim_servers::virtual_time::{NodeSnapshot, Trace, TraceEvent, unobservable};
 use sim_store::resp::{Reply, args};
 use sim_store::time::{Span, Time};
 

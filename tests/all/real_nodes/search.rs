@@ -24,7 +24,7 @@ fn write_profile(project: &Project, steps: u32, kinds: &[&str]) {
 
 /// Returns the table of a profile that has only these kinds of faults.
 fn weights(kinds: &[&str]) -> String {
-    let all = sim_fuzz::kind::FaultKind::all().map(|kind| kind.name());
+    let all = sim_fuzz::faults::kind::FaultKind::all().map(|kind| kind.name());
     let weights: String =
         all.map(|name| format!("{name} = {}\n", u32::from(kinds.contains(&name)))).collect();
     format!("[weights]\n{weights}")

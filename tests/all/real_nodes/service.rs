@@ -5,7 +5,7 @@ use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_servers::real_runner::{Servers, run_with_clients};
+use sim_servers::virtual_time::{Servers, run_with_clients};
 
 use crate::real_nodes::servers;
 use crate::service_probes::clients::ProbingClients;

@@ -4,7 +4,7 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_scenario::step::Step;
-use sim_servers::real_runner::{self, Servers};
+use sim_servers::virtual_time::{self, Servers};
 use sim_store::rules::Version;
 
 use crate::real_nodes::servers;
@@ -45,7 +45,7 @@ fn real_servers_behave_as_the_scenarios_expect() {
         };
         for case in cases.iter().filter(is_possible).step_by(stride) {
             count += 1;
-            match real_runner::run(&case.plan, &servers, &Options::default(), &mut Silence) {
+            match virtual_time::run(&case.plan, &servers, &Options::default(), &mut Silence) {
                 Ok(finished) => mismatches.extend(case.mismatch(&finished.summary)),
                 Err(error) => mismatches.push(format!("{}: {error}", case.name)),
             }

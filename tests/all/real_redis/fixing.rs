@@ -4,7 +4,7 @@ use sim_store::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use sim_servers::real::client::RespClient;
+use sim_servers::process::client::RespClient;
 
 /// The slots that these tests break, each with a key or hash tag that maps to it.
 const OPEN: (u16, &str) = (0, "{06S}");

@@ -12,7 +12,7 @@ use sim_store::resp::args;
 use sim_store::time::Span;
 
 use crate::support::real::{Binaries, Servers};
-use sim_servers::real::client::RespClient;
+use sim_servers::process::client::RespClient;
 
 const NODES: usize = 6;
 /// A node timeout that is longer than any downtime in these tests, so that no automatic failover

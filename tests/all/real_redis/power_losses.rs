@@ -9,7 +9,7 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use sim_servers::real::server;
+use sim_servers::process::server;
 use sim_store::resp::Reply;
 
 use crate::support::real::{Binaries, Servers};

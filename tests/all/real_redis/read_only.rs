@@ -1,7 +1,7 @@
 //! Compares read-only subcommands and command-line errors.
 
 use super::{Comparison, three_masters};
-use sim_servers::real::ports;
+use sim_servers::process::ports;
 
 use crate::support::real::Binaries;
 

@@ -4,7 +4,7 @@ use sim_store::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use sim_servers::real::client::RespClient;
+use sim_servers::process::client::RespClient;
 
 /// A hash tag for slot 0.
 const TAG: &str = "{06S}";

@@ -8,7 +8,7 @@ use sim_advice::trial::key_in;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ClientEvent, ClientNo};
-use sim_servers::real_runner::ClientNetwork;
+use sim_servers::virtual_time::ClientNetwork;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};

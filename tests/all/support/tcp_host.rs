@@ -12,7 +12,7 @@ use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Wall};
 
 use super::glibc_rand::GlibcRand;
-use sim_servers::real::client::RespClient;
+use sim_servers::process::client::RespClient;
 
 /// The output and exit code of a redis-cli run, either ours or the real one.
 #[derive(Debug, Clone, PartialEq, Eq)]

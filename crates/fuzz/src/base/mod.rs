@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
-use crate::signature::Signature;
+use crate::trial::signature::Signature;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rules::Version;
 use sim_store::time::Span;

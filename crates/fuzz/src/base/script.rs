@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::promise::{is_fault, is_promise};
 use crate::trial;
+use crate::trial::promise::{is_fault, is_promise};
 use sim_engine::invariants::Invariant;
 use sim_scenario::file::{RepeatTable, ScenarioFile, ScriptStep};
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};

@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 
 use rayon::prelude::*;
 
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, ShrinkProgress};
-use crate::cause::{RuleChange, ViolationCause};
-use crate::kind::Kinds;
-use crate::known::Weakness;
+use crate::causes::known::Weakness;
+use crate::causes::triage::{self, FailureClass, HarmClass};
+use crate::causes::{RuleChange, ViolationCause};
+use crate::faults::kind::Kinds;
 use crate::shrink::Shrunk;
-use crate::signature::{Signature, property};
-use crate::tally::Tally;
-use crate::triage::{self, FailureClass, HarmClass};
 use crate::trial;
+use crate::trial::signature::{Signature, property};
 use sim_runner::runner::cancellation::{self, CancellationToken};
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;

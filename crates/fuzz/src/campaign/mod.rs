@@ -4,6 +4,9 @@
 //! only if no earlier finding explains it (`dedup`).
 
 pub(crate) mod dedup;
+pub mod effects;
+pub mod search;
+pub mod tally;
 mod upgrades;
 
 use std::collections::BTreeMap;
@@ -13,16 +16,16 @@ use rayon::prelude::*;
 
 use crate::base::BaseScenario;
 use crate::campaign::dedup::{FailureSource, unless_cancelled};
-use crate::cause::{RuleChange, ViolationCause};
+use crate::campaign::tally::Tally;
+use crate::causes::known::Weakness;
+use crate::causes::triage::FailureClass;
+use crate::causes::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::faults::kind::{FaultKind, Kinds};
 use crate::generate::{self, TestCase};
-use crate::kind::{FaultKind, Kinds};
-use crate::known::Weakness;
 use crate::profile::Profile;
 use crate::shrink::Shrunk;
-use crate::signature::Signature;
-use crate::tally::Tally;
-use crate::triage::FailureClass;
+use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Harm;
 use sim_scenario::diagnostic::Rejected;

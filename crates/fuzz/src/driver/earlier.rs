@@ -5,7 +5,7 @@
 
 use crate::campaign::Finding;
 use crate::driver::state::CampaignState;
-use crate::kind::Kinds;
+use crate::faults::kind::Kinds;
 use sim_store::rng::Seed;
 
 /// The note on a report of earlier results.

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Signature;
+use crate::campaign::tally::Tally;
 use crate::campaign::{Hit, ShrinkCache};
-use crate::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use crate::causes::{RuleChange, ViolationCause, ViolationOrigin};
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::ServerRecord;
 use crate::driver::state::CampaignState;
@@ -13,8 +15,7 @@ use crate::exhaustive::{Numbering, SearchBounds};
 use crate::on_server::ServerEvidence;
 use crate::report::replay;
 use crate::shrink::Shrunk;
-use crate::tally::Tally;
-use crate::{Signature, harm};
+use crate::trial::harm;
 use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding};
 use crate::driver::budget::TimeBudget;
 use crate::driver::directory::CampaignDir;
@@ -14,7 +15,6 @@ use crate::driver::promise::PromiseAnswer;
 use crate::driver::state::CampaignState;
 use crate::on_server::FuzzedServer;
 use crate::report::ReplayCache;
-use crate::tally::Tally;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_store::rng::Seed;

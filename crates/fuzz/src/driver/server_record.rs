@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::tally::Tally;
 use crate::driver::error::{CampaignError, CampaignResult};
-use crate::kind::FaultKind;
+use crate::faults::kind::FaultKind;
 use crate::on_server::{FuzzedServer, ServerIdentity};
-use crate::tally::Tally;
 use sim_scenario::units::plural;
 
 /// The server on which a campaign's test cases have run.

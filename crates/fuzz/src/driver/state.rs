@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
 use crate::driver::earlier;
 use crate::driver::format::VERSION;
@@ -9,7 +10,6 @@ use crate::driver::seeds::{self, Gap, SeedShard, TriedSeeds};
 use crate::driver::server_record::ServerRecord;
 use crate::exhaustive::SearchBounds;
 use crate::on_server::FuzzedServer;
-use crate::tally::Tally;
 use sim_store::rng::Seed;
 
 #[derive(Debug, Clone, PartialEq)]

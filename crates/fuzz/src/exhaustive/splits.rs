@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::cut::{paths, two_way_cut};
 use crate::exhaustive::bounds::PartitionShape;
 use crate::exhaustive::layout::ClusterLayout;
+use crate::faults::cut::{paths, two_way_cut};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::shared_sort::SharedSort;

@@ -2,7 +2,7 @@
 //!
 //! Each change has its own random stream, so it leaves the rest of a seed's schedule unchanged.
 
-use crate::cut::{paths, two_way_cut};
+use crate::faults::cut::{paths, two_way_cut};
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{chance, one_in, pick};
 use crate::profile::ORDINARY_TIMEOUTS;

@@ -32,12 +32,12 @@ pub use crate::generate::imports::embed_files;
 pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
 
 use crate::base::BaseScenario;
+use crate::faults::kind::FaultKind;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::ScheduleBuilder;
-use crate::kind::FaultKind;
 use crate::profile::Profile;
 use sim_scenario::file::WorkloadTable;
 use sim_scenario::located::Located;
@@ -236,7 +236,7 @@ fn default_workload(clients: u32) -> Vec<Located<WorkloadTable>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kind::Kinds;
+    use crate::faults::kind::Kinds;
     use crate::trial;
     use sim_scenario::plan::Plan;
 

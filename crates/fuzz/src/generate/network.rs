@@ -1,6 +1,6 @@
 //! Generates network faults.
 
-use crate::cut::paths;
+use crate::faults::cut::paths;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in, pick};
 use sim_engine::network::NodeNo;

@@ -3,7 +3,7 @@
 use crate::base::BaseScenario;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::profile::Profile;
-use crate::promise::{is_promise, without_invariant_steps};
+use crate::trial::promise::{is_promise, without_invariant_steps};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};

@@ -1,10 +1,10 @@
 //! Generates the steps of a test case.
 
+use crate::faults::kind::FaultKind;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{Upgrade, choose, one_in, pick};
-use crate::kind::FaultKind;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::roster::DEFAULT_IP;

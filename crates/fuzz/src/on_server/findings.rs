@@ -5,13 +5,13 @@
 //! must not shrink to one that it has, and a violation that it shares is shrunk on the model.
 
 use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
-use crate::cause::{ViolationCause, ViolationOrigin};
-use crate::harm;
+use crate::causes::{ViolationCause, ViolationOrigin};
 use crate::on_server::{FuzzedServer, ServerEvidence};
 use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
-use crate::signature::Signature;
-use crate::tally::Tally;
+use crate::trial::harm;
+use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::Silence;
@@ -20,7 +20,7 @@ use sim_runner::story::Timeline;
 use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
-use sim_servers::real_runner::{self, RealFinished};
+use sim_servers::virtual_time::{self, RealFinished};
 
 /// The maximum number of candidates to run for one test case.
 const CANDIDATES_MAX: usize = 60;
@@ -103,7 +103,7 @@ impl FuzzedServer {
         let mut sink = Silence;
         let mut script = ScriptLog::new(&mut sink);
         let RealFinished { summary, began, ended, trace, .. } =
-            real_runner::run(&plan, &self.servers, &Options::default(), &mut script)
+            virtual_time::run(&plan, &self.servers, &Options::default(), &mut script)
                 .inspect_err(|error| self.note_error(error))
                 .ok()?;
         if self.must_stop() {

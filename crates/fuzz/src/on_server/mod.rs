@@ -2,7 +2,7 @@
 
 mod findings;
 
-pub use crate::server_evidence::ServerEvidence;
+pub use crate::trial::server_evidence::ServerEvidence;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,19 +12,19 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::Campaign;
-use crate::coverage::Reached;
-use crate::kind::{FaultKind, Kinds};
+use crate::campaign::tally::Tally;
+use crate::faults::kind::{FaultKind, Kinds};
 use crate::profile::Profile;
-use crate::promise::is_promise;
-use crate::signature::Signature;
-use crate::tally::Tally;
+use crate::trial::coverage::Reached;
+use crate::trial::promise::is_promise;
+use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
 use sim_engine::world::Stats;
 use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::{Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::{self, RealFinished, RunError, Servers};
+use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
 use sim_store::rng::Seed;
 
 /// A server program on which test cases are run.
@@ -114,7 +114,7 @@ impl FuzzedServer {
     /// Runs a scenario as `sim run --check` does.
     pub(crate) fn run_as_written(&self, plan: &Plan) -> Result<RealFinished, IncompleteRun> {
         let options = Options { judged: true, ..Options::default() };
-        let run = real_runner::run(plan, &self.servers, &options, &mut Silence)
+        let run = virtual_time::run(plan, &self.servers, &options, &mut Silence)
             .inspect_err(|error| self.note_error(error))?;
         if run.summary.ending == Ending::CANCELLED {
             return Err(IncompleteRun::Cancelled);
@@ -180,7 +180,7 @@ impl FuzzedServer {
         let mut last_run = None;
         let mut broken = trial::broken_promises(plan, |variant| {
             let run =
-                real_runner::run_variant(variant, plan, &self.servers, &options, &mut Silence)
+                virtual_time::run_variant(variant, plan, &self.servers, &options, &mut Silence)
                     .inspect_err(|error| self.note_error(error));
             let summary = match &run {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),

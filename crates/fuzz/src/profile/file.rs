@@ -4,10 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::TIMEOUT_MAX;
-use crate::change::RuleChange;
-use crate::kind::FaultKind;
+use crate::faults::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
 use crate::profile::{GENERATOR, ORDINARY_TIMEOUTS, Profile};
+use crate::trial::change::RuleChange;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;

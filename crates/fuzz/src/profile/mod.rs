@@ -7,9 +7,9 @@ pub use settings::VariedSetting;
 
 use std::sync::Arc;
 
-use crate::change::RuleChange;
 use crate::exhaustive::ScheduleSpace;
-use crate::kind::{FaultKind, FaultSource};
+use crate::faults::kind::{FaultKind, FaultSource};
+use crate::trial::change::RuleChange;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;

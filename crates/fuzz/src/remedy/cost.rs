@@ -1,8 +1,8 @@
 //! Compares the service of a changed cluster with that of the unchanged one.
 
 use crate::base::BaseScenario;
-use crate::promise::is_promise;
 use crate::trial;
+use crate::trial::promise::is_promise;
 use sim_runner::runner::record::Ending;
 use sim_scenario::plan::Plan;
 use sim_store::time::Span;

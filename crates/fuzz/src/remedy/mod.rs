@@ -16,9 +16,9 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
-use crate::tally::Tally;
 use crate::trial;
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;

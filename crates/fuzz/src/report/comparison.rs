@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::comparison::{
+use crate::baseline::{
     Build, BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonResults,
     ComparisonVerdict, FailedCase, Regression, SeedCounts,
 };
-use crate::kind::FaultKind;
+use crate::faults::kind::FaultKind;
 use crate::on_server::FuzzedServer;
 use crate::report::json::VERSION;
 use crate::report::layout::{printable, wrapped};

@@ -1,7 +1,7 @@
 //! Formats the first counterexample to a promise, which is printed while the search continues.
 
 use crate::campaign::Finding;
-use crate::cause::ViolationCause;
+use crate::causes::ViolationCause;
 use crate::report::explanation::ViolationExplanation;
 use crate::report::harm::harm_sentences;
 use crate::report::layout::{COLUMNS, printable, wrapped};

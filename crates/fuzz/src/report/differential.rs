@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::differential::{CaseResult, Difference, Reproducer, Tally, Verdict};
+use crate::model_check::{CaseResult, Difference, Reproducer, Tally, Verdict};
 use sim_scenario::units::plural;
 
 /// The results of a campaign.

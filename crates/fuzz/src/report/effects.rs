@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::effects::{RuleEffect, RuleEffects};
+use crate::campaign::effects::{RuleEffect, RuleEffects};
 use sim_runner::report::table::{Column, table};
 use sim_scenario::units::plural;
 

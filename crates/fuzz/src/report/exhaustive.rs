@@ -1,7 +1,7 @@
 //! Formats the verdict of an exhaustive search, together with its bounds.
 
+use crate::campaign::tally::Tally;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
-use crate::tally::Tally;
 use sim_scenario::units::{human, plural};
 
 /// Returns the lines that state what the search has established, and within which bounds.

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use crate::coverage::RuleHit;
-use crate::harm::{HarmCount, HarmKind};
-use crate::kind::FaultKind;
+use crate::campaign::tally::Tally;
+use crate::faults::kind::FaultKind;
 use crate::report::harm::{lasting_faults, rounded};
 use crate::report::{CampaignReport, list};
-use crate::tally::Tally;
+use crate::trial::coverage::RuleHit;
+use crate::trial::harm::{HarmCount, HarmKind};
 use sim_engine::invariants::{Exemption, Invariant};
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;

@@ -1,8 +1,8 @@
 //! Describes the harm that clients suffer.
 
-use crate::aftermath::Aftermath;
 use crate::campaign::Finding;
 use crate::report::ReplayCache;
+use crate::trial::aftermath::Aftermath;
 use sim_engine::invariants::Harm;
 use sim_scenario::units::{human, plural};
 use sim_store::time::Span;

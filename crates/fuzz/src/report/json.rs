@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::Signature;
 use crate::campaign::Finding;
-use crate::cause::{FixEffect, ViolationCause};
-use crate::known::Weakness;
+use crate::causes::known::Weakness;
+use crate::causes::{FixEffect, ViolationCause};
 use crate::remedy::{Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals};
 use crate::report::counterexample::steps;
 use crate::report::explanation::ViolationExplanation;

@@ -28,12 +28,12 @@ pub use command::{ReplayCommand, finding_id};
 pub use replays::ReplayCache;
 
 use crate::Signature;
-use crate::aftermath::Aftermath;
+use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding};
-use crate::cause::ViolationCause;
-use crate::known::Weakness;
-use crate::legacy;
-use crate::tally::Tally;
+use crate::causes::ViolationCause;
+use crate::causes::known::Weakness;
+use crate::trial::aftermath::Aftermath;
+use crate::trial::legacy;
 use sim_engine::invariants;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;

@@ -1,7 +1,7 @@
 //! Describes the cause of a finding, the rule that ends it, and the affected versions.
 
 use crate::campaign::Finding;
-use crate::cause::{FixEffect, RuleChange, ViolationCause};
+use crate::causes::{FixEffect, RuleChange, ViolationCause};
 use crate::on_server::ServerEvidence;
 use crate::report::{ReplayCache, list};
 

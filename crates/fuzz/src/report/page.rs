@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use crate::campaign::Finding;
+use crate::campaign::tally::Tally;
 use crate::report::ranking::{RankedResult, heading, ranked};
 use crate::report::replay::{self, Replay};
 use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, summary};
-use crate::tally::Tally;
 use sim_runner::report::xml::Escaped;
 use sim_scenario::units::plural;
 
@@ -128,7 +128,7 @@ fn growth(tally: &Tally) -> String {
 mod tests {
     use super::*;
     use crate::Signature;
-    use crate::tally::Hits;
+    use crate::campaign::tally::Hits;
     use sim_engine::invariants::Invariant;
 
     #[test]

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 
 use crate::Signature;
 use crate::campaign::Finding;
-use crate::known::Weakness;
+use crate::campaign::tally::Hits;
+use crate::causes::known::Weakness;
 use crate::report::command::finding_id;
 use crate::report::harm::describe_harm;
 use crate::report::{CampaignReport, is_new};
-use crate::tally::Hits;
 use sim_engine::invariants::Harm;
 use sim_runner::story::narration::capitalize;
 use sim_store::shared_sort::SharedSort;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::aftermath::Aftermath;
 use crate::campaign::{Campaign, Finding, Hit};
-use crate::cause::{FixEffect, RuleChange, fix_effect};
-use crate::known::Weakness;
-use crate::related::related_weaknesses;
+use crate::causes::known::Weakness;
+use crate::causes::related::related_weaknesses;
+use crate::causes::{FixEffect, RuleChange, fix_effect};
 use crate::report::is_new;
+use crate::trial::aftermath::Aftermath;
 use sim_store::rng::Seed;
 
 /// A cache that all reports of one campaign share.

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::evidence::own_seed_and_others;
-use crate::promise::is_promise;
-use crate::signature::Signature;
+use crate::causes::evidence::own_seed_and_others;
 use crate::trial;
+use crate::trial::promise::is_promise;
+use crate::trial::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;

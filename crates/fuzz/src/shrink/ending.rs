@@ -3,10 +3,10 @@
 //! A long final wait costs little, because a run ends once the cluster is quiescent. A short one
 //! would make every outage look permanent.
 
-use crate::promise::{is_fault, is_promise};
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
-use crate::signature::Signature;
 use crate::trial;
+use crate::trial::promise::{is_fault, is_promise};
+use crate::trial::signature::Signature;
 use sim_engine::invariants::{Harm, Invariant, settling_bound};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};

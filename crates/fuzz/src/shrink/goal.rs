@@ -3,13 +3,13 @@
 //! The same signature is not enough. A rare bug could shrink to a common weakness, a known weakness
 //! to something that looks new, or a lost shard to one lost write.
 
-use crate::cause::ViolationCause;
-use crate::kind::FaultKind;
-use crate::known::{Weakness, with_fixes};
+use crate::causes::ViolationCause;
+use crate::causes::known::{Weakness, with_fixes};
+use crate::causes::triage::FailureClass;
+use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
-use crate::signature::Signature;
-use crate::triage::FailureClass;
+use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Invariant;
 use sim_scenario::file::ScenarioFile;

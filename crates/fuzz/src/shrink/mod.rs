@@ -30,14 +30,14 @@ mod times;
 
 pub(crate) use goal::ShrinkScope;
 
-use crate::cause::{self, ViolationCause, ViolationOrigin};
-use crate::server_evidence::ServerEvidence;
+use crate::causes::triage::HarmClass;
+use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{CaseFailure, PredicateGoal, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
-use crate::signature::{Signature, property};
-use crate::triage::HarmClass;
 use crate::trial;
+use crate::trial::server_evidence::ServerEvidence;
+use crate::trial::signature::{Signature, property};
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
@@ -120,7 +120,7 @@ fn run_phases(
     effort: Effort,
 ) -> Option<Shrunk> {
     search.isolate();
-    let cause = cause::name(&search.case.plan()?, target);
+    let cause = causes::name(&search.case.plan()?, target);
     search.goal.keep_cause(&cause);
 
     search.simplify_at_once();

@@ -3,9 +3,9 @@
 //! An invariant checks its own preconditions, but an `expect` step does not. `expect cluster ok`
 //! fails if it runs during a fault, and `expect on 7000 dbsize = 100` fails if no step writes keys.
 
-use crate::promise::{broken_promises, is_fault, is_promise};
 use crate::shrink::ending::ScriptClock;
-use crate::signature::Signature;
+use crate::trial::promise::{broken_promises, is_fault, is_promise};
+use crate::trial::signature::Signature;
 use sim_engine::invariants::settling_bound;
 use sim_engine::workload::Figure;
 use sim_runner::runner::interpreter::ClusterView;

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::find_first::find_first;
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{Goal, PredicateGoal, ShrinkGoal, ShrinkScope};
 use crate::shrink::{added, ending, idle, nodes, settings, times};
 use crate::trial;
+use crate::trial::find_first::find_first;
 use sim_runner::runner::cancellation;
 
 /// A test case with more steps than this, apart from waits and the ending, probably has some that

@@ -67,7 +67,7 @@ pub struct Deployment {
     pub needs_password: bool,
     pub managed: Option<ManagedService>,
     /// The options that a Helm chart gives the pods, if its values are known.
-    pub chart: Option<crate::step::PodOptions>,
+    pub chart: Option<crate::pod_options::PodOptions>,
     /// The pods of the nodes' StatefulSets that the pod table shows as not ready.
     pub unready_pods: Vec<String>,
     /// The keys and directives in the settings that were not understood.

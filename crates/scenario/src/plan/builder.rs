@@ -94,13 +94,13 @@ impl ScriptBuilder {
         });
         let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
 
-        let Plan { source, header, steps: earlier, notes, .. } = &mut self.plan;
+        let Plan { source, test, header, steps: earlier, notes, .. } = &mut self.plan;
         let mut reader = ValueReader { notes: std::mem::take(notes), ..ValueReader::new(source) };
         let script = script::read(&table, earlier, &self.roster, header.start, &mut reader);
 
         let ValueReader { errors, notes: all_notes, warnings, .. } = reader;
         *notes = all_notes;
-        source.warnings.extend(warnings);
+        test.warnings.extend(warnings);
         self.errors.extend(errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
         for step in script.steps {

@@ -322,7 +322,7 @@ fn assemble(
     }
 
     errors.extend(newer_commands::check_support(&plan).errors);
-    plan.source.warnings = warnings;
+    plan.test.warnings = warnings;
     replication::check(&mut plan, file);
     plan.allow_ignored_settings();
     (plan, errors)

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::QueryTarget;
+use crate::inquiry::not_modelled;
 use crate::plan::warnings::checks_output;
 use crate::plan::{NodePlan, Plan};
 use crate::roster::Roster;
-use crate::step::{CliRunMode, Command, Step, not_modelled};
+use crate::step::{CliRunMode, Command, Step};
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::{is_later_and_not_modelled, later};

@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
-use crate::phrases;
 use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
 use crate::source::{ByteSpan, Source};
+use crate::step::phrases;
 use crate::step::{
     self, AmbiguousComparison, AmbiguousWrite, Command, Context, Entry, LetValue, Sequence, Step,
     TypedLine, WrittenStep,

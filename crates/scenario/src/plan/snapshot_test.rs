@@ -15,6 +15,9 @@ pub struct TestSettings {
     pub is_stable: bool,
     /// Whether a warning fails the test.
     pub denies_warnings: bool,
+    /// The warnings from parsing, which cannot be derived from the steps. They are kept here because
+    /// `Plan` cannot gain a field.
+    pub warnings: Vec<Diagnostic>,
     /// The directives that the model may ignore without a warning.
     pub unmodelled: Vec<Located<String>>,
     /// The expected exit code of the run.
@@ -55,6 +58,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
         denies_warnings: value_or(&table.deny_warnings, false),
         unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
+        warnings: Vec::new(),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
         model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),

@@ -3,9 +3,10 @@
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::plan::ValueReader;
-use crate::source::{ByteSpan, Source};
+use crate::source::Source;
 use crate::suggest;
-use sim_store::rules::{ResolvedVersion, Rule, UnknownVersion, Version};
+use crate::words::unknown_version;
+use sim_store::rules::{ResolvedVersion, Rule, Version};
 
 /// Returns the canonical name of the version that a key selects.
 pub fn named(
@@ -24,16 +25,10 @@ fn resolve(
     match Version::resolve(&name.value) {
         Ok(resolved) => Some(resolved),
         Err(error) => {
-            errors.push(unknown(&error, source.inside_quotes(&name.span)));
+            errors.push(unknown_version(&error, source.inside_quotes(&name.span)));
             None
         }
     }
-}
-
-/// Builds the diagnostic for an unknown version at `span`.
-pub(crate) fn unknown(error: &UnknownVersion, span: ByteSpan) -> Diagnostic {
-    let label = "expected a Redis or Valkey version";
-    Diagnostic::new(error.to_string(), span, label).hint(error.hint())
 }
 
 /// Resolves a version name, defaulting to `default`, and applies rule overrides such as

@@ -5,9 +5,9 @@
 
 use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::Diagnostic;
-use crate::phrases;
 use crate::plan::{Plan, PlannedStep, newer_commands};
 use crate::step::Step;
+use crate::step::phrases;
 use sim_store::shared_sort::SharedSort;
 
 #[warn(missing_docs)]
@@ -16,7 +16,7 @@ impl Plan {
     /// and to real servers.
     #[must_use]
     pub fn warnings(&self) -> Vec<Diagnostic> {
-        let mut warnings = self.source.warnings.clone();
+        let mut warnings = self.test.warnings.clone();
         warnings.extend(newer_commands::check_support(self).warnings);
         warnings.extend(self.missing_password());
         warnings.extend(self.promotion_of_a_master());

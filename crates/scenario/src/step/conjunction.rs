@@ -2,8 +2,8 @@
 
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
-use crate::phrases::parse_condition;
 use crate::step::Step;
+use crate::step::phrases::parse_condition;
 use crate::words::{Cursor, Line, Word};
 
 /// The maximum number of `and` and `or` split points to try. Each one costs another parse.

@@ -4,14 +4,13 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
-use crate::plan::versions;
 use crate::step::network::{
     Separation, each, each_path, endpoints, groups, number_at_end, path_list, value_after_nodes,
 };
 use crate::step::{Pattern, Step};
 use crate::suggest;
 use crate::units::{self, InvalidValue};
-use crate::words::{Cursor, Word};
+use crate::words::{Cursor, Word, unknown_version};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageMatch};
@@ -217,8 +216,8 @@ pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
     };
     cursor.keyword("to")?;
     let word = cursor.take("a version")?;
-    let resolved = Version::resolve(&word.text)
-        .map_err(|error| versions::unknown(&error, word.span.clone()))?;
+    let resolved =
+        Version::resolve(&word.text).map_err(|error| unknown_version(&error, word.span.clone()))?;
     cursor.add_note(resolved.note);
     Ok(Step::Upgrade(nodes, resolved.version))
 }

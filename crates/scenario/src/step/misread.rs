@@ -5,8 +5,8 @@
 //! word in question always avoids the warning.
 
 use crate::diagnostic::Diagnostic;
-use crate::phrases::looks_like_node;
 use crate::source::ByteSpan;
+use crate::step::phrases::looks_like_node;
 use crate::step::sequence::{skip_fillers, starts_step};
 use crate::step::{self, Command, Context, Entry, Step, from_verb, normalise_line};
 use crate::units;

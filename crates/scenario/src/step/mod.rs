@@ -15,7 +15,7 @@
 //!    certain to fail.
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
 //! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
-//!    If real servers cannot run it, refuse it in `crates/servers/src/verify/unsupported.rs`.
+//!    If real servers cannot run it, refuse it in `crates/servers/src/wall_clock/unsupported.rs`.
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
 //!    it in `docs/scenario.md`.
 //!
@@ -34,6 +34,7 @@ mod name;
 mod network;
 mod pasted;
 mod pattern;
+pub mod phrases;
 mod pods;
 mod process;
 mod sequence;
@@ -61,8 +62,8 @@ pub use sequence::Sequence;
 pub use text::Renaming;
 pub use text::{UnwritableStep, quote_word, schedule_lines};
 pub(crate) use text::{times, typed as typed_text};
+pub(crate) use typed::check_name;
 pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
-pub(crate) use typed::{check_name, not_modelled};
 pub use workload::{Operand as WorkloadOperand, WorkloadAssertion};
 
 use std::net::SocketAddr;
@@ -70,7 +71,6 @@ use std::net::SocketAddr;
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;
-use crate::phrases;
 use crate::roster::Roster;
 use crate::step::shell::Pipeline;
 use crate::suggest;

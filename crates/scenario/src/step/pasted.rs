@@ -4,9 +4,9 @@
 
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_dash};
 use crate::diagnostic::Diagnostic;
-use crate::phrases;
 use crate::source::ByteSpan;
 use crate::spelling::plain_quote;
+use crate::step::phrases;
 use crate::step::{from_verb, is_comment, typed, verbs};
 use crate::words::{Line, Word};
 

@@ -6,7 +6,7 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
-use crate::phrases::looks_like_node;
+use crate::step::phrases::looks_like_node;
 use crate::step::{canonical_verb, from_verb, normalise_line, timing, verbs};
 use crate::units;
 use crate::words::{Line, Word, bad_value};

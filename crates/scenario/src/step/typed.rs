@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::files::NodeFile;
 use crate::inquiry::QueryTarget;
+use crate::inquiry::not_modelled;
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::source::ByteSpan;
@@ -338,12 +339,6 @@ pub(crate) fn check_name(name: &str, span: ByteSpan) -> Result<(), Diagnostic> {
         return Err(not_modelled(name, span));
     }
     Ok(())
-}
-
-/// Returns the error for a Redis command that the simulator does not model.
-pub(crate) fn not_modelled(name: &str, span: ByteSpan) -> Diagnostic {
-    let label = "a simulated node would reply with an error";
-    Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }
 
 /// The indices of the port and the command in a redis-cli command line.

@@ -5,7 +5,7 @@ use crate::support::{
 };
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, FaultError};
-use sim_servers::real::lockstep::{ClientState, LockstepError, MachineStatus};
+use sim_servers::process::lockstep::{ClientState, LockstepError, MachineStatus};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 

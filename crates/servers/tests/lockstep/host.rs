@@ -7,8 +7,8 @@ use std::{env, fs};
 
 use crate::mock::{Mock, run};
 use sim_engine::network::NodeNo;
-use sim_servers::real::lockstep::{HostProblem, LockstepError};
-use sim_servers::real_runner::RunError;
+use sim_servers::process::lockstep::{HostProblem, LockstepError};
+use sim_servers::virtual_time::RunError;
 
 fn after(prelude: &str, mock: &Mock) -> PathBuf {
     mock.wrapper(&format!("{prelude}\nexec MOCK \"$@\""))

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use crate::support::{address, setup};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_servers::real::RealError;
-use sim_servers::real::lockstep::{Cluster, Hang, LockstepError};
+use sim_servers::process::RealError;
+use sim_servers::process::lockstep::{Cluster, Hang, LockstepError};
 use sim_store::time::Span;
 
 /// The compiled `mock.c`, which each test only has to link.

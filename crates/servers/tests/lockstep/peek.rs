@@ -3,7 +3,7 @@
 use crate::support::{address, call, for_each_server, standalone, start, text};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_servers::real::lockstep::Cluster;
+use sim_servers::process::lockstep::Cluster;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 

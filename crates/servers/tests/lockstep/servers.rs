@@ -8,7 +8,7 @@ use crate::support::{
     wait_for,
 };
 use sim_engine::network::{NodeNo, Site};
-use sim_servers::real::lockstep::{ClientState, Cluster, LockstepError};
+use sim_servers::process::lockstep::{ClientState, Cluster, LockstepError};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use sim_engine::network::{NetworkConfig, NodeNo};
-use sim_servers::real::lockstep::{
+use sim_servers::process::lockstep::{
     Cluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
 };
 use sim_store::resp::{Reply, args};

@@ -14,7 +14,7 @@ use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
 use crate::cli::jobs;
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
-use sim_fuzz::comparison::{Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap};
+use sim_fuzz::baseline::{Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap};
 use sim_scenario::units::plural;
 
 /// The number of generated test cases if neither `--seeds` nor `--for` is given.

@@ -13,7 +13,7 @@ use crate::cli::output::{self, OutputFile};
 use crate::cli::progress::Progress;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use crate::cli::test::junit_file;
-use sim_fuzz::comparison::{
+use sim_fuzz::baseline::{
     BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver, ComparisonResults,
     ComparisonVerdict,
 };

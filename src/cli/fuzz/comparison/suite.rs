@@ -8,9 +8,9 @@ use crate::cli::load;
 use crate::cli::test::discover::{self, Discovered};
 use crate::cli::warnings::ScenarioWarnings;
 use crate::shipped::BuiltIn;
-use sim_fuzz::comparison::{Build, BuildPair, CaseId, ComparedCase, Suite};
+use sim_fuzz::baseline::{Build, BuildPair, CaseId, ComparedCase, Suite};
 use sim_scenario::plan::Plan;
-use sim_servers::real_runner::preflight;
+use sim_servers::virtual_time::preflight;
 use sim_store::shared_sort::SharedSort;
 
 pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {

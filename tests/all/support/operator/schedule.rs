@@ -2,7 +2,7 @@
 
 use sim_advice::diagnosis::Problem;
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::kind::FaultKind;
+use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
 use sim_scenario::file::ScriptStep;

@@ -13,9 +13,9 @@ use sim_engine::network::NodeNo;
 use sim_scenario::condition::{self, Condition, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
 use sim_scenario::inquiry::{self, ClientQuery};
-use sim_scenario::phrases;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
+use sim_scenario::step::phrases;
 use sim_scenario::words::{self, Cursor, Line, Word};
 use sim_store::slot::Slot;
 

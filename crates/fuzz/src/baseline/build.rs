@@ -1,0 +1,179 @@
+//! Runs a scenario on one side of a comparison.
+
+use crate::baseline::symptom::Symptom;
+use crate::on_server::{FuzzedServer, IncompleteRun};
+use crate::trial;
+use crate::trial::signature::Signature;
+use sim_engine::invariants::{Invariant, Report};
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::record::{Silence, Summary};
+use sim_runner::runner::{self, Options};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+
+/// The work was stopped by the caller, or by a [problem of the host](BuildPair::host_problem).
+#[derive(Debug, Clone, Copy)]
+pub struct Cancelled;
+
+#[derive(Debug)]
+pub enum Build {
+    Server(FuzzedServer),
+    /// The model of this version.
+    Model(&'static str),
+}
+
+#[derive(Debug)]
+pub struct BuildPair {
+    pub new: Build,
+    pub baseline: Build,
+}
+
+impl BuildPair {
+    #[must_use]
+    pub fn host_problem(&self) -> Option<&str> {
+        [&self.new, &self.baseline].into_iter().find_map(|build| build.server()?.host_problem())
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RunMode {
+    /// The run is that of `sim run --check`.
+    AsWritten,
+    /// The run ends once the cluster has settled, and continues after a failed `expect` step.
+    Search,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RunOutcome {
+    pub(super) symptoms: Vec<Symptom>,
+    /// The invariants that the run exercised.
+    pub(super) checked: Vec<Invariant>,
+    /// The error that `sim run` prints. A search does not record it.
+    pub(super) failure: Option<Diagnostic>,
+}
+
+impl RunOutcome {
+    pub(super) fn failing(symptom: Symptom) -> RunOutcome {
+        RunOutcome { symptoms: vec![symptom], ..RunOutcome::default() }
+    }
+
+    pub(super) fn shows(&self, symptom: &Symptom) -> bool {
+        self.symptoms.iter().any(|other| symptom.recurs_as(other))
+    }
+
+    pub(super) fn shares(&self, symptom: &Symptom) -> bool {
+        self.symptoms.iter().any(|other| symptom.is_shared_by(other))
+    }
+
+    /// Returns the failure that cut the run short.
+    pub(super) fn obstacle(&self) -> Option<&Symptom> {
+        self.symptoms.iter().find(|symptom| symptom.ends_run())
+    }
+
+    fn of_script(
+        plan: &Plan,
+        summary: Summary,
+        report: &Report,
+        crash_site: Option<&str>,
+    ) -> RunOutcome {
+        let symptoms = if let Some(site) = crash_site {
+            vec![Symptom::Crash(Signature::of_crash(site))]
+        } else if let Some(failure) = &summary.failure {
+            match plan.steps.iter().find(|step| step.span.contains(&failure.span.start)) {
+                Some(step) => vec![Symptom::Step(step.text.clone())],
+                None => vec![Symptom::Aborted(failure.message.clone())],
+            }
+        } else {
+            report.violations().map(Signature::of).map(Symptom::Violation).collect()
+        };
+        RunOutcome { symptoms, checked: checked(report), failure: summary.failure }
+    }
+}
+
+fn checked(report: &Report) -> Vec<Invariant> {
+    Invariant::ALL.into_iter().filter(|&invariant| report.count(invariant) > 0).collect()
+}
+
+impl Build {
+    #[must_use]
+    pub fn server(&self) -> Option<&FuzzedServer> {
+        match self {
+            Build::Server(server) => Some(server),
+            Build::Model(_) => None,
+        }
+    }
+
+    /// Returns the name of the nearest modelled version.
+    #[must_use]
+    pub fn version(&self) -> &'static str {
+        match self {
+            Build::Server(server) => server.servers().version(),
+            Build::Model(version) => version,
+        }
+    }
+
+    pub(super) fn run(
+        &self,
+        plan: &Plan,
+        mode: RunMode,
+        token: &CancellationToken,
+    ) -> Result<RunOutcome, Cancelled> {
+        if token.is_cancelled() {
+            return Err(Cancelled);
+        }
+        let result = token.apply(|| match mode {
+            RunMode::AsWritten => self.run_as_written(plan),
+            RunMode::Search => self.search(plan),
+        });
+        // Only a real server's run reports its cancellation as an error.
+        if self.server().is_none() && token.is_cancelled() {
+            return Err(Cancelled);
+        }
+        // A problem that one run has reported may also have broken the concurrent ones.
+        if self.server().is_some_and(|server| server.host_problem().is_some()) {
+            return Err(Cancelled);
+        }
+
+        let symptom = match result {
+            Ok(outcome) => return Ok(outcome),
+            Err(IncompleteRun::Cancelled) => return Err(Cancelled),
+            Err(IncompleteRun::Script(message)) => Symptom::Aborted(message),
+            Err(IncompleteRun::Driver(error)) if error.is_unresponsive_server() => {
+                Symptom::Unresponsive(error.to_string())
+            }
+            Err(IncompleteRun::Driver(error)) => Symptom::Untestable(error.to_string()),
+        };
+        Ok(RunOutcome::failing(symptom))
+    }
+
+    fn run_as_written(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
+        let Some(server) = self.server() else {
+            let run =
+                runner::run(plan, &Options { judged: true, ..Options::default() }, &mut Silence);
+            return Ok(RunOutcome::of_script(
+                plan,
+                run.summary,
+                &run.report.unwrap_or_default(),
+                None,
+            ));
+        };
+
+        let run = server.run_as_written(plan)?;
+        let report = run.report.unwrap_or_default();
+        Ok(RunOutcome::of_script(plan, run.summary, &report, run.crash_site.as_deref()))
+    }
+
+    fn search(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
+        let ends_at_rest = true;
+        let result = match self.server() {
+            Some(server) => server.judge_case(plan, ends_at_rest)?,
+            None => trial::judge_with_promises(plan),
+        };
+        if result.is_cut_short() {
+            return Err(IncompleteRun::Script("the script did not finish".to_owned()));
+        }
+
+        let symptoms = result.broken.into_iter().map(Symptom::of).collect();
+        Ok(RunOutcome { symptoms, checked: checked(&result.report), failure: None })
+    }
+}

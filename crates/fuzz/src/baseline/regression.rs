@@ -1,0 +1,123 @@
+//! Turns a confirmed difference into a short scenario that `sim run` replays.
+
+use crate::baseline::build::{BuildPair, Cancelled, RunMode};
+use crate::baseline::case::ComparedCase;
+use crate::baseline::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
+use crate::baseline::sequential::{self, Patience};
+use crate::baseline::symptom::Symptom;
+use crate::shrink::{ShrinkScope, focused_on, shrink_while};
+use crate::trial;
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+
+const CANDIDATES_MAX: usize = 40;
+
+/// A scenario that fails on the new build, and does not fail that way on the baseline.
+#[derive(Debug)]
+pub struct Regression {
+    pub(crate) plan: Plan,
+    /// The source of `plan`, unless it belongs to the suite.
+    pub file: Option<ScenarioFile>,
+    pub(crate) is_shrunk: bool,
+    pub(crate) symptom: Symptom,
+    /// The runs of this scenario, which do not include those before shrinking.
+    pub(crate) counts: SeedCounts,
+    /// The error that the replay prints. A hang has none, and neither has a violation that the
+    /// script does not check.
+    pub(crate) failure: Option<Diagnostic>,
+}
+
+impl FailedCase {
+    /// Returns a confirmed case as it is. Returns `None` if a complete run does not fail.
+    #[must_use]
+    pub fn unshrunk(&self, builds: &BuildPair, token: &CancellationToken) -> Option<Regression> {
+        replay(&self.case, self.leading_test(), builds, token)
+    }
+
+    /// Shrinks a confirmed test case until `shrink_token` is cancelled, and rechecks the result with
+    /// fresh seeds. Returns `None` if that yields no smaller regression.
+    #[must_use]
+    pub fn shrunk(
+        &self,
+        builds: &BuildPair,
+        shrink_token: &CancellationToken,
+        token: &CancellationToken,
+    ) -> Option<Regression> {
+        let original = self.case.file.as_ref()?;
+        let confirmed = self.leading_test();
+        let scope = confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of);
+        let (file, _) = shrink_while(original, scope, CANDIDATES_MAX, &|candidate| {
+            still_differs(candidate, confirmed, builds, shrink_token).unwrap_or(false)
+        });
+        if file == *original {
+            return None;
+        }
+
+        // Shrinking selects for a difference with its own seeds, so it can end at a shared race.
+        let mut case = ComparedCase::generated(file, builds).ok()?;
+        let mut recheck = SymptomTest {
+            required_evidence: sequential::SUGGESTIVE,
+            is_novel_crash: confirmed.is_novel_crash,
+            skipped_seeds: confirmed.counts.new_runs.max(confirmed.counts.baseline_runs),
+            ..SymptomTest::new(confirmed.symptom.clone())
+        };
+        recheck.resume(&mut case, builds, Patience::Thorough, token).ok()?;
+        if recheck.standing != Standing::Confirmed {
+            return None;
+        }
+        Some(Regression { is_shrunk: true, ..replay(&case, &recheck, builds, token)? })
+    }
+}
+
+fn still_differs(
+    candidate: &ScenarioFile,
+    test: &SymptomTest,
+    builds: &BuildPair,
+    token: &CancellationToken,
+) -> Result<bool, Cancelled> {
+    let Ok(case) = ComparedCase::generated(candidate.clone(), builds) else { return Ok(false) };
+
+    // A second seed keeps a reliable failure from shrinking to a race.
+    let seeds = if test.counts.new_failures == test.counts.new_runs { 2 } else { 1 };
+    for offset in 0..seeds {
+        if !case.new.run(&builds.new, offset, token)?.shows(&test.symptom) {
+            return Ok(false);
+        }
+    }
+
+    let baseline = case.baseline.run(&builds.baseline, 0, token)?;
+    Ok(!baseline.shares(&test.symptom) && baseline.obstacle().is_none())
+}
+
+/// Runs the scenario as the replay command will. The runs of a search may have ended early.
+fn replay(
+    case: &ComparedCase,
+    test: &SymptomTest,
+    builds: &BuildPair,
+    token: &CancellationToken,
+) -> Option<Regression> {
+    let mut file = case.file.clone();
+    let mut plan = case.new.plan_at(0)?;
+    if let Some(file) = &mut file
+        && let Some(target) = test.symptom.signature()
+    {
+        *file = focused_on(file, target);
+        plan = trial::load(file).ok()?;
+    }
+
+    // A violation appears as the failure of the step that checks it, if the script has one.
+    let outcome = builds.new.run(&plan, RunMode::AsWritten, token).ok()?;
+    if outcome.failure.is_none() && !outcome.shows(&test.symptom) {
+        return None;
+    }
+    Some(Regression {
+        plan,
+        file,
+        is_shrunk: false,
+        symptom: test.symptom.clone(),
+        counts: test.counts,
+        failure: outcome.failure,
+    })
+}

@@ -1,0 +1,99 @@
+//! The ways in which a run fails, in a form that can be compared across seeds and builds.
+
+use std::fmt;
+
+use crate::trial::signature::Signature;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    Crash(Signature),
+    /// A violated invariant or a broken promise. The run continues after it.
+    Violation(Signature),
+    /// The script stopped at the step with this text.
+    Step(String),
+    /// The script stopped with this message, for example because a server did not start.
+    Aborted(String),
+    /// A server hung or stopped replying.
+    Unresponsive(String),
+    /// The driver cannot run the scenario, which is no evidence against the build.
+    Untestable(String),
+}
+
+impl Symptom {
+    pub(super) fn of(signature: Signature) -> Symptom {
+        if signature.is_crash() { Symptom::Crash(signature) } else { Symptom::Violation(signature) }
+    }
+
+    pub(crate) fn signature(&self) -> Option<&Signature> {
+        match self {
+            Symptom::Crash(signature) | Symptom::Violation(signature) => Some(signature),
+            _ => None,
+        }
+    }
+
+    /// Returns true if `other`, from another run of the same build, counts as this failure.
+    pub(super) fn recurs_as(&self, other: &Symptom) -> bool {
+        // Messages contain times and nodes, and one bug can stop a script at different steps.
+        std::mem::discriminant(self) == std::mem::discriminant(other)
+            && self.signature() == other.signature()
+    }
+
+    /// Returns true if `other`, from a run of the baseline, shows that this failure is not new.
+    pub(super) fn is_shared_by(&self, other: &Symptom) -> bool {
+        match (self, other) {
+            (Symptom::Crash(new), Symptom::Crash(old)) => {
+                without_line_numbers(&new.way) == without_line_numbers(&old.way)
+            }
+            // The reproducer's `expect invariant` step has to pass on the baseline.
+            (Symptom::Violation(new), Symptom::Violation(old)) if new.promise().is_none() => {
+                old.violates(new.invariant)
+            }
+            (Symptom::Step(new), Symptom::Step(old)) => new == old,
+            _ => self.recurs_as(other),
+        }
+    }
+
+    /// Returns true if a server crashed, or may have failed to start.
+    pub(crate) fn is_process_failure(&self) -> bool {
+        matches!(self, Symptom::Crash(_) | Symptom::Aborted(_))
+    }
+
+    /// Returns true if the run was cut short, and so may hide other failures.
+    pub(crate) fn ends_run(&self) -> bool {
+        !matches!(self, Symptom::Violation(_))
+    }
+}
+
+/// Removes the digits after each colon, since a patch moves the lines below it.
+fn without_line_numbers(site: &str) -> String {
+    site.split(':').map(|part| part.trim_start_matches(|c: char| c.is_ascii_digit())).collect()
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Symptom::Crash(signature) => f.write_str(&signature.way),
+            Symptom::Violation(signature) => match signature.promise() {
+                Some(step) => write!(f, "`{step}` fails"),
+                None => signature.fmt(f),
+            },
+            Symptom::Step(step) => write!(f, "`{step}` fails"),
+            Symptom::Aborted(message)
+            | Symptom::Unresponsive(message)
+            | Symptom::Untestable(message) => f.write_str(message),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_is_shared_although_its_line_has_moved() {
+        let crash = |site| Symptom::of(Signature::of_crash(site));
+        assert!(crash("db.c:5 'x' is not true").is_shared_by(&crash("db.c:17 'x' is not true")));
+        assert!(!crash("db.c:5 'x' is not true").is_shared_by(&crash("db.c:5 'y' is not true")));
+        assert!(!crash("signal 6").is_shared_by(&crash("signal 11")));
+    }
+}

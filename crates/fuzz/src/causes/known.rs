@@ -1,0 +1,254 @@
+//! Matches violations against the variants in the catalogue of root causes.
+
+use std::sync::LazyLock;
+
+use crate::causes::catalogue::{CauseVariant, RootCause, WeaknessKind};
+use crate::trial::change::{RuleChange, with_changes};
+use crate::trial::signature::{Signature, property};
+use crate::trigger::Triggers;
+use sim_engine::invariants::Invariant;
+use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
+use sim_store::shared_sort::SharedSort;
+
+/// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Weakness {
+    /// A stable identifier, which campaigns store. Variants that differ only in their fix share it.
+    pub id: String,
+    /// A one-sentence description.
+    pub name: String,
+    /// The URL of an upstream report, or the path of a scenario or manual page.
+    pub link: String,
+    /// The rule change that fixes the weakness, or `None` for a protocol limitation.
+    pub ends: Option<RuleChange>,
+    /// The events that set the weakness off. One of them is enough.
+    pub triggers: Triggers,
+    /// The classification of the root cause.
+    pub kind: WeaknessKind,
+    cause: &'static RootCause,
+    variant: &'static CauseVariant,
+}
+
+/// All known weaknesses in priority order.
+static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
+    let mut all = Vec::new();
+    for cause in RootCause::all() {
+        all.extend(cause.variants.iter().map(|variant| Weakness::new(cause, variant)));
+    }
+    all.shared_sort_by_key(|weakness| weakness.variant.priority);
+    all
+});
+
+impl Weakness {
+    fn new(cause: &'static RootCause, variant: &'static CauseVariant) -> Weakness {
+        Weakness {
+            id: variant.id.as_ref().unwrap_or(&cause.id).clone(),
+            name: variant.name.as_ref().unwrap_or(&cause.name).clone(),
+            link: cause.link(),
+            ends: variant.fix,
+            triggers: variant.triggers.clone(),
+            kind: cause.kind,
+            cause,
+            variant,
+        }
+    }
+
+    /// Returns the entry of the catalogue that this weakness is a variant of.
+    #[must_use]
+    pub fn cause(&self) -> &'static RootCause {
+        self.cause
+    }
+
+    /// Returns the text that identifies the weakness in a stored campaign.
+    pub(crate) fn key(&self) -> String {
+        match self.ends {
+            Some(fix) => format!("{}:{fix}", self.id),
+            None => self.id.clone(),
+        }
+    }
+
+    /// Looks up a weakness by its stored key. Older campaigns stored only the ID or the fix.
+    pub(crate) fn from_key(key: &str) -> Option<&'static Weakness> {
+        ALL.iter()
+            .find(|weakness| {
+                weakness.key() == key || weakness.variant.aliases.iter().any(|alias| alias == key)
+            })
+            .or_else(|| ALL.iter().find(|weakness| weakness.id == key))
+            .or_else(|| Weakness::fixed_by(RuleChange::named(key)?))
+    }
+
+    /// Returns all known weaknesses in priority order.
+    #[must_use]
+    pub fn all() -> &'static [Weakness] {
+        &ALL
+    }
+
+    /// Returns the weakness that `change` fixes.
+    #[must_use]
+    pub fn fixed_by(change: RuleChange) -> Option<&'static Weakness> {
+        ALL.iter().find(|weakness| weakness.ends == Some(change))
+    }
+
+    /// Returns the fixes for all known weaknesses in priority order.
+    pub(crate) fn fixes() -> impl Iterator<Item = RuleChange> {
+        ALL.iter().filter_map(|weakness| weakness.ends)
+    }
+
+    /// Returns the weaknesses that may have caused `signature` in a run of `plan` in which
+    /// `triggers` occurred, in priority order.
+    ///
+    /// A weakness that the release has fixed is left out, so that a regression counts as new.
+    pub(crate) fn suspects(
+        plan: &Plan,
+        signature: &Signature,
+        triggers: &Triggers,
+    ) -> Vec<&'static Weakness> {
+        let property = property(plan, signature);
+        let is_suspect = |weakness: &&Weakness| {
+            !weakness.triggers.is_disjoint(triggers)
+                && weakness.can_cause(signature, property)
+                && weakness.ends.is_none_or(|fix| fix.is_missing_from_release(plan))
+        };
+        ALL.iter().filter(is_suspect).collect()
+    }
+
+    /// Returns true if the weakness can cause `signature`, which belongs to `property`.
+    pub(crate) fn can_cause(&self, signature: &Signature, property: Option<Invariant>) -> bool {
+        let violated = &self.variant.violates;
+        let is_promise = signature.promise().is_some();
+
+        // A weakness that violates no invariant can still lose writes that a user expects to keep.
+        if violated.is_empty() {
+            return is_promise && property == Some(Invariant::Durability);
+        }
+        if violated.contains(&signature.invariant) {
+            return true;
+        }
+
+        let Some(property) = property else { return false };
+        if violated.contains(&property) {
+            return true;
+        }
+        is_promise && violated.iter().any(|invariant| invariant.property() == Some(property))
+    }
+}
+
+impl RuleChange {
+    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
+    /// and another fix disables it, the fix that comes first in priority order wins.
+    #[must_use]
+    pub fn fixes(mut version: Version) -> Vec<RuleChange> {
+        let mut changes: Vec<RuleChange> = Vec::new();
+        for fix in Weakness::fixes() {
+            if changes.iter().any(|earlier| earlier.rule == fix.rule) {
+                continue;
+            }
+            let Some(fixed) = fix.apply(version) else { continue };
+
+            if let Some(rival) = fix.rule.conflicting_rule()
+                && version.has(rival)
+            {
+                changes.push(RuleChange { rule: rival, has: false });
+            }
+            changes.push(fix);
+            version = fixed;
+        }
+        changes
+    }
+}
+
+/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
+/// known fix.
+pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
+    let version = plan.nodes.first()?.config.version;
+
+    // Undo the overrides to get the rules of the release.
+    let mut release = version;
+    for (rule, is_enabled) in version.changes() {
+        release = if is_enabled { release.without(rule) } else { release.with(rule) };
+    }
+
+    let fixes = RuleChange::fixes(release);
+    let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.has);
+    if fixes.is_empty() || !has_all_fixes {
+        return None;
+    }
+    Some(fixes.iter().rev().map(|fix| RuleChange { rule: fix.rule, has: !fix.has }).collect())
+}
+
+/// Returns a copy of `plan` with the fixes for those `weaknesses` that have one.
+pub(crate) fn with_fixes(plan: &Plan, weaknesses: &[&Weakness]) -> Plan {
+    with_changes(plan, weaknesses.iter().filter_map(|weakness| weakness.ends))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::campaign::Campaign;
+    use crate::profile::Profile;
+    use crate::trial;
+    use sim_store::rng::Seed;
+
+    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
+        let mut profile = Profile::default();
+        (profile.version, profile.rules) = (Some(version), rules);
+        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
+    }
+
+    #[test]
+    fn known_fixes_are_reverted_only_if_all_are_enabled() {
+        for (name, version) in Version::ALL {
+            let mut remedies = RuleChange::fixes(version);
+            let plan = plan_with(name, remedies.clone());
+            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
+            let usual = with_changes(&plan, back.into_iter());
+            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
+            remedies.pop();
+            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn variants_are_valid() {
+        for weakness in Weakness::all() {
+            let Weakness { id, name, ends, triggers, .. } = weakness;
+            assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
+            assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
+            assert!(!triggers.is_empty() && ends.is_none_or(|fix| !fix.rule.is_retired()), "{id}");
+            assert_eq!(RootCause::named(id), Some(weakness.cause), "{id} is ambiguous");
+
+            for key in weakness.variant.aliases.iter().chain([&weakness.key()]) {
+                assert_eq!(Weakness::from_key(key), Some(weakness), "{key} is ambiguous");
+            }
+        }
+    }
+
+    #[test]
+    fn no_variant_is_a_duplicate() {
+        for (index, one) in ALL.iter().enumerate() {
+            for other in &ALL[..index] {
+                let is_duplicate =
+                    one.ends == other.ends && !one.triggers.is_disjoint(&other.triggers);
+                assert!(!is_duplicate, "{} and {} share a trigger and a fix", one.id, other.id);
+                assert_ne!(one.variant.priority, other.variant.priority);
+            }
+        }
+    }
+
+    #[test]
+    fn fixes_for_a_version_are_compatible() {
+        for (name, version) in Version::ALL {
+            let fixes = RuleChange::fixes(version);
+            let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
+            assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
+            let apply = |version: Version, change: &RuleChange| {
+                if change.has { version.with(change.rule) } else { version.without(change.rule) }
+            };
+            let fixed = fixes.iter().fold(version, apply);
+            assert!(fixed.contradiction().is_none(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! The kinds of fault and admin command that the fuzzer can generate.
+
+use std::fmt;
+
+use crate::trial::names::serde_by_name;
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+
+/// The source of a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultSource {
+    Network,
+    /// A process, disk or clock failure.
+    Machine,
+    Administrator,
+}
+
+struct KindInfo {
+    kind: FaultKind,
+    name: &'static str,
+    source: FaultSource,
+    default_weight: u32,
+    description: &'static str,
+}
+
+/// Declares [`FaultKind`] and `KIND_INFO` from a single list, which keeps their order in sync.
+macro_rules! fault_kinds {
+    ($($kind:ident($name:literal, $source:ident, $weight:literal): $description:literal,)+) => {
+        /// A kind of fault or admin command.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum FaultKind {
+            $(#[doc = concat!("`", $name, "`: ", $description, ".")] $kind,)+
+        }
+
+        const KIND_INFO: &[KindInfo] = &[$(KindInfo {
+            kind: FaultKind::$kind,
+            name: $name,
+            source: FaultSource::$source,
+            default_weight: $weight,
+            description: $description,
+        },)+];
+    };
+}
+
+fault_kinds! {
+    Partition("partition", Network, 8): "partitions some nodes from the rest",
+    Split("split", Network, 3): "splits the cluster into three partitions",
+    Isolate("isolate", Network, 6): "cuts one node off from all others",
+    OneWay("one-way", Network, 4): "drops traffic from one node to some others, in one direction only",
+    Flap("flap", Network, 4): "repeatedly partitions and reconnects some nodes",
+    Swizzle("swizzle", Network, 2): "disconnects nodes one by one, then reconnects them one by one",
+    // Disabled by default, because TCP never drops individual messages.
+    LoseMessage("lose-message", Network, 0): "drops a few bus messages of one type between two nodes",
+    HoldMessage("hold-message", Network, 4): "holds back a bus message of one type between two nodes",
+    SlowPath("slow-path", Network, 4): "adds latency between two nodes",
+    LossyPath("lossy-path", Network, 2): "adds packet loss between two nodes",
+    Kill("kill", Machine, 10): "kills a process and restarts it later",
+    KillForGood("kill-for-good", Machine, 4): "kills a process permanently",
+    Segfault("segfault", Machine, 2): "crashes a process and restarts it later",
+    Power("power", Machine, 3): "powers a machine off and back on",
+    CrashPoint("crash-point", Machine, 3):
+        "crashes a process at a chosen point, such as before an fsync, and restarts it",
+    Pause("pause", Machine, 6): "pauses a process for a while",
+    SlowDisk("slow-disk", Machine, 2): "slows down fsync on one node",
+    LoseDisk("lose-disk", Machine, 1): "restarts a node with an empty disk",
+    LoseConfig("lose-config", Machine, 1): "restarts a node without its nodes.conf",
+    TearConfig("tear-config", Machine, 1):
+        "corrupts nodes.conf in a power failure, then deletes it",
+    ReuseAddress("reuse-address", Machine, 2):
+        "restarts a node at the address of a dead node",
+    Clock("clock", Machine, 1): "makes a node's clock jump, then sets it back",
+    Failover("failover", Administrator, 6): "runs CLUSTER FAILOVER on a replica",
+    Force("force", Administrator, 4): "runs CLUSTER FAILOVER FORCE on a replica",
+    Takeover("takeover", Administrator, 6): "runs CLUSTER FAILOVER TAKEOVER on a replica",
+    Reshard("reshard", Administrator, 5): "moves slots to another master with redis-cli",
+    AbortReshard("abort-reshard", Administrator, 3): "kills redis-cli in the middle of a reshard",
+    SetSlot("setslot", Administrator, 3): "reassigns a slot with CLUSTER SETSLOT, without migrating keys",
+    BumpEpoch("bump-epoch", Administrator, 3): "runs CLUSTER BUMPEPOCH on a node",
+    Replicate("replicate", Administrator, 4): "points a replica at another master with CLUSTER REPLICATE",
+    Forget("forget", Administrator, 1): "kills a node and runs CLUSTER FORGET on all others",
+    Meet("meet", Administrator, 1): "runs CLUSTER MEET between two nodes",
+    Reset("reset", Administrator, 1): "runs CLUSTER RESET HARD on a replica, then adds it back",
+    AddReplica("add-replica", Administrator, 2): "adds a new node as a replica",
+    AddMaster("add-master", Administrator, 1): "adds a new master and moves some slots to it",
+    RemoveNode("remove-node", Administrator, 1): "removes a node with redis-cli",
+    RollingRestart("rolling-restart", Administrator, 1):
+        "restarts all nodes one at a time",
+    Upgrade("upgrade", Administrator, 1): "restarts all nodes one at a time with a newer version",
+    MoveSlots("move-slots", Administrator, 4):
+        "runs an atomic slot migration, on versions that support it",
+}
+
+/// The last fault kind that existed in the first 0.1.0 release. Profiles written by that release
+/// list every kind up to and including this one.
+const LAST_ORIGINAL_KIND: FaultKind = FaultKind::Reset;
+
+impl FaultKind {
+    /// Returns the fault kinds that existed in the first release. If a profile has a weight for
+    /// each of these kinds, it is assumed to have been written by `sim fuzz --out`.
+    pub(crate) fn original() -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().take_while(|&kind| kind <= LAST_ORIGINAL_KIND)
+    }
+
+    pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
+        KIND_INFO.iter().map(|info| info.kind)
+    }
+
+    fn info(self) -> &'static KindInfo {
+        &KIND_INFO[self as usize]
+    }
+
+    /// Returns the name used in profiles.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.info().name
+    }
+
+    #[must_use]
+    pub fn source(self) -> FaultSource {
+        self.info().source
+    }
+
+    /// Returns the relative frequency of this kind in the default profile.
+    #[must_use]
+    pub fn default_weight(self) -> u32 {
+        self.info().default_weight
+    }
+
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        self.info().description
+    }
+
+    #[must_use]
+    pub fn named(name: &str) -> Option<FaultKind> {
+        FaultKind::all().find(|kind| kind.name() == name)
+    }
+
+    /// Returns the kind that `FaultKind::of` would report for this fault. All partition kinds
+    /// generate the same step, so they cannot be told apart.
+    #[must_use]
+    pub fn in_a_script(self) -> FaultKind {
+        match self {
+            FaultKind::Split | FaultKind::Isolate => FaultKind::Partition,
+            other => other,
+        }
+    }
+
+    /// Maps similar kinds to one representative for deduplicating findings. For example, it rarely
+    /// matters why a node is unresponsive.
+    fn representative(self) -> FaultKind {
+        match self {
+            FaultKind::KillForGood
+            | FaultKind::Segfault
+            | FaultKind::Power
+            | FaultKind::CrashPoint
+            | FaultKind::Pause
+            | FaultKind::RollingRestart => FaultKind::Kill,
+            FaultKind::TearConfig => FaultKind::LoseConfig,
+            FaultKind::AbortReshard | FaultKind::MoveSlots => FaultKind::Reshard,
+            FaultKind::RemoveNode => FaultKind::Forget,
+            FaultKind::Force => FaultKind::Failover,
+            FaultKind::Meet => FaultKind::Reset,
+            network if network.source() == FaultSource::Network => FaultKind::Partition,
+            other => other,
+        }
+    }
+
+    /// Classifies a script line, or returns `None` if the line is not a fault.
+    #[must_use]
+    pub fn of(line: &str) -> Option<FaultKind> {
+        let words: Vec<&str> = line.split(' ').collect();
+        let words = match &words[..] {
+            ["after", _, tail @ ..] => tail,
+            all => all,
+        };
+        Some(match words {
+            ["partition", ..] => FaultKind::Partition,
+            // A bridged partition is written as a cut in each direction.
+            ["cut", paths @ ..] if paths.contains(&"and") => FaultKind::Partition,
+            ["cut", ..] => FaultKind::OneWay,
+            ["flap", ..] => FaultKind::Flap,
+            ["swizzle", ..] => FaultKind::Swizzle,
+            ["drop", share, ..] if share.ends_with('%') => FaultKind::LossyPath,
+            ["drop", ..] => FaultKind::LoseMessage,
+            ["hold", ..] => FaultKind::HoldMessage,
+            ["delay", ..] => FaultKind::SlowPath,
+            ["kill", .., "for", _] => FaultKind::Kill,
+            ["kill", ..] => FaultKind::KillForGood,
+            ["segfault", ..] => FaultKind::Segfault,
+            ["crash", ..] | ["power-off", _, "before" | "after" | "at", ..] => {
+                FaultKind::CrashPoint
+            }
+            ["power-off", ..] => FaultKind::Power,
+            ["pause", ..] => FaultKind::Pause,
+            ["slow", ..] => FaultKind::SlowDisk,
+            ["lose", "disk", ..] => FaultKind::LoseDisk,
+            ["lose", ..] => FaultKind::LoseConfig,
+            ["tear", ..] => FaultKind::TearConfig,
+            ["move", ..] => FaultKind::ReuseAddress,
+            ["clock", ..] => FaultKind::Clock,
+            ["restart", ..] => FaultKind::RollingRestart,
+            ["upgrade", ..] => FaultKind::Upgrade,
+            ["redis-cli", "--cluster", "add-node", _, _, "--cluster-slave", ..] => {
+                FaultKind::AddReplica
+            }
+            ["redis-cli", "--cluster", "add-node", ..] => FaultKind::AddMaster,
+            ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
+            ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
+            ["abort", ..] => FaultKind::AbortReshard,
+            ["redis-cli", "-p", _, "cluster", command @ ..]
+            | ["redis-cli", "-h", _, "-p", _, "cluster", command @ ..] => match command {
+                ["failover"] => FaultKind::Failover,
+                ["failover", "force"] => FaultKind::Force,
+                ["failover", ..] => FaultKind::Takeover,
+                ["setslot", ..] => FaultKind::SetSlot,
+                ["bumpepoch"] => FaultKind::BumpEpoch,
+                ["replicate", ..] => FaultKind::Replicate,
+                ["forget", ..] => FaultKind::Forget,
+                ["meet", ..] => FaultKind::Meet,
+                ["reset", ..] => FaultKind::Reset,
+                ["migration" | "migrateslots", ..] => FaultKind::MoveSlots,
+                _ => return None,
+            },
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// A set of fault kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Kinds(u64);
+
+impl Kinds {
+    /// Returns the fault kinds used in a scenario's script.
+    #[must_use]
+    pub fn of(file: &ScenarioFile) -> Kinds {
+        let kind = |step: &ScriptStep| match step {
+            ScriptStep::Line(line) => FaultKind::of(line),
+            ScriptStep::Repeat(_) => None,
+        };
+        file.script.value.steps.iter().filter_map(|step| kind(&step.value)).collect()
+    }
+
+    #[must_use]
+    pub fn len(self) -> u32 {
+        self.0.count_ones()
+    }
+
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Returns true if this set is a superset of `others`.
+    #[must_use]
+    pub fn include(self, others: Kinds) -> bool {
+        others.0 & !self.0 == 0
+    }
+
+    /// Like `include`, but treats similar kinds as equal.
+    #[must_use]
+    pub fn resemble(self, others: Kinds) -> bool {
+        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::representative).collect::<Kinds>();
+        alike(self).include(alike(others))
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().filter(move |&kind| self.0 & (1 << kind as u64) != 0)
+    }
+}
+
+impl FromIterator<FaultKind> for Kinds {
+    fn from_iter<T: IntoIterator<Item = FaultKind>>(kinds: T) -> Kinds {
+        Kinds(kinds.into_iter().fold(0, |all, kind| all | 1 << kind as u64))
+    }
+}
+
+impl fmt::Display for Kinds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, kind) in self.iter().enumerate() {
+            write!(f, "{}{kind}", if index == 0 { "" } else { ", " })?;
+        }
+        Ok(())
+    }
+}
+
+serde_by_name!(FaultKind, FaultKind::named);
+serde_by_name!(Kinds, parse_kinds);
+
+fn parse_kinds(names: &str) -> Option<Kinds> {
+    names.split(", ").filter(|name| !name.is_empty()).map(FaultKind::named).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn similar_kinds_resemble_each_other() {
+        let kinds = |all: &[FaultKind]| all.iter().copied().collect::<Kinds>();
+        assert!(kinds(&[FaultKind::Power, FaultKind::Force]).resemble(kinds(&[FaultKind::Kill])));
+        assert!(kinds(&[FaultKind::Swizzle]).resemble(kinds(&[FaultKind::OneWay])));
+        assert!(!kinds(&[FaultKind::Takeover]).resemble(kinds(&[FaultKind::Failover])));
+        assert!(
+            !kinds(&[FaultKind::Kill]).resemble(kinds(&[FaultKind::Kill, FaultKind::LoseDisk]))
+        );
+    }
+
+    #[test]
+    fn kinds_are_listed_in_declaration_order() {
+        for (index, kind) in FaultKind::all().enumerate() {
+            assert_eq!(kind as usize, index);
+            assert_eq!(FaultKind::named(kind.name()), Some(kind));
+        }
+    }
+
+    #[test]
+    fn kinds_round_trip_through_strings() {
+        for all in [
+            vec![],
+            vec![FaultKind::Kill],
+            vec![FaultKind::Kill, FaultKind::Reshard, FaultKind::Partition],
+        ] {
+            let all: Kinds = all.into_iter().collect();
+            assert_eq!(parse_kinds(&all.to_string()), Some(all));
+        }
+        assert_eq!(parse_kinds("kill, foo"), None);
+    }
+}

@@ -1,0 +1,4 @@
+//! The faults from which test cases are built.
+
+pub(crate) mod cut;
+pub mod kind;

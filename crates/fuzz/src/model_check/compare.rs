@@ -1,0 +1,281 @@
+//! Decides whether two sides produce the same outcomes, with as few runs as possible.
+//!
+//! An outcome depends on the seed, and a seed means different things to the two sides. So the
+//! frequency of each value of each aspect is compared, with Fisher's exact test. Both samples grow
+//! in stages for as long as a value is suspicious: the model has never produced it, or its
+//! frequencies are far apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::model_check::outcome::{Aspect, Fact, Outcome};
+use crate::model_check::sides::{Abort, Sides};
+use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
+
+/// The sample sizes and the significance level of a comparison.
+pub(super) struct SequentialTest {
+    /// The number of reference runs and of model runs at each stage.
+    stages: &'static [(usize, usize)],
+    alpha: f64,
+}
+
+/// The test that decides a verdict. The level is strict because a scenario has hundreds of aspects,
+/// and each is tested at every stage. Four equal runs that 48 model runs never match are enough.
+pub(super) const FULL_TEST: SequentialTest =
+    SequentialTest { stages: &[(2, 8), (2, 24), (4, 48), (8, 96), (16, 256)], alpha: 0.000_01 };
+
+/// A cheap test for the candidates of the shrinker. Its result must be confirmed by [`FULL_TEST`].
+pub(super) const QUICK_TEST: SequentialTest =
+    SequentialTest { stages: &[(1, 3), (2, 12), (4, 16)], alpha: 0.012 };
+
+/// Frequencies with a lower p-value than this are worth more runs.
+const SUSPICIOUS: f64 = 0.1;
+
+/// The result of comparing one scenario.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    Agrees,
+    /// The reference produced values that the model never did, but too rarely to rule out chance.
+    Undecided(Vec<Difference>),
+    /// These aspects differ significantly. The earliest comes first.
+    Disagrees(Vec<Difference>),
+    /// A server crashed in the run with this seed.
+    Crash(Seed, String),
+    /// The run with this seed could not be completed, for example because a server hung.
+    Error(Seed, String),
+}
+
+impl Verdict {
+    /// Returns the name of the variant, as used in reports and file names.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Verdict::Agrees => "agrees",
+            Verdict::Undecided(_) => "undecided",
+            Verdict::Disagrees(_) => "disagrees",
+            Verdict::Crash(..) => "crash",
+            Verdict::Error(..) => "error",
+        }
+    }
+
+    /// Returns true if the verdict shows a fault in the model or in the server.
+    #[must_use]
+    pub const fn is_failure(&self) -> bool {
+        !matches!(self, Verdict::Agrees | Verdict::Undecided(_))
+    }
+
+    #[must_use]
+    pub fn differences(&self) -> &[Difference] {
+        match self {
+            Verdict::Undecided(differences) | Verdict::Disagrees(differences) => differences,
+            _ => &[],
+        }
+    }
+}
+
+/// The number of runs on each side.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RunCounts {
+    pub reference: usize,
+    pub model: usize,
+}
+
+/// The values of an aspect with the number of runs that produced each, most frequent first. `None`
+/// stands for the runs to which the aspect does not apply.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tally(pub Vec<(Option<String>, usize)>);
+
+impl Tally {
+    fn of(aspect: &Aspect, outcomes: &[Outcome]) -> Tally {
+        let mut counts: BTreeMap<Option<&String>, usize> = BTreeMap::new();
+        for outcome in outcomes {
+            *counts.entry(outcome.get(aspect)).or_default() += 1;
+        }
+        let mut counts: Vec<_> =
+            counts.into_iter().map(|(value, runs)| (value.cloned(), runs)).collect();
+        counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
+        Tally(counts)
+    }
+
+    fn count(&self, value: Option<&String>) -> usize {
+        self.0.iter().find(|(it, _)| it.as_ref() == value).map_or(0, |(_, runs)| *runs)
+    }
+
+    fn runs(&self) -> usize {
+        self.0.iter().map(|(_, runs)| runs).sum()
+    }
+}
+
+impl std::fmt::Display for Tally {
+    /// Formats the tally like `"master" in 3 of 4 runs, none in 1`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        const SHOWN: usize = 3;
+        for (index, (value, runs)) in self.0.iter().take(SHOWN).enumerate() {
+            let value = value.as_ref().map(|value| format!("`{}`", value.replace('\n', "; ")));
+            let value = value.as_deref().unwrap_or("none");
+            match index {
+                0 => write!(f, "{value} in {runs} of {} runs", self.runs())?,
+                _ => write!(f, ", {value} in {runs}")?,
+            }
+        }
+        if self.0.len() > SHOWN { f.write_str(", …") } else { Ok(()) }
+    }
+}
+
+/// The values of one aspect on both sides.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Difference {
+    pub aspect: Aspect,
+    pub reference: Tally,
+    pub model: Tally,
+    /// The lowest p-value among the values.
+    pub p_value: f64,
+}
+
+impl Difference {
+    fn of(aspect: &Aspect, reference: &[Outcome], model: &[Outcome]) -> Difference {
+        let reference = Tally::of(aspect, reference);
+        let model = Tally::of(aspect, model);
+
+        let mut p_value: f64 = 1.0;
+        for (value, _) in reference.0.iter().chain(&model.0) {
+            let reference_sample = (reference.count(value.as_ref()), reference.runs());
+            let model_sample = (model.count(value.as_ref()), model.runs());
+            p_value = p_value.min(fisher(reference_sample, model_sample));
+        }
+        Difference { aspect: aspect.clone(), reference, model, p_value }
+    }
+
+    /// Returns true if the difference is worth more runs.
+    fn is_suspicious(&self) -> bool {
+        self.p_value < SUSPICIOUS || self.has_unmatched_value()
+    }
+
+    fn has_unmatched_value(&self) -> bool {
+        self.reference.0.iter().any(|(value, _)| self.model.count(value.as_ref()) == 0)
+    }
+
+    /// Returns the value whose frequency on the reference most exceeds that on the model.
+    pub(super) fn typical_value(&self) -> Option<&str> {
+        let excess = |(value, runs): &&(Option<String>, usize)| {
+            let in_model = self.model.count(value.as_ref()) * self.reference.runs();
+            (runs * self.model.runs()).saturating_sub(in_model)
+        };
+        self.reference.0.iter().max_by_key(excess)?.0.as_deref()
+    }
+}
+
+/// Compares the model with the reference on the facts for which `is_relevant` returns true. This is
+/// a sequential test: each stage adds runs, until a difference is significant or none is
+/// suspicious.
+pub(super) fn compare(
+    sides: &Sides<'_>,
+    test: &SequentialTest,
+    is_relevant: &dyn Fn(&Fact) -> bool,
+) -> (Verdict, RunCounts) {
+    let mut samples = OutcomeSamples::default();
+    let mut suspects = Vec::new();
+    for &(reference_runs, model_runs) in test.stages {
+        if let Err(verdict) = samples.grow_to(sides, reference_runs, model_runs) {
+            return (verdict, samples.counts());
+        }
+
+        suspects = samples.suspicious_differences(is_relevant);
+        if suspects.is_empty() {
+            break;
+        }
+        if suspects.iter().any(|suspect| suspect.p_value < test.alpha) {
+            suspects.retain(|suspect| suspect.p_value < test.alpha);
+            return (Verdict::Disagrees(suspects), samples.counts());
+        }
+    }
+
+    // No difference is significant, but a value that the model never produced leaves doubt.
+    suspects.retain(Difference::has_unmatched_value);
+    let verdict = if suspects.is_empty() { Verdict::Agrees } else { Verdict::Undecided(suspects) };
+    (verdict, samples.counts())
+}
+
+/// The outcomes of the runs so far, in the order of their seeds.
+#[derive(Default)]
+struct OutcomeSamples {
+    reference: Vec<Outcome>,
+    model: Vec<Outcome>,
+}
+
+impl OutcomeSamples {
+    /// Runs further seeds on each side. Fails with the verdict if a run of the reference aborts.
+    fn grow_to(
+        &mut self,
+        sides: &Sides<'_>,
+        reference_runs: usize,
+        model_runs: usize,
+    ) -> Result<(), Verdict> {
+        while self.reference.len() < reference_runs {
+            let seed = Seed(self.reference.len() as u64 + 1);
+            match sides.reference_outcome(seed) {
+                Ok(outcome) => self.reference.push(outcome),
+                Err(Abort::Crash(crash)) => return Err(Verdict::Crash(seed, crash)),
+                Err(Abort::Error(error)) => return Err(Verdict::Error(seed, error.to_string())),
+            }
+        }
+
+        while self.model.len() < model_runs {
+            let seed = Seed(self.model.len() as u64 + 1);
+            self.model.push(sides.model_outcome(seed));
+        }
+        Ok(())
+    }
+
+    fn suspicious_differences(&self, is_relevant: &dyn Fn(&Fact) -> bool) -> Vec<Difference> {
+        let aspects: BTreeSet<&Aspect> =
+            self.reference.iter().chain(&self.model).flat_map(Outcome::keys).collect();
+        aspects
+            .into_iter()
+            .filter(|aspect| is_relevant(&aspect.fact))
+            .map(|aspect| Difference::of(aspect, &self.reference, &self.model))
+            .filter(Difference::is_suspicious)
+            .collect()
+    }
+
+    fn counts(&self) -> RunCounts {
+        RunCounts { reference: self.reference.len(), model: self.model.len() }
+    }
+}
+
+/// Returns the p-value of Fisher's exact test, in the direction of the observed difference. Each
+/// sample is a number of hits and a number of runs.
+fn fisher((hits, runs): (usize, usize), (other_hits, other_runs): (usize, usize)) -> f64 {
+    let (all_hits, all_runs) = (hits + other_hits, runs + other_runs);
+    let probability = |hits: usize| {
+        choose(all_hits, hits) * choose(all_runs - all_hits, runs - hits) / choose(all_runs, runs)
+    };
+    f64::min((0..=hits).map(probability).sum(), (hits..=runs).map(probability).sum())
+}
+
+fn choose(n: usize, k: usize) -> f64 {
+    (0..k).map(|i| n.saturating_sub(i) as f64 / (i + 1) as f64).product()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fisher_matches_known_values() {
+        let is_close = |a: f64, b: f64| (a / b - 1.0).abs() < 1e-9;
+        // The lady tasting tea.
+        assert!(is_close(fisher((4, 4), (0, 4)), 1.0 / 70.0));
+        assert!(is_close(fisher((3, 4), (1, 4)), 17.0 / 70.0));
+        assert!(is_close(fisher((1, 4), (3, 4)), 17.0 / 70.0));
+        assert!(is_close(fisher((2, 2), (8, 8)), 1.0));
+    }
+
+    #[test]
+    fn the_full_test_needs_repeated_evidence() {
+        let differs = |reference, model| fisher(reference, model) < FULL_TEST.alpha;
+        assert!(differs((4, 4), (0, 48)) && differs((0, 4), (48, 48)));
+        assert!(differs((4, 16), (0, 256)) && differs((16, 16), (100, 256)));
+        assert!(!differs((2, 2), (0, 24)) && !differs((2, 16), (0, 256)));
+    }
+}

@@ -1,0 +1,217 @@
+//! The faults and admin commands of a sequential script.
+
+use crate::model_check::generate::SETTINGS;
+use crate::model_check::generate::script::Script;
+use crate::model_check::probes;
+use sim_node::config::Config;
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+type Action = fn(&mut Script);
+
+/// Each kind of action with its relative frequency.
+pub(super) const ACTIONS: [(Action, usize); 19] = [
+    (Script::interrupt_process, 8),
+    (Script::kill_permanently, 2),
+    (Script::restart, 3),
+    (Script::shutdown, 2),
+    (Script::partition, 5),
+    (Script::impair_path, 4),
+    (Script::failover, 8),
+    (Script::replicate, 4),
+    (Script::forget, 3),
+    (Script::meet, 1),
+    (Script::reset, 3),
+    (Script::bump_epoch, 2),
+    (Script::config_set, 3),
+    (Script::save_or_flush, 1),
+    (Script::inspect, 2),
+    (Script::migration, 7),
+    (Script::stray_setslot, 3),
+    (Script::add_or_delete_slot, 3),
+    (Script::access_data, 3),
+];
+
+impl Script {
+    fn interrupt_process(&mut self) {
+        let node = self.member();
+        let verb = self.one_of(&["kill", "kill", "stop", "pause", "pause", "power-off"]);
+        if self.killed.contains(&node) {
+            return self.start("start", node);
+        }
+        let duration = self.fault(&format!("{verb} {node}"));
+        if duration > self.timeout.times(2) {
+            self.await_failover(node);
+        }
+    }
+
+    fn kill_permanently(&mut self) {
+        let node = self.member();
+        self.kill(node);
+        self.await_failover(node);
+    }
+
+    fn kill(&mut self, node: u16) {
+        if self.killed.insert(node) {
+            self.steps.push(format!("kill {node}"));
+        }
+    }
+
+    /// Adds a `start` or `restart` step.
+    fn start(&mut self, verb: &str, node: u16) {
+        self.killed.remove(&node);
+        self.steps.push(format!("{verb} {node}"));
+    }
+
+    /// Usually waits until a replica has replaced `node`, if that node is a master.
+    fn await_failover(&mut self, node: u16) {
+        if node == self.master() && !self.one_in(3) {
+            self.wait(self.timeout.times(2) + Span::secs(1));
+            let successor = self.replica();
+            self.promote(successor);
+        }
+    }
+
+    fn restart(&mut self) {
+        let node = self.member();
+        self.start("restart", node);
+    }
+
+    fn shutdown(&mut self) {
+        let node = self.member();
+        let option = self.one_of(&["", " save", " nosave", " now", " failover"]);
+        self.send(node, &format!("shutdown{option}"));
+        self.wait(Span::millis(200));
+        self.pause();
+        self.start("start", node);
+    }
+
+    fn partition(&mut self) {
+        let node = self.member();
+        let is_alone = self.one_in(2);
+        let all_nodes = self.nodes();
+        let mut group = Vec::new();
+        for &other in &all_nodes {
+            if other == node || (!is_alone && self.one_in(3)) {
+                group.push(other);
+            }
+        }
+
+        // The other side of the partition must not be empty.
+        if group.len() == all_nodes.len() {
+            group = vec![node];
+        }
+        let group: Vec<String> = group.iter().map(u16::to_string).collect();
+        self.fault(&format!("partition {} | rest", group.join(" ")));
+    }
+
+    fn impair_path(&mut self) {
+        let node = self.member();
+        let other = if self.one_in(2) { self.replica() } else { node };
+        let other = if other == node { self.other_node(node) } else { other };
+        let fault = match self.rng.below(5) {
+            0 => format!("cut {node} <-> {other}"),
+            1 => format!("cut {node} -> {other}"),
+            2 => format!("cut {other} -> {node}"),
+            3 => format!("delay {node} -> {other} {}ms", self.one_of(&[50, 200, 800])),
+            _ => format!("drop 20% {node} -> {other}"),
+        };
+        self.fault(&fault);
+    }
+
+    fn failover(&mut self) {
+        let node = if self.one_in(10) { self.master() } else { self.replica() };
+        let option = self.one_of(&["", "", " force", " takeover"]);
+        self.send(node, &format!("cluster failover{option}"));
+        self.promote(node);
+    }
+
+    fn replicate(&mut self) {
+        let node = if self.one_in(5) { self.master() } else { self.replica() };
+        let shard = if self.one_in(5) { self.shard } else { self.other_shard() };
+        let master = if self.one_in(8) { self.any_node() } else { self.shards[shard][0] };
+        self.send(node, &format!("cluster replicate {{{master}.id}}"));
+        if node != self.master() && master == self.shards[shard][0] {
+            self.shards[self.shard].retain(|&member| member != node);
+            self.shards[shard].push(node);
+        }
+    }
+
+    fn forget(&mut self) {
+        let node = self.member();
+        if self.one_in(3) {
+            self.kill(node);
+            self.pause();
+        }
+        let mut others = self.nodes();
+        others.retain(|&other| other != node);
+        if self.one_in(2) {
+            others = vec![self.any_node()];
+        }
+        for other in others {
+            self.send(other, &format!("cluster forget {{{node}.id}}"));
+        }
+        // Sometimes outlast the ban of 60 seconds.
+        if self.one_in(8) {
+            self.unsettled = self.unsettled.max(Span::secs(60));
+        }
+    }
+
+    fn meet(&mut self) {
+        let node = self.member();
+        self.meet_from(node);
+    }
+
+    fn meet_from(&mut self, node: u16) {
+        let other = self.other_node(node);
+        let (from, to) = if self.one_in(2) { (node, other) } else { (other, node) };
+        self.send(from, &format!("cluster meet 127.0.0.1 {to}"));
+    }
+
+    fn reset(&mut self) {
+        let node = self.member();
+        // A master with keys refuses the command.
+        if node == self.master() && !self.one_in(4) {
+            self.send(node, "flushall");
+        }
+        let mode = self.one_of(&["soft", "hard"]);
+        self.send(node, &format!("cluster reset {mode}"));
+        if !self.one_in(3) {
+            self.pause();
+            self.meet_from(node);
+        }
+    }
+
+    fn bump_epoch(&mut self) {
+        let node = self.member();
+        self.send(node, "cluster bumpepoch");
+    }
+
+    fn config_set(&mut self) {
+        let node = self.member();
+        let (name, values) = self.one_of(&SETTINGS);
+        let mut values = values.to_vec();
+        values.dedup();
+        let value = self.one_of(&values);
+        let config = Config::of(Version::named(self.version).unwrap_or_default());
+        if config.get(name).is_none() || self.one_in(6) {
+            let timeout = self.timeout.as_millis() * self.one_of(&[1, 4]) / 2;
+            self.send(node, &format!("config set cluster-node-timeout {timeout}"));
+        } else {
+            self.send(node, &format!("config set {name} '{value}'"));
+        }
+    }
+
+    fn save_or_flush(&mut self) {
+        let node = self.member();
+        let command = self.one_of(&["save", "bgsave", "flushall"]);
+        self.send(node, command);
+    }
+
+    /// Reads a node's state in the middle of the script, which also compares timing.
+    fn inspect(&mut self) {
+        let node = if self.one_in(2) { self.member() } else { self.any_node() };
+        let command = self.one_of(&[probes::NODES, probes::NODES, probes::REPLICATION]);
+        self.send(node, command);
+    }
+}

@@ -1,0 +1,164 @@
+//! Generates a scenario from a seed.
+//!
+//! Three in four scenarios are sequential scripts of faults, admin commands, writes and reads. They
+//! include invalid and half-finished operations, because the replies to those must match too. The
+//! others come from the fuzzer, whose schedules add concurrent `redis-cli --cluster` operations,
+//! atomic slot migrations, rolling restarts and reused addresses.
+
+mod actions;
+mod script;
+mod slots;
+
+use crate::faults::kind::FaultKind;
+use crate::generate::{self as fuzzer, TIMEOUT, pick};
+use crate::model_check::generate::script::Script;
+use crate::model_check::probes;
+use crate::profile::{Profile, VariedSetting};
+use sim_engine::world::Fault;
+use sim_node::config::Config;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::{ClusterTable, Directive, NetworkTable, NodeTable, ScenarioFile};
+use sim_scenario::located::Located;
+use sim_scenario::step::Step;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// The directives that vary, with their values. Repeating a value makes it more likely. Directives
+/// that a version lacks are skipped.
+const SETTINGS: [(&str, &[&str]); 16] = [
+    ("cluster-allow-replica-migration", &["yes", "yes", "no"]),
+    ("cluster-migration-barrier", &["1", "1", "1", "0", "2"]),
+    ("cluster-replica-validity-factor", &["10", "10", "10", "0", "1"]),
+    ("cluster-replica-no-failover", &["no", "no", "no", "no", "no", "no", "no", "yes"]),
+    ("cluster-require-full-coverage", &["yes", "yes", "no"]),
+    ("cluster-allow-reads-when-down", &["no", "no", "no", "yes"]),
+    ("cluster-manual-failover-timeout", &["5000", "5000", "5000", "1000"]),
+    ("appendonly", &["no", "no", "yes"]),
+    ("save", &["", "3600 1"]),
+    ("repl-diskless-sync", &["yes", "yes", "no"]),
+    ("repl-diskless-sync-delay", &["5", "0", "0", "1"]),
+    ("repl-diskless-load", &["disabled", "disabled", "disabled", "swapdb"]),
+    ("repl-ping-replica-period", &["10", "10", "1"]),
+    ("replica-serve-stale-data", &["yes", "yes", "yes", "yes", "no"]),
+    ("min-replicas-to-write", &["0", "0", "0", "0", "0", "0", "0", "1"]),
+    ("shutdown-timeout", &["10", "10", "0", "2"]),
+];
+
+/// The fuzzer's faults that need access to a server's internals or a second binary, or that crash a
+/// server on purpose. Later servers panic on a torn nodes.conf.
+const EXCLUDED: [FaultKind; 6] = [
+    FaultKind::TearConfig,
+    FaultKind::LoseMessage,
+    FaultKind::HoldMessage,
+    FaultKind::CrashPoint,
+    FaultKind::Segfault,
+    FaultKind::Upgrade,
+];
+
+/// Generates the scenario for `seed`, with the commands and settings that `version` supports.
+pub(super) fn case(seed: Seed, version: &'static str) -> ScenarioFile {
+    // The fuzzer uses the subjects below 10.
+    let mut rng = seed.small_stream(Purpose::Plan, 10, 0);
+    let mut file = match rng.below(4) {
+        0 => from_fuzzer(seed, version, rng),
+        _ => sequential(version, rng),
+    };
+    let varied = |(name, values): (&str, &[&str])| VariedSetting {
+        name: name.to_owned(),
+        values: values.iter().map(|&value| value.to_owned()).collect(),
+    };
+    file.config.0.extend(fuzzer::settings::generate(seed, &SETTINGS.map(varied), Some(version)));
+    file
+}
+
+/// Returns a scenario in which nothing happens.
+pub(super) fn idle(version: &str) -> ScenarioFile {
+    with_steps(formed(3, 1, version), vec!["wait 1s".to_owned()])
+}
+
+/// Applies overrides to a scenario. If they change the version, directives that it lacks are
+/// removed.
+pub(super) fn with_overrides(
+    file: &ScenarioFile,
+    overrides: &[String],
+) -> Result<ScenarioFile, Box<Rejected>> {
+    let text = file.to_toml().expect("a generated scenario can be written");
+    let mut changed = sim_scenario::parse("the generated scenario", text.as_bytes(), overrides)?;
+    let version = changed.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+    if let Some(resolved) = version.and_then(|name| Version::resolve(&name.value).ok()) {
+        let config = Config::of(resolved.version);
+        let is_generated = |name: &str| file.config.0.iter().any(|it| it.is(name));
+        let is_lacking = |name: &str| is_generated(name) && config.get(name).is_none();
+        changed.config.0.retain(|directive| !is_lacking(&directive.name.value));
+    }
+    Ok(changed)
+}
+
+fn formed(masters: u32, replicas: u32, version: &str) -> ScenarioFile {
+    let cluster = ClusterTable {
+        masters: Located::new(masters),
+        replicas_per_master: Some(Located::new(replicas)),
+        formed: Some(Located::new(true)),
+        version: Some(Located::new(version.to_owned())),
+        ..ClusterTable::default()
+    };
+    ScenarioFile { cluster: Some(Located::new(cluster)), ..ScenarioFile::default() }
+}
+
+fn with_steps(file: ScenarioFile, steps: Vec<String>) -> ScenarioFile {
+    ScenarioFile { script: Located::new(steps.into_iter().collect()), ..file }
+}
+
+fn one_of<T: Copy>(rng: &mut SmallStream, values: &[T]) -> T {
+    values[pick(rng, values.len())]
+}
+
+fn sequential(version: &'static str, mut rng: SmallStream) -> ScenarioFile {
+    let shapes = [(3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 0), (4, 1), (2, 1), (2, 2), (1, 2)];
+    let (masters, replicas) = one_of(&mut rng, &shapes);
+    let timeout = one_of(&mut rng, &[1_000, 1_500, 2_000, 3_000]);
+    let latency = one_of(&mut rng, &[None, None, Some("1ms..5ms"), Some("10ms..30ms")]);
+    let mut file = formed(masters, replicas, version);
+    file.config.0.push(Directive::new(TIMEOUT, timeout.to_string()));
+    file.network = latency.map(|latency| NetworkTable {
+        latency: Some(Located::new(latency.to_owned())),
+        ..NetworkTable::default()
+    });
+    let mut script = Script::new(masters, replicas, Span::millis(timeout), version, rng);
+    let added = script.add_nodes();
+    let table = |port| Located::new(NodeTable { port: Located::new(port), ..NodeTable::default() });
+    file.node = added.into_iter().map(table).collect();
+    script.write_to_every_shard();
+    script.add_actions();
+    with_steps(file, script.finish())
+}
+
+/// Returns a scenario that writes to every shard, and then runs a fault schedule of the fuzzer.
+fn from_fuzzer(seed: Seed, version: &'static str, rng: SmallStream) -> ScenarioFile {
+    let mut profile = Profile::default();
+    profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
+    profile.clients = 0;
+    profile.rest = Span::secs(12);
+    profile.version = Some(version);
+    profile.settings.clear();
+    for kind in EXCLUDED {
+        profile.set_weight(kind, 0);
+    }
+
+    let mut case = fuzzer::case(seed, &profile, None);
+    // Drop the steps that need the model's internals: invariant checks, and the crash points that
+    // come with atomic slot migrations.
+    case.steps.retain(|timed| match &timed.step {
+        Step::Disturb(faults) => !matches!(faults[..], [Fault::Arm(..) | Fault::Disarm(_)]),
+        step => !matches!(step, Step::ExpectInvariants(_)),
+    });
+    let file = ScenarioFile { title: None, seed: None, ..case.into_file() };
+
+    // This script only supplies the writes, which need no replicas or node timeout.
+    let masters = file.cluster.as_ref().map_or(1, |cluster| cluster.value.masters.value);
+    let mut writes = Script::new(masters, 0, Span::ZERO, version, rng);
+    writes.write_to_every_shard();
+    let steps = [writes.steps, probes::lines(&file)].concat();
+    with_steps(file, steps)
+}

@@ -1,0 +1,140 @@
+//! Differential testing: runs random scenarios on the model and on a server binary, and reports
+//! the scenarios whose outcomes differ.
+//!
+//! Each scenario of a [`Campaign`] passes through these stages:
+//!
+//! 1. `generate` builds the scenario from its seed.
+//! 2. `probes` appends commands that read the final state of every node. Both sides run the same
+//!    script, so neither is observed in a privileged way.
+//! 3. `outcome` reduces the replies of one run to a value for each [`Aspect`].
+//! 4. `compare` adds seeds on both sides until the values agree or differ significantly.
+//! 5. `reproducer` shrinks a disagreement, and adds an expectation that holds on the binary.
+//!
+//! *Architecture invariant:* results depend only on the seeds and the binary, never on the number
+//! of threads.
+
+mod compare;
+mod expectation;
+mod generate;
+mod outcome;
+mod probes;
+mod reproducer;
+mod sides;
+
+use std::ops::Range;
+
+use rayon::prelude::*;
+
+pub use compare::{Difference, RunCounts, Tally, Verdict};
+pub use outcome::{Aspect, Fact, Moment};
+pub use reproducer::Reproducer;
+pub use sides::Reference;
+
+use crate::model_check::compare::{FULL_TEST, compare};
+use crate::model_check::sides::Sides;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::ScenarioFile;
+use sim_servers::virtual_time::RunError;
+use sim_store::rng::Seed;
+
+/// The parameters of a differential test.
+#[derive(Debug, Clone, Copy)]
+pub struct Campaign<'a> {
+    pub reference: Reference<'a>,
+    /// Changes to every scenario, in the syntax of `--set`. Versions, rules and defects only
+    /// affect the model.
+    pub overrides: &'a [String],
+    /// Whether to shrink the scenarios on which the sides disagree.
+    pub shrinks: bool,
+}
+
+/// The result for one generated scenario.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CaseResult {
+    /// The seed from which the scenario was generated.
+    pub seed: Seed,
+    pub verdict: Verdict,
+    /// The runs that the verdict is based on. Runs for shrinking are not included.
+    pub runs: RunCounts,
+    /// A scenario that shows the result, unless the sides agree.
+    pub reproducer: Option<Reproducer>,
+}
+
+/// An error that prevents a campaign from running.
+#[derive(Debug, thiserror::Error)]
+pub enum CampaignError {
+    /// The overrides are invalid, or they make a generated scenario invalid.
+    #[error("{}", .0.render())]
+    Scenario(Box<Rejected>),
+    /// The server cannot form a cluster.
+    #[error(transparent)]
+    Server(#[from] RunError),
+}
+
+impl From<Box<Rejected>> for CampaignError {
+    fn from(rejected: Box<Rejected>) -> CampaignError {
+        CampaignError::Scenario(rejected)
+    }
+}
+
+impl Campaign<'_> {
+    /// Tests the scenario of each seed, in parallel. `done` is called after each scenario.
+    ///
+    /// # Errors
+    /// Fails if an override is invalid, or if the server cannot run an idle cluster.
+    pub fn run(
+        &self,
+        seeds: Range<u64>,
+        done: &(dyn Fn(&CaseResult) + Sync),
+    ) -> Result<Vec<CaseResult>, CampaignError> {
+        self.validate(seeds.clone())?;
+        // Without this check, an unusable program would be reported once for every scenario.
+        self.idle_cluster()?.check_reference()?;
+        let seeds: Vec<u64> = seeds.collect();
+        let seeds = seeds.into_par_iter().with_max_len(1).map(Seed);
+        let results = seeds.map(|seed| self.test(seed, self.scenario(seed)?));
+        results.inspect(|result| result.iter().for_each(done)).collect()
+    }
+
+    /// Checks that the scenario of each seed is valid on both sides, without running it.
+    ///
+    /// # Errors
+    /// Fails with the errors of the first invalid scenario.
+    pub fn validate(&self, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
+        let check = |seed| Sides::of(&self.scenario(Seed(seed))?, self.reference)?.preflight();
+        seeds.into_par_iter().find_map_first(|seed| check(seed).err()).map_or(Ok(()), Err)
+    }
+
+    /// Returns the versions of the reference and of the model, such as `Valkey 9.1.2`.
+    ///
+    /// # Errors
+    /// Fails if an override is invalid.
+    pub fn titles(&self) -> Result<(String, String), Box<Rejected>> {
+        let sides = self.idle_cluster()?;
+        Ok((sides.reference_title(), sides.model_title()))
+    }
+
+    /// Returns the scenario for `seed`, without the commands that read the final state.
+    ///
+    /// # Errors
+    /// Fails if an override is invalid.
+    pub fn scenario(&self, seed: Seed) -> Result<ScenarioFile, Box<Rejected>> {
+        generate::with_overrides(&generate::case(seed, self.reference.version()), self.overrides)
+    }
+
+    fn idle_cluster(&self) -> Result<Sides<'_>, Box<Rejected>> {
+        let idle = generate::idle(self.reference.version());
+        Sides::of(&generate::with_overrides(&idle, self.overrides)?, self.reference)
+    }
+
+    /// Tests one scenario, whose script must consist of single lines. `seed` only labels the result.
+    ///
+    /// # Errors
+    /// Fails if the scenario is invalid.
+    pub fn test(&self, seed: Seed, case: ScenarioFile) -> Result<CaseResult, CampaignError> {
+        let (verdict, runs) = compare(&Sides::of(&case, self.reference)?, &FULL_TEST, &|_| true);
+        let reproducer =
+            (verdict != Verdict::Agrees).then(|| Reproducer::of(self, seed, case, &verdict));
+        Ok(CaseResult { seed, verdict, runs, reproducer })
+    }
+}

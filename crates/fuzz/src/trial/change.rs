@@ -1,0 +1,141 @@
+//! Enables and disables version rules in a plan.
+
+use std::fmt;
+
+use crate::trial::names::serde_by_name;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+use sim_store::rules::{Rule, Version};
+
+/// An override that enables or disables one version rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RuleChange {
+    pub rule: Rule,
+    /// True to enable the rule, false to disable it.
+    pub has: bool,
+}
+
+impl RuleChange {
+    /// Returns two changes for every rule: one that enables it and one that disables it.
+    pub fn all() -> impl Iterator<Item = RuleChange> {
+        let rules = Rule::ALL.iter().filter(|rule| !rule.is_retired());
+        rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
+    }
+
+    /// Parses a change such as `+votes-are-not-spaced`.
+    #[must_use]
+    pub fn named(text: &str) -> Option<RuleChange> {
+        let name = text.strip_prefix(['+', '-'])?;
+        Some(RuleChange { rule: Rule::named(name)?, has: text.starts_with('+') })
+    }
+
+    /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
+    /// are mutually exclusive, enabling one disables the other. Reverting the change enables the
+    /// other rule again.
+    pub(crate) fn apply(self, version: Version) -> Option<Version> {
+        if version.has(self.rule) == self.has {
+            return None;
+        }
+
+        let mut changed =
+            if self.has { version.with(self.rule) } else { version.without(self.rule) };
+        if let Some(rival) = self.rule.conflicting_rule() {
+            if self.has {
+                changed = changed.without(rival);
+            } else if version.changes().any(|(rule, is_enabled)| rule == rival && !is_enabled) {
+                changed = changed.with(rival);
+            }
+        }
+        Some(changed)
+    }
+
+    /// Returns true if a release that the nodes of `plan` run, or are upgraded to, lacks this change.
+    /// Rule overrides are not taken into account.
+    pub(crate) fn is_missing_from_release(self, plan: &Plan) -> bool {
+        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+            Step::Upgrade(_, version) => Some(version),
+            _ => None,
+        });
+        let mut versions = plan.nodes.iter().map(|node| node.config.version).chain(upgrades);
+        versions.any(|version| self.rule.is_in(version.release()) != self.has)
+    }
+
+    /// Returns the names of the versions that already include this change.
+    #[must_use]
+    pub fn versions(self) -> Vec<&'static str> {
+        let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
+        having.map(|(name, _)| *name).collect()
+    }
+
+    /// Returns the sign and the rule's display name, for use in reports.
+    #[must_use]
+    pub fn display_name(self) -> String {
+        format!("{}{}", if self.has { '+' } else { '-' }, self.rule.display_name())
+    }
+}
+
+/// Formats the change with the rule's stable name, as campaigns store it.
+impl fmt::Display for RuleChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.has { '+' } else { '-' }, self.rule.name())
+    }
+}
+
+pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
+    plan.header.seed = Seed(seed);
+    plan
+}
+
+/// Returns a copy of `plan` with `change` applied to all nodes and upgrade targets, or `None` if
+/// the change has no effect.
+pub(crate) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
+    let mut changed = plan.clone();
+    let has_effect = apply_change(&mut changed, change);
+    has_effect.then_some(changed)
+}
+
+/// Returns a copy of `plan` with all `changes` applied.
+pub(crate) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange>) -> Plan {
+    let mut changed = plan.clone();
+    for change in changes {
+        apply_change(&mut changed, change);
+    }
+    changed
+}
+
+/// Applies `change` in place. Returns true if the plan was modified.
+fn apply_change(plan: &mut Plan, change: RuleChange) -> bool {
+    let mut is_changed = false;
+    for node in &mut plan.nodes {
+        if let Some(version) = change.apply(node.config.version) {
+            node.config.upgrade(version);
+            is_changed = true;
+        }
+    }
+    for planned in &mut plan.steps {
+        if let Step::Upgrade(_, to) = &mut planned.step
+            && let Some(version) = change.apply(*to)
+        {
+            *to = version;
+            is_changed = true;
+        }
+    }
+    is_changed
+}
+
+serde_by_name!(RuleChange, RuleChange::named);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn enabling_a_rule_disables_its_rival() {
+        let version = Version::named("valkey-8.1").unwrap();
+        let change = RuleChange::named("+slots-are-handed-over").unwrap();
+        let changed = change.apply(version).unwrap();
+        assert!(changed.has(change.rule) && changed.contradiction().is_none());
+        assert_eq!(RuleChange { has: false, ..change }.apply(changed), Some(version));
+    }
+}

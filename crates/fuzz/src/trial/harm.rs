@@ -1,0 +1,88 @@
+//! Ranks test cases by the harm that clients see.
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+
+use crate::trial;
+use crate::trial::signature::Signature;
+use sim_engine::invariants::{Harm, Invariant, Report};
+use sim_scenario::file::ScenarioFile;
+
+/// Returns the harm of running `file` on the model to the end of its script, as `sim run` does.
+#[must_use]
+pub fn of_scenario(file: &ScenarioFile) -> Harm {
+    let run = trial::load(file).map(|plan| trial::judge_to_the_end(&plan));
+    run.map(|run| run.report.harm()).unwrap_or_default()
+}
+
+/// Returns the harm that belongs to `target` in a run. A promise is about the whole run.
+pub(crate) fn of_failure(report: &Report, target: &Signature) -> Harm {
+    target.find_in(report).map_or(report.harm(), |violation| report.harm_of(violation))
+}
+
+/// The harm of one test case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CaseHarm {
+    pub seed: u64,
+    pub harm: Harm,
+}
+
+impl CaseHarm {
+    /// Returns the worse test case, or the one with the lower seed if they are equally bad.
+    pub(crate) fn worse(cases: [Option<CaseHarm>; 2]) -> Option<CaseHarm> {
+        cases.into_iter().flatten().max_by_key(|case| (case.harm, Reverse(case.seed)))
+    }
+}
+
+/// An outcome that is counted in every test case, whether or not it violates an invariant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HarmKind {
+    /// Acknowledged writes are lost without a violation of durability. Measured in writes.
+    AllowedLoss,
+    /// Two masters serve the same slot. Measured in microseconds.
+    TwoMasters,
+    /// Some slots are not served when the run ends. Measured in microseconds of downtime.
+    EndedDown,
+    /// Keys lose their last copy. Measured in keys.
+    LostKeys,
+    /// Keys end up where clients cannot read them. Measured in keys.
+    StrandedKeys,
+}
+
+impl HarmKind {
+    /// Returns the outcomes of a run, each with its size.
+    pub(crate) fn of(report: &Report) -> impl Iterator<Item = (HarmKind, u64)> {
+        let Harm { lost_writes, downtime, is_down, served_twice, .. } = report.harm();
+        let is_allowed =
+            !report.violations().any(|violation| violation.violates(Invariant::Durability));
+        let lost = report.data.lost().len() as u64;
+        let stranded = report.data.stranded.len() as u64;
+        let outcomes = [
+            (lost_writes > 0 && is_allowed).then_some((HarmKind::AllowedLoss, lost_writes)),
+            (served_twice.0 > 0).then_some((HarmKind::TwoMasters, served_twice.0)),
+            is_down.then_some((HarmKind::EndedDown, downtime.0)),
+            (lost > 0).then_some((HarmKind::LostKeys, lost)),
+            (stranded > 0).then_some((HarmKind::StrandedKeys, stranded)),
+        ];
+        outcomes.into_iter().flatten()
+    }
+}
+
+/// The number of test cases with one kind of harm, and the worst of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HarmCount {
+    pub cases: u64,
+    /// The greatest size, in the unit of the [`HarmKind`].
+    pub max: u64,
+    /// The lowest seed that reaches `max`.
+    pub seed: u64,
+}
+
+impl HarmCount {
+    pub(crate) fn merge(&mut self, other: HarmCount) {
+        let worse = std::cmp::max_by_key(*self, other, |count| (count.max, Reverse(count.seed)));
+        *self = HarmCount { cases: self.cases + other.cases, ..worse };
+    }
+}

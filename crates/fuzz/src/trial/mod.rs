@@ -1,0 +1,290 @@
+//! Runs a single test case under the invariant checker.
+
+pub(crate) mod aftermath;
+pub(crate) mod change;
+pub mod coverage;
+pub(crate) mod find_first;
+pub mod harm;
+pub(crate) mod legacy;
+pub(crate) mod names;
+pub(crate) mod promise;
+pub(crate) mod server_evidence;
+pub(crate) mod signature;
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use crate::trial::coverage::Reached;
+pub use crate::trial::promise::broken_promises;
+use crate::trial::promise::is_promise;
+use crate::trial::signature::Signature;
+use crate::trigger::EventLog;
+use sim_engine::invariants::{Invariant, Report};
+use sim_engine::world::observe::{Observer, Record, Wants};
+use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::{self, Options, cancellation};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::id::Ids;
+use sim_store::time::Time;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TrialResult {
+    pub ending: Ending,
+    pub broken: BTreeSet<Signature>,
+    pub report: Report,
+    /// The protocol decisions that the run exercised.
+    pub reached: Reached,
+}
+
+impl TrialResult {
+    /// Returns true if a timeout, a limit or an impossible step ended the script.
+    pub(crate) fn is_cut_short(&self) -> bool {
+        matches!(self.ending, Ending::InVain | Ending::Limit | Ending::Impossible)
+    }
+}
+
+pub(crate) struct LoggedTrial {
+    pub(crate) result: TrialResult,
+    summary: Summary,
+    pub(crate) log: EventLog,
+    /// The time at which the script started.
+    pub(crate) began: Time,
+}
+
+/// Validates a scenario by serialising and reloading it, so that errors have source locations.
+///
+/// # Errors
+/// Fails if the scenario is invalid.
+pub fn load(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
+    read(&text(file))
+}
+
+pub(crate) fn text(file: &ScenarioFile) -> String {
+    file.to_toml().unwrap_or_default()
+}
+
+pub(crate) fn read(text: &str) -> Result<Plan, Box<Rejected>> {
+    sim_scenario::load("plan.toml", text.as_bytes(), &[])
+}
+
+pub(crate) fn parse(text: &str) -> Option<ScenarioFile> {
+    sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()
+}
+
+/// Validates the settings of a scenario, ignoring its steps, workloads and lesson.
+pub(crate) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
+    let settings = ScenarioFile { workload: Vec::new(), lesson: None, ..file.clone() };
+    sim_scenario::load_settings(settings).ok()
+}
+
+/// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
+/// no such step.
+#[must_use]
+pub fn expected(plan: &Plan) -> Vec<Invariant> {
+    for planned in plan.steps.iter().rev() {
+        if let Step::ExpectInvariants(invariants) = &planned.step {
+            return invariants.clone();
+        }
+    }
+    Invariant::ALL.to_vec()
+}
+
+/// Returns a copy of `file` without injected defects, or `None` if it has none.
+#[must_use]
+pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
+    let mut fixed = file.clone();
+    if let Some(cluster) = &mut fixed.cluster {
+        cluster.value.defects = None;
+    }
+    for node in &mut fixed.node {
+        node.value.defects = None;
+    }
+    (fixed != *file).then_some(fixed)
+}
+
+/// Runs a test case, stopping early once the cluster is quiescent.
+#[must_use]
+pub fn judge(plan: &Plan) -> TrialResult {
+    run(plan, &early_exit_options()).result
+}
+
+/// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
+/// promises never stops early, because they must see the same state as in `sim run`.
+#[must_use]
+pub fn judge_with_promises(plan: &Plan) -> TrialResult {
+    judge_and_log(plan, None).result
+}
+
+/// Like [`judge_with_promises`], but also returns the events of the run. A test case without
+/// promises stops at `until`.
+pub(crate) fn judge_and_log(plan: &Plan, until: Option<Time>) -> LoggedTrial {
+    if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
+        return run(plan, &Options { until, ..early_exit_options() });
+    }
+
+    // The plan is rerun after each broken promise, so the last run gets furthest.
+    let mut last_trial = None;
+    let promises = broken_promises(plan, |plan| {
+        let trial = run(plan, &full_run_options());
+        let summary = trial.summary.clone();
+        last_trial = Some(trial);
+        summary
+    });
+
+    let mut trial = last_trial.expect("`broken_promises` runs the plan at least once");
+    trial.result.broken.extend(promises);
+    trial
+}
+
+/// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
+/// invariant.
+#[must_use]
+pub fn first_failure(plan: &Plan) -> Option<Signature> {
+    let LoggedTrial { result, summary, .. } = run(plan, &full_run_options());
+    if summary.ending == Ending::Unexpected
+        && let Some(failure) = summary.failure
+        && let Some(failed) = plan.steps.iter().find(|step| step.span == failure.span)
+        && is_promise(&failed.step)
+    {
+        return Some(Signature::of_promise(&failed.text));
+    }
+
+    let expected = expected(plan);
+    result
+        .broken
+        .into_iter()
+        .find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
+}
+
+/// Runs a test case to the end of its script, as `sim run` does.
+#[must_use]
+pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
+    run(plan, &full_run_options()).result
+}
+
+/// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
+pub(crate) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
+    // An analysis may have thousands of runs left, and each would still build its cluster.
+    if cancellation::is_cancelled() {
+        return BTreeSet::new();
+    }
+    if targets.iter().any(|target| target.promise().is_some()) {
+        let mut broken = judge_with_promises(plan).broken;
+        broken.retain(|signature| targets.contains(&signature));
+        return broken;
+    }
+
+    let is_enough = |report: &Report| targets.iter().all(|target| target.find_in(report).is_some());
+    let finished = runner::run_until_violation(plan, &early_exit_options(), None, &is_enough);
+    let report = finished.report.unwrap_or_default();
+    targets.iter().copied().filter(|target| target.find_in(&report).is_some()).cloned().collect()
+}
+
+/// Returns true if running `plan` triggers `target`.
+pub(crate) fn violates(plan: &Plan, target: &Signature) -> bool {
+    !triggered(plan, &[target]).is_empty()
+}
+
+fn full_run_options() -> Options {
+    Options { judged: true, without_logs: true, ends_at_rest: false, ..Options::default() }
+}
+
+/// Returns the options for a run that ends once the cluster is quiescent.
+fn early_exit_options() -> Options {
+    Options { ends_at_rest: true, ..full_run_options() }
+}
+
+/// Counts the protocol decisions of a run and logs its events.
+#[derive(Default)]
+struct TrialObserver {
+    reached: Reached,
+    log: EventLog,
+}
+
+impl Observer for TrialObserver {
+    fn wants(&self) -> Wants {
+        self.reached.wants().or(self.log.wants())
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.reached.record(record, ids);
+        self.log.record(record, ids);
+    }
+}
+
+fn run(plan: &Plan, options: &Options) -> LoggedTrial {
+    let observer = Rc::new(RefCell::new(TrialObserver::default()));
+    let finished =
+        runner::run_watched(plan, options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
+    let TrialObserver { reached, log } = observer.take();
+
+    let report = finished.report.unwrap_or_default();
+    let broken = report.violations().map(Signature::of).collect();
+    let ending = finished.summary.ending;
+    let result = TrialResult { ending, broken, report, reached };
+    LoggedTrial { result, summary: finished.summary, log, began: finished.began }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::Campaign;
+    use crate::profile::Profile;
+    use sim_store::rng::Seed;
+
+    fn compare_with_text(seeds: u64) {
+        for (version, seed) in
+            ["6.2.3", "redis-8.10", "valkey-9.1"].into_iter().cycle().zip(0..seeds)
+        {
+            let mut profile = Profile::default();
+            profile.version = Some(version);
+            let case = crate::generate::case(Seed(seed), &profile, None);
+            let run = |plan: Plan| runner::run(&plan, &early_exit_options(), &mut Silence);
+            let direct = run(case.plan().unwrap());
+            let written = run(load(&case.into_file()).unwrap());
+            assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");
+            assert_eq!(direct.report, written.report, "{seed}");
+        }
+    }
+
+    #[test]
+    fn generated_case_runs_like_its_text() {
+        compare_with_text(1);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn generated_case_runs_like_its_text_with_many_seeds() {
+        compare_with_text(12);
+    }
+
+    fn compare_targeted_runs(seeds: std::ops::Range<u64>) {
+        let campaign = Campaign { profile: Profile::default(), ground: None };
+        let mut checked = 0;
+        for seed in seeds {
+            let plan = load(&campaign.plan(Seed(seed))).unwrap();
+            let (early, whole) = (judge(&plan).broken, judge_to_the_end(&plan).broken);
+            for target in early.union(&whole) {
+                assert_eq!(triggered(&plan, &[target]).contains(target), early.contains(target));
+                checked += 1;
+            }
+        }
+        assert!(checked > 0);
+    }
+
+    #[test]
+    fn targeted_run_agrees_with_full_run() {
+        // This seed generates a short case that has a violation.
+        compare_targeted_runs(19..20);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn targeted_run_agrees_with_full_run_with_many_seeds() {
+        compare_targeted_runs(0..8);
+    }
+}

@@ -1,0 +1,254 @@
+//! Reads the files that a scenario refers to: a CLUSTER NODES listing, a redis.conf and its
+//! includes.
+//!
+//! Each file is added to the scenario's [`Source`], so that errors in it have a location. Scenarios
+//! may be untrusted, so the number and size of the files are limited, and messages never quote a
+//! file outside the scenario's directory.
+
+mod redis_conf;
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::file::ScenarioFile;
+use crate::listing;
+use crate::located::Located;
+use crate::source::{ByteSpan, Source};
+use crate::text;
+use sim_store::rules::Version;
+
+/// The maximum number of files and directories that a scenario may read. Without a limit, a few
+/// nested `include` lines could expand exponentially.
+const READS_MAX: usize = 1_000;
+/// The maximum total size of the files that a scenario reads.
+const BYTES_MAX: usize = 64 << 20;
+
+/// A function that reads a file by name, or returns an error message.
+///
+/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with
+/// a `/` after each subdirectory. A missing directory is treated as empty.
+pub type Files<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
+
+/// Provides the files that a scenario refers to.
+pub trait FileSource {
+    /// Reads a file or lists a directory, as described for [`Files`].
+    ///
+    /// # Errors
+    /// Returns the reason why the file cannot be read.
+    fn read(&self, name: &str) -> Result<Vec<u8>, String>;
+
+    /// Returns true if the file is outside the scenario's directory. Errors and notes never quote such a file.
+    fn is_outside(&self, _name: &str) -> bool {
+        false
+    }
+}
+
+impl FileSource for Files<'_> {
+    fn read(&self, name: &str) -> Result<Vec<u8>, String> {
+        self(name)
+    }
+}
+
+/// Reads the files of one scenario.
+pub(super) struct Imports<'a> {
+    files: &'a dyn FileSource,
+    reads: usize,
+    bytes: usize,
+    outside: Vec<OutsideFile>,
+    /// The lines of the redis.conf that were ignored, although they may matter.
+    pub(super) not_understood: Vec<String>,
+}
+
+/// A file outside the scenario's directory.
+struct OutsideFile {
+    /// The span of the file's text in the source.
+    text: ByteSpan,
+    /// Where this file was referenced, directly or through includes. The span is always in a file
+    /// inside the scenario's directory.
+    named_at: ByteSpan,
+}
+
+impl OutsideFile {
+    fn contains(&self, offset: usize) -> bool {
+        (self.text.start..=self.text.end).contains(&offset)
+    }
+}
+
+fn cluster_version(file: &ScenarioFile) -> Option<Version> {
+    let name = file.cluster.as_ref()?.value.version.as_ref()?;
+    Some(Version::resolve(&name.value).ok()?.version)
+}
+
+impl<'a> Imports<'a> {
+    pub(super) fn new(files: &'a dyn FileSource) -> Imports<'a> {
+        Imports { files, reads: 0, bytes: 0, outside: Vec::new(), not_understood: Vec::new() }
+    }
+
+    /// Replaces the file names in `file` with the contents of the files. Returns notes about
+    /// directives that have no effect.
+    pub(super) fn resolve(
+        &mut self,
+        file: &mut ScenarioFile,
+        source: &mut Source,
+        errors: &mut Vec<Diagnostic>,
+    ) -> Vec<String> {
+        if let Some(cluster) = &mut file.cluster
+            && let Some(nodes) = &mut cluster.value.nodes
+        {
+            match self.text_of(nodes, listing::is_text(&nodes.value), source) {
+                Ok(text) => *nodes = text,
+                Err(error) => {
+                    errors.push(error.about(Topic::Structure));
+                    // Any further error about the cluster would only be a consequence of this one.
+                    file.cluster = None;
+                }
+            }
+        }
+
+        self.resolve_redis_conf(file, source, errors)
+    }
+
+    /// Adds the directives of the scenario's redis.conf to `[config]`. Returns notes about those
+    /// that have no effect.
+    fn resolve_redis_conf(
+        &mut self,
+        file: &mut ScenarioFile,
+        source: &mut Source,
+        errors: &mut Vec<Diagnostic>,
+    ) -> Vec<String> {
+        let Some(conf) = &file.redis_conf else { return Vec::new() };
+
+        // File names can contain spaces too, so treat the value as inline text only if it has
+        // several lines or cannot be read as a file.
+        let value = conf.value.trim();
+        let is_text =
+            value.contains('\n') || (value.contains(' ') && self.files.read(value).is_err());
+        let text = match self.text_of(conf, is_text, source) {
+            Ok(text) => text,
+            Err(error) => {
+                errors.push(error);
+                return Vec::new();
+            }
+        };
+
+        // An unknown version is reported when the nodes are built.
+        let version = cluster_version(file).unwrap_or_default();
+        let settings = redis_conf::read(&text, version, source, self, errors);
+
+        // The directives in `[config]` come last, so that they take precedence.
+        file.config.0.splice(0..0, settings.directives);
+        self.not_understood = settings.not_understood;
+        settings.notes
+    }
+
+    /// Returns the text of a setting, which is either given inline or read from a file.
+    fn text_of(
+        &mut self,
+        setting: &Located<String>,
+        is_text: bool,
+        source: &mut Source,
+    ) -> Result<Located<String>, Diagnostic> {
+        if is_text {
+            let inside = source.text(&setting.span).find(&setting.value);
+            let span = inside.map_or(setting.span.clone(), |at| {
+                let start = setting.span.start + at;
+                start..start + setting.value.len()
+            });
+            return Ok(Located { value: setting.value.clone(), span });
+        }
+        self.import(&setting.value, &source.inside_quotes(&setting.span), source)
+    }
+
+    /// Reads the file `name`, which is referenced at `reference`, and adds it to the source.
+    ///
+    /// Returns the file's text and its span in the source.
+    pub(super) fn import(
+        &mut self,
+        name: &str,
+        reference: &ByteSpan,
+        source: &mut Source,
+    ) -> Result<Located<String>, Diagnostic> {
+        const HINT: &str = "paths must be absolute or relative to the scenario's directory";
+        if name.trim().is_empty() {
+            let label = "expected a file name";
+            return Err(Diagnostic::new("missing file name", reference.clone(), label).hint(HINT));
+        }
+        let bytes = self.read(name).map_err(|reason| {
+            Diagnostic::new(format!("cannot read {name}"), reference.clone(), reason).hint(HINT)
+        })?;
+
+        // Tolerate invalid bytes, since a legacy encoding is expected only in comments. Fail only
+        // if nothing could be decoded.
+        let (text, encoding_error) = text::decode(&bytes);
+        if text.is_empty()
+            && let Some(Diagnostic { message, label, hint, .. }) = encoding_error
+        {
+            return Err(Diagnostic::new(message, reference.clone(), label).maybe_hint(hint));
+        }
+
+        let start = source.add(name, text.clone());
+        let span = start..start + text.len();
+
+        // Files outside the scenario's directory are never quoted, so record where to report their
+        // errors instead.
+        if self.files.is_outside(name) {
+            let named_at = match self.outside_at(reference) {
+                Some(including_file) => including_file.named_at.clone(),
+                None => reference.clone(),
+            };
+            self.outside.push(OutsideFile { text: span.clone(), named_at });
+        }
+        Ok(Located { span, value: text })
+    }
+
+    /// Reads a file or lists a directory, within the limits.
+    pub(super) fn read(&mut self, name: &str) -> Result<Vec<u8>, String> {
+        self.reads += 1;
+        let bytes = if self.is_exhausted() { Vec::new() } else { self.files.read(name)? };
+        self.bytes += bytes.len();
+        if self.is_exhausted() {
+            let mib = BYTES_MAX >> 20;
+            return Err(format!("a scenario may read at most {READS_MAX} files and {mib} MiB"));
+        }
+        Ok(bytes)
+    }
+
+    /// Returns true once a read has been refused because of the limits.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.reads > READS_MAX || self.bytes > BYTES_MAX
+    }
+
+    /// Returns true if the span lies in a file outside the scenario's directory.
+    pub(super) fn is_outside(&self, span: &ByteSpan) -> bool {
+        self.outside_at(span).is_some()
+    }
+
+    fn outside_at(&self, span: &ByteSpan) -> Option<&OutsideFile> {
+        self.outside.iter().find(|file| file.contains(span.start))
+    }
+
+    /// Redacts files outside the scenario's directory from the source and the errors. The errors in
+    /// each such file are collapsed into one, which reveals only the line number of the first
+    /// error.
+    pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
+        let mut replacements = Vec::new();
+        for file in &self.outside {
+            let starts = errors.iter().map(|error| error.span.start);
+            let inside = starts.filter(|&start| file.contains(start));
+            let Some(first_error) = inside.min() else { continue };
+            let location = source.location(first_error);
+            let message = format!("error in line {} of {}", location.line, location.name);
+            let label = "the file is outside the scenario's directory, so its content is not shown";
+            let hint = "copy the file into the scenario's directory to see the details";
+            replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
+        }
+
+        errors.retain(|error| !self.is_outside(&error.span));
+        for error in errors.iter_mut() {
+            error.context.retain(|(span, _)| !self.is_outside(span));
+        }
+        errors.extend(replacements);
+
+        for file in &self.outside {
+            source.blank(file.text.start);
+        }
+    }
+}

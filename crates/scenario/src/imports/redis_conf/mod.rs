@@ -1,0 +1,286 @@
+//! Imports a real redis.conf, including comments, quoting, repeated directives and includes.
+//!
+//! One node's file is applied to all nodes, so node-specific directives (addresses and file names)
+//! are dropped. Directives that are not modelled or belong to other versions are also dropped, with
+//! a note. Likely misspellings of known directives are errors.
+
+mod include;
+mod others;
+
+use std::collections::BTreeSet;
+
+use crate::diagnostic::Diagnostic;
+use crate::file::Directive;
+use crate::imports::Imports;
+use crate::imports::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
+use crate::located::Located;
+use crate::source::{ByteSpan, Source};
+use sim_engine::codec::split_args;
+use sim_node::config::{self, Config, ConfigError, Support};
+use sim_store::rules::Version;
+
+/// The maximum `include` depth. Exceeding it is treated as a cycle.
+const DEPTH_MAX: usize = 16;
+
+/// The directives read from a redis.conf.
+#[derive(Debug, Default)]
+pub(super) struct ConfSettings {
+    pub(super) directives: Vec<Directive>,
+    /// Notes about the directives that were ignored.
+    pub(super) notes: Vec<String>,
+    /// The ignored lines that may matter to a real cluster.
+    pub(super) not_understood: Vec<String>,
+}
+
+/// Parses a redis.conf and all files that it includes, for nodes of the given version.
+pub(super) fn read(
+    text: &Located<String>,
+    version: Version,
+    source: &mut Source,
+    imports: &mut Imports<'_>,
+    errors: &mut Vec<Diagnostic>,
+) -> ConfSettings {
+    let mut reader = ConfReader {
+        version,
+        source,
+        imports,
+        errors,
+        directives: Vec::new(),
+        save: None,
+        not_modelled: Vec::new(),
+        known: BTreeSet::new(),
+        not_understood: Vec::new(),
+        notes: Vec::new(),
+        depth: 0,
+        has_cycle: false,
+    };
+    reader.read(text);
+
+    let ConfReader { directives, not_modelled, not_understood, mut notes, .. } = reader;
+    if !not_modelled.is_empty() {
+        notes.insert(0, format!("redis.conf: not modelled: {}", not_modelled.join(", ")));
+    }
+    ConfSettings { directives, notes, not_understood }
+}
+
+/// Builds a directive whose name and value divide the span of their line.
+fn located_directive(name: String, value: String, line: ByteSpan) -> Directive {
+    let name_end = line.start + name.len().min(line.len());
+    let value_start = (name_end + 1).min(line.end);
+    Directive {
+        name: Located { value: name, span: line.start..name_end },
+        value: Located { value, span: value_start..line.end },
+    }
+}
+
+/// Returns true if a rejected value may be valid in a later version.
+fn may_be_valid_later(name: &str, value: &str) -> bool {
+    // The valid values of a newer directive are only known exactly if it is modelled.
+    let is_unchecked = config::later(name).is_some_and(|newer| newer.support != Support::Modelled);
+    is_unchecked
+        || config::find(name).is_some_and(|known| others::is_of_later_version(known, value))
+}
+
+struct ConfReader<'a, 'f> {
+    version: Version,
+    source: &'a mut Source,
+    imports: &'a mut Imports<'f>,
+    errors: &'a mut Vec<Diagnostic>,
+    directives: Vec<Directive>,
+    /// The index of the directive that combines all `save` lines.
+    save: Option<usize>,
+    /// The ignored directives, in file order.
+    not_modelled: Vec<String>,
+    /// The same entries as `not_modelled`, as a set for detecting duplicates.
+    known: BTreeSet<String>,
+    not_understood: Vec<String>,
+    notes: Vec<String>,
+    depth: usize,
+    has_cycle: bool,
+}
+
+impl ConfReader<'_, '_> {
+    /// Reads the directives of one file.
+    fn read(&mut self, text: &Located<String>) {
+        // Lines can only be located if the text appears verbatim in the source, without escapes.
+        let is_verbatim = text.span.len() == text.value.len();
+        let mut line_start = text.span.start;
+        let mut has_saved = false;
+        for line in text.value.split_inclusive('\n') {
+            let indent = line.len() - line.trim_start().len();
+            let start = line_start + indent;
+            line_start += line.len();
+
+            let content = line.trim();
+            if content.is_empty() || content.starts_with('#') {
+                continue;
+            }
+            let span = if is_verbatim { start..start + content.len() } else { text.span.clone() };
+            self.read_line(content, span, &mut has_saved);
+        }
+    }
+
+    /// Parses one line. `has_seen_save` tracks whether a `save` line has already been seen in the
+    /// current file.
+    fn read_line(&mut self, line: &str, span: ByteSpan, has_seen_save: &mut bool) {
+        let Some(words) = split_args(line.as_bytes()) else {
+            let message = "unbalanced quotes in redis.conf";
+            self.errors.push(Diagnostic::new(message, span, "in this directive"));
+            return;
+        };
+        let mut words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
+        let Some(name) = words.next().map(|name| name.to_lowercase()) else { return };
+        let values: Vec<String> = words.collect();
+
+        if name == "include" {
+            for file in &values {
+                self.include(file, &span);
+            }
+            return;
+        }
+        // The file is applied to all nodes, so skip one node's addresses and file names.
+        if NODE_SPECIFIC.contains(&name.as_str()) {
+            return;
+        }
+
+        // Validate the directive by applying it to a scratch configuration.
+        let directive = located_directive(name, values.join(" "), span);
+        let result = Config::of(self.version).set(&directive.name.value, &directive.value.value);
+        if let Err(error) = result {
+            self.handle_rejected(directive, &error);
+        } else if directive.is("save") {
+            let is_first_in_file = !*has_seen_save;
+            self.merge_save_points(directive, is_first_in_file);
+            *has_seen_save = true;
+        } else if CREDENTIALS.contains(&directive.name.value.as_str()) {
+            // Simulated clients do not authenticate.
+            self.note_ignored(&directive.name.value, &directive.name.span);
+        } else {
+            self.directives.push(directive);
+        }
+    }
+
+    /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
+    /// or the first `save` line of a file resets them.
+    fn merge_save_points(&mut self, line: Directive, is_first: bool) {
+        let Some(index) = self.save else {
+            self.save = Some(self.directives.len());
+            return self.directives.push(line);
+        };
+        let points = &mut self.directives[index].value.value;
+        if is_first || line.value.value.is_empty() {
+            points.clear();
+        }
+        if !points.is_empty() {
+            points.push(' ');
+        }
+        points.push_str(&line.value.value);
+    }
+
+    /// Handles a directive that the simulated version would reject.
+    fn handle_rejected(&mut self, directive: Directive, error: &ConfigError) {
+        let name = directive.name.value.as_str();
+        let value = directive.value.value.as_str();
+        let span = &directive.name.span;
+        match error {
+            ConfigError::Unknown(_) => self.handle_unknown(name, span),
+            ConfigError::NotModelled(_) => self.note_ignored(name, span),
+            ConfigError::Value { .. } if CREDENTIALS.contains(&name) => {
+                self.note_ignored(name, span)
+            }
+            ConfigError::Value { .. } if may_be_valid_later(name, value) => {
+                self.note_ignored(&format!("{name} {value}"), span);
+            }
+            // Keep the directive, so that the error is reported when the nodes are built.
+            ConfigError::Value { .. } => self.directives.push(directive),
+        }
+    }
+
+    /// Reports a malformed or misspelt name. Any other may belong to a module or a later version.
+    fn handle_unknown(&mut self, name: &str, span: &ByteSpan) {
+        if !others::is_name(name) {
+            let label = "expected the name of a directive";
+            self.errors.push(Diagnostic::new("invalid line in redis.conf", span.clone(), label));
+        } else if let Some(near) = others::typo_of(name) {
+            let message = format!("unknown directive `{name}`");
+            let error = Diagnostic::new(message, span.clone(), "not a redis.conf directive");
+            self.errors.push(error.hint(format!("did you mean `{near}`?")));
+        } else {
+            self.note_ignored(name, span);
+        }
+    }
+
+    /// Records an ignored directive, skipping duplicates.
+    fn note_ignored(&mut self, directive: &str, span: &ByteSpan) {
+        // Do not name the directive if the file is outside the scenario's directory. Any word is
+        // accepted as a module directive, so the note could leak the contents of an arbitrary file.
+        let entry = if self.imports.is_outside(span) {
+            format!("some lines of {}", self.source.piece(span.start).name)
+        } else {
+            directive.to_owned()
+        };
+
+        if !others::is_routine(directive) {
+            self.not_understood.push(entry.clone());
+        }
+        if self.known.insert(entry.clone()) {
+            self.not_modelled.push(entry);
+        }
+    }
+
+    /// Returns true once a cycle has been found or a read limit has been reached. Any further
+    /// `include` would only repeat the error.
+    fn stops_including(&self) -> bool {
+        self.has_cycle || self.imports.is_exhausted()
+    }
+
+    /// Reads the files of an `include` line. `file` is a name or a glob pattern.
+    fn include(&mut self, file: &str, span: &ByteSpan) {
+        if self.stops_including() {
+            return;
+        }
+        if !include::is_pattern(file) {
+            return self.include_one(file, span);
+        }
+
+        match include::matching(file, &mut |directory| self.imports.read(directory)) {
+            // A note must not quote a file outside the scenario's directory.
+            Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
+                self.note_ignored(file, span);
+            }
+            Ok(found) if found.is_empty() => {
+                self.notes.push(format!("redis.conf: no files match {file}"));
+                self.not_understood.push(format!("include {file}"));
+            }
+            Ok(found) => {
+                for file in &found {
+                    self.include_one(file, span);
+                }
+            }
+            Err(why) => {
+                let message = format!("cannot expand the pattern {file}");
+                self.errors.push(Diagnostic::new(message, span.clone(), why));
+            }
+        }
+    }
+
+    fn include_one(&mut self, file: &str, span: &ByteSpan) {
+        if self.stops_including() {
+            return;
+        }
+        if self.depth == DEPTH_MAX {
+            self.has_cycle = true;
+            let label = format!("nested {DEPTH_MAX} levels deep");
+            let error = Diagnostic::new("recursive `include`", span.clone(), label);
+            return self.errors.push(error);
+        }
+        match self.imports.import(file, span, self.source) {
+            Ok(text) => {
+                self.depth += 1;
+                self.read(&text);
+                self.depth -= 1;
+            }
+            Err(error) => self.errors.push(error),
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Compares real runs with simulated runs.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::comparison::evidence::{Evidence, Topic};
+use crate::comparison::significance::{self, Significance};
+use crate::comparison::{BackendKind, Experiment, Sample};
+use sim_runner::runner::record::Ending;
+use sim_runner::sweep::{Distribution, Measure};
+use sim_store::rng::Seed;
+use sim_store::time::Span;
+
+/// The result of comparing real and simulated runs of a scenario.
+#[derive(Debug, Clone)]
+pub struct Comparison {
+    /// The backend of the real runs.
+    pub backend: BackendKind,
+    /// The backend of the simulated runs.
+    pub reference: BackendKind,
+    /// The number of real runs.
+    pub runs: usize,
+    /// The duration of the longest real run.
+    pub took: Duration,
+    /// The number of simulated runs.
+    pub seeds: usize,
+    pub ended: CompletionRow,
+    pub times: Vec<TimeRow>,
+    pub texts: Vec<TextRow>,
+}
+
+/// Compares how many real and simulated runs completed the script.
+#[derive(Debug, Clone)]
+pub struct CompletionRow {
+    /// The number of real runs that completed every step.
+    pub real: usize,
+    /// The number of simulated runs that completed every step.
+    pub simulated: usize,
+    /// The error message of the first real run that failed.
+    pub real_failure: Option<String>,
+    /// The seed that replays that run, unless it ran on the wall clock.
+    pub real_failure_seed: Option<Seed>,
+    /// The error message of the first simulated run that failed.
+    pub simulated_failure: Option<String>,
+    pub likeness: Significance,
+}
+
+/// The real and simulated distributions of one timing.
+#[derive(Debug, Clone)]
+pub struct TimeRow {
+    /// The name of the measure.
+    pub name: String,
+    pub real: Distribution,
+    pub simulated: Distribution,
+    pub likeness: Significance,
+}
+
+/// The differences in one command's output, one node's final state or one log.
+#[derive(Debug, Clone)]
+pub struct TextRow {
+    pub topic: Topic,
+    /// Empty if there is no significant difference.
+    pub differences: Vec<LineDifference>,
+}
+
+/// A line that occurs significantly more often in real runs than in simulated runs, or vice versa.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LineDifference {
+    /// The line, with IDs and counters masked.
+    pub line: String,
+    /// The number of real runs that contain the line.
+    pub real: usize,
+    /// The number of simulated runs that contain the line.
+    pub simulated: usize,
+}
+
+impl Comparison {
+    /// Compares the observations from real and simulated runs.
+    pub(super) fn of(
+        experiment: &Experiment<'_>,
+        measures: &[Measure],
+        real: &[Evidence],
+        simulated: &[Evidence],
+        took: Duration,
+    ) -> Comparison {
+        let compared = ComparedRuns { real: usable_runs(real), simulated: usable_runs(simulated) };
+        Comparison {
+            backend: experiment.real.backend.kind(),
+            reference: experiment.reference.backend.kind(),
+            runs: real.len(),
+            took,
+            seeds: simulated.len(),
+            ended: completion_row(&experiment.real, real, simulated),
+            times: compared.time_rows(measures),
+            texts: compared.text_rows(),
+        }
+    }
+
+    /// Returns true if no significant difference was found.
+    #[must_use]
+    pub fn is_same(&self) -> bool {
+        self.ended.likeness != Significance::Differs
+            && self.times.iter().all(|row| row.likeness != Significance::Differs)
+            && self.texts.iter().all(|row| row.differences.is_empty())
+    }
+}
+
+/// Compares the shares of real and simulated runs that completed the script, and notes the first
+/// failure on each side.
+fn completion_row(
+    real_sample: &Sample<'_>,
+    real: &[Evidence],
+    simulated: &[Evidence],
+) -> CompletionRow {
+    let real_count = completed_runs(real).count();
+    let simulated_count = completed_runs(simulated).count();
+
+    let is_replayable = real_sample.backend.kind() != BackendKind::WallClock;
+    let real_failure_seed = match real.iter().position(|run| run.failure.is_some()) {
+        Some(index) if is_replayable => Some(real_sample.seed(index)),
+        _ => None,
+    };
+
+    CompletionRow {
+        real: real_count,
+        simulated: simulated_count,
+        real_failure: real.iter().find_map(|run| run.failure.clone()),
+        real_failure_seed,
+        simulated_failure: simulated.iter().find_map(|run| run.failure.clone()),
+        likeness: significance::share(real_count, real.len(), simulated_count, simulated.len()),
+    }
+}
+
+fn completed_runs(runs: &[Evidence]) -> impl Iterator<Item = &Evidence> {
+    runs.iter().filter(|run| run.ending == Ending::Done)
+}
+
+/// Selects the runs to compare. Failed runs have incomplete output, so they are only used if no run
+/// completed.
+fn usable_runs(runs: &[Evidence]) -> Vec<&Evidence> {
+    let completed: Vec<&Evidence> = completed_runs(runs).collect();
+    if completed.is_empty() { runs.iter().collect() } else { completed }
+}
+
+/// The runs whose timings and output are compared.
+struct ComparedRuns<'e> {
+    real: Vec<&'e Evidence>,
+    simulated: Vec<&'e Evidence>,
+}
+
+impl ComparedRuns<'_> {
+    fn all(&self) -> impl Iterator<Item = &Evidence> {
+        self.real.iter().chain(&self.simulated).copied()
+    }
+
+    /// Compares each measure and each workload's longest outage, unless no run has a value for it.
+    fn time_rows(&self, measures: &[Measure]) -> Vec<TimeRow> {
+        let mut rows = Vec::new();
+        for (index, measure) in measures.iter().enumerate() {
+            let real = measured_times(&self.real, index);
+            let simulated = measured_times(&self.simulated, index);
+            rows.push(time_row(measure.name.clone(), real, simulated));
+        }
+
+        let workloads: BTreeSet<&String> =
+            self.all().flat_map(|run| &run.outages).map(|(name, _)| name).collect();
+        for workload in workloads {
+            let real = longest_outages(&self.real, workload);
+            let simulated = longest_outages(&self.simulated, workload);
+            rows.push(time_row(format!("{workload} outage"), real, simulated));
+        }
+
+        rows.retain(|row| row.real.count() + row.simulated.count() > 0);
+        rows
+    }
+
+    fn text_rows(&self) -> Vec<TextRow> {
+        let topics: BTreeSet<&Topic> = self.all().flat_map(|run| run.said.keys()).collect();
+        topics
+            .into_iter()
+            .map(|topic| TextRow { topic: topic.clone(), differences: self.differences(topic) })
+            .collect()
+    }
+
+    /// Returns the lines of a topic whose frequency differs significantly between the samples.
+    fn differences(&self, topic: &Topic) -> Vec<LineDifference> {
+        let lines: BTreeSet<&String> =
+            self.all().filter_map(|run| run.said.get(topic)).flatten().collect();
+
+        let mut differences = Vec::new();
+        for line in lines {
+            let real = self.real.iter().filter(|run| run.has_line(topic, line)).count();
+            let simulated = self.simulated.iter().filter(|run| run.has_line(topic, line)).count();
+            let verdict =
+                significance::share(real, self.real.len(), simulated, self.simulated.len());
+            if verdict == Significance::Differs {
+                differences.push(LineDifference { line: line.clone(), real, simulated });
+            }
+        }
+        differences
+    }
+}
+
+fn time_row(name: String, real: Distribution, simulated: Distribution) -> TimeRow {
+    let likeness = significance::times(&real, &simulated);
+    TimeRow { name, real, simulated, likeness }
+}
+
+fn measured_times(runs: &[&Evidence], measure: usize) -> Distribution {
+    runs.iter().filter_map(|run| run.times[measure]).map(Span).collect()
+}
+
+fn longest_outages(runs: &[&Evidence], workload: &str) -> Distribution {
+    let outages = runs.iter().flat_map(|run| &run.outages);
+    outages.filter(|(name, _)| name == workload).map(|(_, longest)| Span(*longest)).collect()
+}

@@ -1,0 +1,303 @@
+//! Executes a scenario several times on one backend, and collects the evidence of each run.
+
+use std::cell::RefCell;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::comparison::VerifyError;
+use crate::comparison::evidence::{Collector, Evidence, FinalState, log_message};
+use crate::process::RealError;
+use crate::process::program::ServerProgram;
+use crate::virtual_time::view::RealView;
+use crate::virtual_time::{self, Servers, TraceEvent};
+use crate::wall_clock::backend::RealRun;
+use crate::wall_clock::cluster::{self, RealCluster};
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::world::disk::DurationModel;
+use sim_engine::world::stats::Stats;
+use sim_runner::runner::record::{Ending, Summary};
+use sim_runner::runner::{self, LiveLogs, Options, WorldView};
+use sim_runner::sweep::{Instruments, Measure, WriteCounts, in_parallel};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::{Span, Time};
+
+/// A way to execute a scenario.
+#[derive(Debug, Clone, Copy)]
+pub enum RunBackend<'a> {
+    Model,
+    /// Real servers on virtual time, with the simulated network and the simulated redis-cli.
+    VirtualTime(&'a Servers),
+    /// Real servers on loopback ports, with the real redis-cli at `client`.
+    WallClock {
+        program: &'a ServerProgram,
+        client: &'a Path,
+    },
+}
+
+/// A [`RunBackend`] without its programs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackendKind {
+    Model,
+    VirtualTime,
+    WallClock,
+}
+
+impl RunBackend<'_> {
+    #[must_use]
+    pub fn kind(&self) -> BackendKind {
+        match self {
+            RunBackend::Model => BackendKind::Model,
+            RunBackend::VirtualTime(_) => BackendKind::VirtualTime,
+            RunBackend::WallClock { .. } => BackendKind::WallClock,
+        }
+    }
+}
+
+/// Runs with consecutive seeds on one backend.
+#[derive(Debug, Clone, Copy)]
+pub struct Sample<'a> {
+    pub backend: RunBackend<'a>,
+    pub first_seed: Seed,
+    pub runs: usize,
+    /// The maximum number of concurrent runs.
+    pub threads: NonZeroUsize,
+    /// A directory in which to keep the servers' files, with one subdirectory per run.
+    pub keep: Option<&'a Path>,
+}
+
+/// Returns the directory under `keep` for the real run with this index.
+#[must_use]
+pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
+    keep.join(format!("run-{}", index + 1))
+}
+
+/// The scenario and the observations that all runs of an experiment share.
+pub(super) struct Protocol<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) measures: &'a [Measure],
+    /// An invariant to check in the model.
+    pub(super) invariant: Option<Invariant>,
+    /// The backend of the real runs. The reference runs adopt its conditions.
+    pub(super) real: BackendKind,
+}
+
+/// The result of one run.
+pub(super) struct SampledRun {
+    pub(super) evidence: Evidence,
+    /// The duration of the script, on the backend's own clock.
+    pub(super) took: Duration,
+    /// True if the run violates the protocol's invariant.
+    pub(super) is_violation: bool,
+}
+
+impl<'a> Sample<'a> {
+    /// Returns a sample that uses all cores and keeps no files.
+    #[must_use]
+    pub fn new(backend: RunBackend<'a>, first_seed: Seed, runs: usize) -> Sample<'a> {
+        let threads = NonZeroUsize::new(rayon::current_num_threads()).unwrap_or(NonZeroUsize::MIN);
+        Sample { backend, first_seed, runs, threads, keep: None }
+    }
+
+    pub(super) fn seed(&self, index: usize) -> Seed {
+        Seed(self.first_seed.0.wrapping_add(index as u64))
+    }
+
+    /// Executes the runs, and returns them in the order of their seeds. `on_real_run_done` is
+    /// called after each run on real servers.
+    pub(super) fn take(
+        &self,
+        protocol: &Protocol<'_>,
+        on_real_run_done: &(dyn Fn() + Sync),
+    ) -> Result<Vec<SampledRun>, VerifyError> {
+        in_parallel(self.runs, self.threads, &|index| {
+            let seed = self.seed(index);
+            let keep = self.keep.map(|keep| run_directory(keep, index));
+
+            let observed = match self.backend {
+                RunBackend::Model => return Ok(Some(protocol.on_model(seed))),
+                RunBackend::VirtualTime(servers) => {
+                    protocol.on_virtual_time(servers, seed, keep.as_deref())?
+                }
+                RunBackend::WallClock { program, client } => {
+                    let cluster =
+                        RealCluster::new(protocol.plan, program, client, keep.as_deref())?;
+                    protocol.on_wall_clock(cluster, seed)?
+                }
+            };
+            on_real_run_done();
+            Ok(Some(observed))
+        })
+    }
+}
+
+impl Protocol<'_> {
+    /// Returns the plan for a deterministic run.
+    fn plan_for(&self, seed: Seed) -> Plan {
+        let mut plan = self.plan.clone();
+        let header = &mut plan.header;
+        if self.real == BackendKind::WallClock {
+            // Gossip timestamps have a resolution of one second, and a run on the wall clock starts
+            // at an arbitrary point within a second.
+            let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+            header.start = header.start + offset;
+        } else {
+            // Real servers do these things in no virtual time, whatever the plan says. If the model
+            // took longer, it would detect crashes later, and races would have other winners.
+            header.crash_report = Span::ZERO;
+            header.disks.write_takes = DurationModel::Exactly(Span::ZERO);
+            header.disks.sync_takes = DurationModel::Exactly(Span::ZERO);
+        }
+        plan
+    }
+
+    fn on_model(&self, seed: Seed) -> SampledRun {
+        let plan = self.plan_for(seed);
+        let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
+        let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
+        let mut collector = Collector::default();
+        let observer = Box::new(Rc::clone(&instruments));
+        let finished = runner::run_watched(&plan, &options, &mut collector, Some(observer));
+
+        let mut violations = finished.report.iter().flat_map(|report| report.violations());
+        let is_violation = violations.any(|violation| Some(violation.invariant) == self.invariant);
+
+        let end = FinalState::of(&plan, &WorldView(&finished.world));
+        let script = ScriptResult::of(&finished.summary, finished.began);
+        let observed = self.observed(script, collector, &mut instruments.borrow_mut(), &end);
+        SampledRun { is_violation, ..observed }
+    }
+
+    /// Runs one seed on real servers in virtual time, and copies their files to `keep` if given.
+    fn on_virtual_time(
+        &self,
+        servers: &Servers,
+        seed: Seed,
+        keep: Option<&Path>,
+    ) -> Result<SampledRun, VerifyError> {
+        let plan = self.plan_for(seed);
+        let mut collector = Collector::default();
+        let finished = virtual_time::run(&plan, servers, &with_logs(seed), &mut collector)
+            .map_err(|error| VerifyError::VirtualTime { seed, error })?;
+
+        let final_state = FinalState::of(&plan, &finished.view());
+        let mut instruments = Instruments::new(self.measures);
+        finished.trace.replay(&plan, &mut instruments);
+
+        if let Some(keep) = keep {
+            for node in plan.roster.all() {
+                let directory = keep.join(plan.name(node));
+                finished
+                    .copy_files(node, &directory)
+                    .map_err(RealError::refused(format!("write {}", directory.display())))?;
+            }
+        }
+
+        // Compare how the script itself ended, even if a server crashed, because a script also
+        // continues after a simulated node crashes. The report still shows the crash as the
+        // failure.
+        let ending = finished.script_ending;
+        let script = ScriptResult { ending, ..ScriptResult::of(&finished.summary, finished.began) };
+        Ok(self.observed(script, collector, &mut instruments, &final_state))
+    }
+
+    /// Starts the servers of `cluster`, and runs the script on them in wall-clock time.
+    fn on_wall_clock(
+        &self,
+        mut cluster: RealCluster<'_>,
+        seed: Seed,
+    ) -> Result<SampledRun, RealError> {
+        cluster.settle()?;
+        let nodes: Vec<NodeNo> = self.plan.roster.all().collect();
+        let startup_lines: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
+
+        let mut collector = Collector::default();
+        let mut run = RealRun::new(cluster, seed, &mut collector);
+        let started = cluster::wall();
+        let (ending, failure) = run.run()?;
+        let took = run.started.elapsed();
+        let RealRun { cluster, poller, .. } = run;
+
+        // Capture the final state first, because the servers are still running.
+        let final_state = FinalState::of(self.plan, &RealView::new(&cluster));
+        let ended = cluster::wall();
+
+        // Only the lines that were logged during the script are compared.
+        for &node in &nodes {
+            for line in cluster.log(node).split_off(startup_lines[node.index()]) {
+                let Some((timestamp, text)) = log_message(&line) else { continue };
+                if timestamp <= ended {
+                    let script_time = Time(timestamp.0.saturating_sub(started.0));
+                    collector.add_log(node, script_time, &text);
+                    poller.add_at(script_time, TraceEvent::Log(node, line));
+                }
+            }
+        }
+
+        // Stop the servers, and take the measures from the trace.
+        drop(cluster);
+        let trace = poller.finish();
+        let mut instruments = Instruments::new(self.measures);
+        trace.replay(self.plan, &mut instruments);
+
+        let script = ScriptResult { ending, failure: failure.as_ref(), began: None, took };
+        Ok(self.observed(script, collector, &mut instruments, &final_state))
+    }
+
+    /// Assembles the evidence of a finished run.
+    fn observed(
+        &self,
+        script: ScriptResult<'_>,
+        mut collector: Collector,
+        instruments: &mut Instruments,
+        final_state: &FinalState,
+    ) -> SampledRun {
+        if let Some(began) = script.began {
+            collector.discard_logs_until(began);
+        }
+
+        let evidence = Evidence {
+            ending: script.ending,
+            failure: script.failure.map(|diagnostic| describe_failure(self.plan, diagnostic)),
+            // All measures are durations, so the counters are not needed.
+            times: instruments.read(self.measures, &WriteCounts::default(), &Stats::default()),
+            outages: std::mem::take(&mut collector.outages),
+            said: collector.into_lines(final_state),
+        };
+        SampledRun { evidence, took: script.took, is_violation: false }
+    }
+}
+
+struct ScriptResult<'a> {
+    ending: Ending,
+    failure: Option<&'a Diagnostic>,
+    /// The start of the script, if the collector also received the logs of the cluster's startup.
+    began: Option<Time>,
+    took: Duration,
+}
+
+impl ScriptResult<'_> {
+    fn of(summary: &Summary, began: Time) -> ScriptResult<'_> {
+        ScriptResult {
+            ending: summary.ending,
+            failure: summary.failure.as_ref(),
+            began: Some(began),
+            took: Duration::from_micros(summary.stats.time.since(began).as_micros()),
+        }
+    }
+}
+
+fn with_logs(seed: Seed) -> Options {
+    Options { seed: Some(seed), live_logs: LiveLogs::All, ..Options::default() }
+}
+
+/// Formats a failure, prefixed with the step that caused it.
+fn describe_failure(plan: &Plan, diagnostic: &Diagnostic) -> String {
+    let step = plan.steps.iter().find(|step| step.span == diagnostic.span);
+    let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
+    format!("{step}{}: {}", diagnostic.message, diagnostic.label)
+}

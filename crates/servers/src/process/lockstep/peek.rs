@@ -1,0 +1,222 @@
+//! Out-of-band commands, with which a run observes its nodes.
+//!
+//! They travel over a hidden connection that bypasses the network. The server sees it as an
+//! ordinary client, so it appears in CLIENT LIST and counts towards `maxclients`.
+
+use crate::process::lockstep::node::Running;
+use crate::process::lockstep::{Cluster, LockstepError};
+use sim_engine::codec::{Replies, split_args, write_command};
+use sim_engine::network::NodeNo;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::shared_sort::SharedSort;
+use sim_store::time::{Span, Time};
+
+/// How long a node may compute without replying before it counts as busy. This is `MAX_DRIFT`.
+const PATIENCE: Span = Span::millis(1);
+
+/// The state of a process's hidden connection.
+#[derive(Debug, Default)]
+pub(super) struct PeekState {
+    replies: Replies,
+    /// The number of commands that have not been answered.
+    outstanding: usize,
+}
+
+/// The AUTH commands for every password that the run has configured, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Logins(Vec<Args>);
+
+impl Logins {
+    pub(super) fn learn_config(&mut self, text: &str) {
+        for words in text.lines().filter_map(|line| split_args(line.as_bytes())) {
+            self.learn_directive(&words);
+        }
+    }
+
+    pub(super) fn learn(&mut self, command: &Args) {
+        match &command[..] {
+            [config, set, pairs @ ..] if is(config, "config") && is(set, "set") => {
+                for pair in pairs.chunks(2) {
+                    self.learn_directive(pair);
+                }
+            }
+            [acl, setuser, user, rules @ ..] if is(acl, "acl") && is(setuser, "setuser") => {
+                self.learn_user(user, rules);
+            }
+            _ => {}
+        }
+    }
+
+    fn learn_directive(&mut self, words: &[Vec<u8>]) {
+        match words {
+            [name, password] if is(name, "requirepass") => self.add(b"default", password),
+            [name, user, rules @ ..] if is(name, "user") => self.learn_user(user, rules),
+            _ => {}
+        }
+    }
+
+    fn learn_user(&mut self, user: &[u8], rules: &[Vec<u8>]) {
+        for rule in rules {
+            if let Some(password) = rule.strip_prefix(b">") {
+                self.add(user, password);
+            } else if is(rule, "nopass") {
+                // Any password will do, including the word itself.
+                self.add(user, rule);
+            }
+        }
+    }
+
+    /// Returns the AUTH commands in the order in which to try them: the newest first, except that
+    /// users other than `default` come last, because they may lack permissions.
+    fn in_preferred_order(&self) -> Vec<Args> {
+        let mut logins: Vec<Args> = self.0.iter().rev().cloned().collect();
+        logins.shared_sort_by_key(|login| login[1] != b"default");
+        logins
+    }
+
+    fn add(&mut self, user: &[u8], password: &[u8]) {
+        let login = args([b"AUTH", user, password]);
+        self.0.retain(|known| *known != login);
+        self.0.push(login);
+    }
+}
+
+fn is(word: &[u8], name: &str) -> bool {
+    word.eq_ignore_ascii_case(name.as_bytes())
+}
+
+fn starts_with_error(replies: &[Reply], prefix: &str) -> bool {
+    replies.first().and_then(Reply::error).is_some_and(|error| error.starts_with(prefix))
+}
+
+impl Cluster {
+    /// Executes commands on a node at once, whatever the state of the network. Virtual time does
+    /// not advance, but the server's event loop runs, so equal runs must make equal peeks.
+    ///
+    /// Returns `None` if the node is down, paused, not listening, out of client slots or blocked.
+    /// A blocked node executes the commands later, and its replies are discarded.
+    ///
+    /// # Errors
+    /// Fails if a command is not allowed. See also [`Cluster::step`].
+    pub fn peek(
+        &mut self,
+        node: NodeNo,
+        commands: &[Args],
+    ) -> Result<Option<Vec<Reply>>, LockstepError> {
+        for command in commands {
+            self.allowlist.command(command)?;
+            self.logins.learn(command);
+        }
+
+        let Some(replies) = self.exchange(node, commands)? else { return Ok(None) };
+        if !starts_with_error(&replies, "NOAUTH") {
+            return Ok(Some(replies));
+        }
+
+        // Try the known passwords, and repeat the commands if one is accepted.
+        for login in self.logins.in_preferred_order() {
+            let Some(auth_replies) = self.exchange(node, &[login])? else { return Ok(None) };
+            if auth_replies[0].error().is_none() {
+                return self.exchange(node, commands);
+            }
+        }
+        Ok(Some(replies))
+    }
+
+    /// Sends commands on the hidden connection, and gives the node turns until it has replied. That
+    /// connection bypasses the simulated network. Returns `None` if the node cannot reply now.
+    fn exchange(
+        &mut self,
+        node: NodeNo,
+        commands: &[Args],
+    ) -> Result<Option<Vec<Reply>>, LockstepError> {
+        let address = self.address(node);
+        let now = self.now;
+        let Some(running) = self.unpaused_process(node) else { return Ok(None) };
+        let is_busy = running.is_runnable() && running.busy_until >= now + PATIENCE;
+        if is_busy {
+            return Ok(None);
+        }
+
+        // Discard late replies to earlier peeks.
+        running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
+
+        if !running.sockets.has_hidden() {
+            running.observer = PeekState::default();
+            let is_connected = running.sockets.connect_hidden(address);
+            if !is_connected {
+                return Ok(None);
+            }
+        } else if running.observer.outstanding > 0 {
+            // Sending more commands to a blocked server would only build up a backlog.
+            return Ok(None);
+        }
+
+        running.send_commands(commands);
+        let deadline = running.busy_until.max(now) + PATIENCE;
+        self.await_hidden_replies(node, commands.len(), deadline)
+    }
+
+    /// Gives a node turns until it has sent `count` replies. Returns `None` if it blocks, or
+    /// computes past the `deadline` on its own clock. Each reply extends the deadline.
+    fn await_hidden_replies(
+        &mut self,
+        node: NodeNo,
+        count: usize,
+        mut deadline: Time,
+    ) -> Result<Option<Vec<Reply>>, LockstepError> {
+        let address = self.address(node);
+        let mut replies = Vec::new();
+        while replies.len() < count {
+            let is_peek = true;
+            self.run_turn(node, is_peek)?;
+            let Some(running) = self.unpaused_process(node) else { return Ok(None) };
+
+            let new_replies = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
+            if !new_replies.is_empty() {
+                deadline = running.busy_until + PATIENCE;
+            }
+            replies.extend(new_replies);
+
+            if starts_with_error(&replies, "ERR max number of clients") {
+                return Ok(None);
+            }
+            if replies.len() < count && !running.may_reply_before(deadline) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(replies))
+    }
+
+    fn unpaused_process(&mut self, node: NodeNo) -> Option<&mut Running> {
+        self.nodes[node.index()].running.as_mut().filter(|running| !running.is_paused)
+    }
+}
+
+impl Running {
+    fn send_commands(&mut self, commands: &[Args]) {
+        let mut bytes = Vec::new();
+        for command in commands {
+            write_command(command, &mut bytes);
+        }
+        self.sockets.send_hidden(&bytes);
+        self.observer.outstanding = commands.len();
+    }
+
+    /// Returns true if another turn may produce a reply on the hidden connection.
+    fn may_reply_before(&self, deadline: Time) -> bool {
+        let is_computing = self.is_runnable() && self.busy_until < deadline;
+        self.sockets.has_hidden() && (self.has_input() || is_computing)
+    }
+
+    /// Takes the complete replies on the hidden connection. Returns `None` if one is malformed.
+    fn take_replies(&mut self) -> Option<Vec<Reply>> {
+        self.observer.replies.push(&self.sockets.read_hidden());
+        let mut replies = Vec::new();
+        while let Some(reply) = self.observer.replies.take().ok()? {
+            self.observer.outstanding = self.observer.outstanding.saturating_sub(1);
+            replies.push(reply);
+        }
+        Some(replies)
+    }
+}

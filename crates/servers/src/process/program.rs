@@ -1,0 +1,111 @@
+//! Detects the product and version of a server executable.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::process::{POLL_INTERVAL, RealError};
+
+/// How long to wait for `--version` before concluding that the program is not a server.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A `redis-server` or `valkey-server` executable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerProgram {
+    pub path: PathBuf,
+    pub brand: Brand,
+    /// The version number, such as `8.2.3`.
+    pub version: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Brand {
+    Redis,
+    Valkey,
+}
+
+impl fmt::Display for ServerProgram {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let brand = match self.brand {
+            Brand::Redis => "Redis",
+            Brand::Valkey => "Valkey",
+        };
+        write!(f, "{brand} {}", self.version)
+    }
+}
+
+impl ServerProgram {
+    /// Identifies a server by running it with `--version`.
+    ///
+    /// # Errors
+    /// Fails if the program cannot be run, or is neither Redis nor Valkey.
+    pub fn detect(path: &Path) -> Result<ServerProgram, RealError> {
+        ServerProgram::from_version_text(path, &version_text(path)?)
+    }
+
+    /// Identifies a server by the output of `--version`.
+    pub(super) fn from_version_text(path: &Path, output: &str) -> Result<ServerProgram, RealError> {
+        let first_line = output.lines().next().unwrap_or_default().trim();
+        let brand = if first_line.starts_with("Redis server") {
+            Some(Brand::Redis)
+        } else if first_line.starts_with("Valkey server") {
+            Some(Brand::Valkey)
+        } else {
+            None
+        };
+        let version = first_line.split_whitespace().find_map(|word| word.strip_prefix("v="));
+
+        let Some((brand, version)) = brand.zip(version) else {
+            let excerpt = first_line.chars().take(80).collect();
+            return Err(RealError::NoServer { program: path.to_owned(), says: excerpt });
+        };
+        Ok(ServerProgram { path: path.to_owned(), brand, version: version.to_owned() })
+    }
+
+    /// Returns the `redis-cli` or `valkey-cli` in the same directory as the server, if any.
+    #[must_use]
+    pub fn client(&self) -> Option<PathBuf> {
+        let names = ["redis-cli", "valkey-cli"];
+        names.iter().map(|name| self.path.with_file_name(name)).find(|path| path.is_file())
+    }
+}
+
+/// Returns the output of `--version`.
+fn version_text(path: &Path) -> Result<String, RealError> {
+    let cannot_run = RealError::cannot_run(path);
+    let mut child = Command::new(path)
+        .arg("--version")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .map_err(cannot_run)?;
+
+    // A program that is not a server may never exit.
+    let started = Instant::now();
+    while child.try_wait().map_err(cannot_run)?.is_none() {
+        if started.elapsed() > VERSION_TIMEOUT {
+            let _ = child.kill();
+            let _ = child.wait();
+            return Err(RealError::NoServer { program: path.to_owned(), says: String::new() });
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+
+    let output = child.wait_with_output().map_err(cannot_run)?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_programs_are_rejected() {
+        let error = ServerProgram::detect(Path::new("/bin/echo")).unwrap_err();
+        assert!(matches!(error, RealError::NoServer { .. }), "{error}");
+        let error = ServerProgram::detect(Path::new("/no/such/redis-server")).unwrap_err();
+        assert!(matches!(error, RealError::CannotRun { .. }), "{error}");
+    }
+}

@@ -1,0 +1,203 @@
+//! Derives from a [`Trace`] the events that simulated nodes would have reported.
+//!
+//! Roles, slots, epochs and failure flags come from snapshots of CLUSTER NODES. Elections, votes,
+//! resyncs and the reason for a FAIL flag come from the logs. Nothing else is inferred: if a server
+//! does not log an event, it is omitted. A real node does not reveal most of the evidence behind
+//! its decisions, so those fields of a notice hold placeholders that the reports do not show.
+
+mod exit;
+mod logged;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub(super) mod protocol;
+mod service;
+mod snapshot;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::virtual_time::events::service::TracedService;
+use crate::virtual_time::{Trace, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::world::observe::ServiceUpdate;
+use sim_engine::world::{Fault, View};
+use sim_node::effect::Notice;
+use sim_node::effect::admission::PauseReason;
+use sim_node::effect::notice::AdminCommand;
+use sim_node::wire::packet::Epoch;
+use sim_runner::server_log::event::LogEvent;
+use sim_runner::story::Act;
+use sim_scenario::plan::Plan;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::resp::Args;
+use sim_store::text::number::micros_of_seconds;
+use sim_store::time::{Millis, Span, Time};
+
+/// Part of the first line of a server's crash report.
+pub(super) const BUG_REPORT_START: &str = " BUG REPORT START";
+
+/// A consumer of the derived events.
+pub(super) trait EventSink {
+    /// Announces the trace event from which the following acts are derived.
+    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids);
+
+    /// Receives an act. `is_initial_state` marks state that a node had when it started.
+    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids);
+
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
+}
+
+pub(super) fn read(plan: &Plan, trace: &Trace, sink: impl EventSink) {
+    let mut reader = TraceReader::new(plan, sink);
+    for (at, event) in &trace.events {
+        reader.read(*at, event);
+    }
+}
+
+/// The state that is tracked for a running process.
+#[derive(Debug, Default)]
+struct TracedProcess {
+    log: Vec<String>,
+    has_snapshot: bool,
+    /// The temporary IDs of the handshakes in progress.
+    handshakes: BTreeSet<NodeIx>,
+    /// The last logged change of each peer's FAIL flag.
+    logged_flags: BTreeMap<NodeIx, LoggedFailFlag>,
+    /// The time at which the scheduled election is due.
+    election_due: Option<Time>,
+    /// The epoch of the last election.
+    election_epoch: Epoch,
+    is_electing: bool,
+    /// True once stale data has been reported. Servers repeat that line while the condition lasts.
+    is_too_old: bool,
+    /// A role change that was logged, and that the next snapshot should confirm.
+    role_change: Option<RoleChange>,
+    /// True if the end of an atomic slot import was logged since the last snapshot.
+    has_imported: bool,
+    service: TracedService,
+}
+
+#[derive(Debug)]
+struct LoggedFailFlag {
+    at: Time,
+    is_set: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RoleChange {
+    Elected,
+    TookOver,
+    Migrated(NodeIx),
+}
+
+pub(super) struct TraceReader<'p, S> {
+    plan: &'p Plan,
+    pub(super) sink: S,
+    ids: Ids,
+    /// The state that the events so far describe. Snapshots are compared with it.
+    view: View,
+    processes: BTreeMap<NodeNo, TracedProcess>,
+    /// The masters that logged a vote, keyed by candidate and epoch.
+    votes: BTreeMap<(NodeIx, Epoch), Vec<NodeIx>>,
+}
+
+impl<'p, S: EventSink> TraceReader<'p, S> {
+    pub(super) fn new(plan: &'p Plan, sink: S) -> Self {
+        TraceReader {
+            plan,
+            sink,
+            ids: Ids::new(),
+            view: View::default(),
+            processes: BTreeMap::new(),
+            votes: BTreeMap::new(),
+        }
+    }
+
+    /// Sends the sink everything that can be derived from the next event of the trace.
+    pub(super) fn read(&mut self, at: Time, event: &TraceEvent) {
+        self.sink.begin(at, event, &self.ids);
+
+        match event {
+            TraceEvent::Fault(fault) => self.fault(fault),
+            TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
+            TraceEvent::Log(node, line) => {
+                let Some(process) = self.processes.get_mut(node) else { return };
+                process.log.push(line.clone());
+                process.service.note_log(line);
+                if let Some(event) = LogEvent::parse(line) {
+                    self.logged(at, *node, event);
+                }
+            }
+            TraceEvent::Exit(node, status) => {
+                let Some(process) = self.processes.remove(node) else { return };
+                for act in exit::acts(*node, *status, &process.log) {
+                    self.act(act);
+                }
+            }
+            TraceEvent::Command(node, args) => self.command(*node, args),
+            TraceEvent::Executed(node, args) => {
+                if let Some(order) = self.admin_command(*node, args) {
+                    self.notice(*node, Notice::Obeyed(order));
+                }
+            }
+            TraceEvent::MasterLink { node, up } => {
+                self.notice(*node, Notice::MasterLink { up: *up })
+            }
+            TraceEvent::Loaded(node) => self.notice(*node, Notice::Serving),
+            TraceEvent::Stalled(node, span) => {
+                self.notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
+            }
+            TraceEvent::Service(node, observed) => self.observed_service(*node, *observed),
+            TraceEvent::Step(_) | TraceEvent::Workload(_) | TraceEvent::Data(_) => {}
+        }
+    }
+
+    fn fault(&mut self, fault: &Fault) {
+        self.act(Act::Fault(fault.clone()));
+        match *fault {
+            Fault::Start(node) => {
+                self.processes.insert(node, TracedProcess::default());
+                self.act(Act::Started(node, self.plan.nodes[node.index()].config.mode));
+            }
+            Fault::Kill(node) | Fault::PowerOff(node) if self.processes.contains_key(&node) => {
+                self.processes.remove(&node);
+                self.act(Act::Ended(node, None));
+            }
+            _ => {}
+        }
+    }
+
+    fn admin_command(&self, node: NodeNo, args: &Args) -> Option<AdminCommand> {
+        let view = self.view.node(node);
+        let is_listed = |name: &NodeIx| view.knows(*name) || view.name() == Some(*name);
+        AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed))
+    }
+
+    fn command(&mut self, node: NodeNo, args: &Args) {
+        if let Some(command) = self.admin_command(node, args) {
+            self.notice(node, Notice::Ordered(command));
+            return;
+        }
+
+        let [name, subcommand, arguments @ ..] = args.as_slice() else { return };
+        if name.eq_ignore_ascii_case(b"debug") && subcommand.eq_ignore_ascii_case(b"sleep") {
+            let [seconds] = arguments else { return };
+            self.notice(node, Notice::Asleep(Span::micros(micros_of_seconds(seconds))));
+        } else if name.eq_ignore_ascii_case(b"client") && subcommand.eq_ignore_ascii_case(b"pause")
+        {
+            let Some(process) = self.processes.get_mut(&node) else { return };
+            process.service.pause_reason = PauseReason::Command;
+        }
+    }
+
+    fn notice(&mut self, node: NodeNo, notice: Notice) {
+        self.act(Act::Notice(node, notice));
+    }
+
+    fn act(&mut self, act: Act) {
+        self.push(act, false);
+    }
+
+    fn push(&mut self, act: Act, is_initial_state: bool) {
+        act.apply_to(&mut self.view);
+        self.sink.push(act, is_initial_state, &self.ids);
+    }
+}

@@ -1,0 +1,85 @@
+//! Tracks pending admin commands, which may take effect at any time before their reply.
+
+use std::sync::Arc;
+
+use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, dated};
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::world::observe::RecordPayload;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::AdminCommand;
+use sim_store::resp::Args;
+use sim_store::time::Time;
+
+/// A command whose effects no poll is known to include.
+pub(super) struct PendingCommand {
+    args: Arc<Args>,
+    sent_at: Time,
+    pub(super) command: AdminCommand,
+    pub(super) is_answered: bool,
+}
+
+impl ProtocolMonitor {
+    pub(crate) fn command_sent(&mut self, node: NodeNo, args: &Arc<Args>) {
+        self.checker.mark_unobservable(rules_hidden_by(args));
+        let Some(command) = AdminCommand::parse(args, |id| self.ids.find(id)) else { return };
+
+        match command {
+            // The handshake can begin before the reply, or without one.
+            AdminCommand::Meet => {
+                self.has_seen_meet = true;
+                self.notice(node, Notice::Obeyed(command), &[]);
+            }
+            AdminCommand::Forget(peer) => {
+                self.forgotten.insert(peer);
+            }
+            AdminCommand::ImportSlots | AdminCommand::ExportSlots => {
+                self.has_seen_atomic_migration = true;
+            }
+            _ => {}
+        }
+
+        let pending = PendingCommand {
+            args: Arc::clone(args),
+            sent_at: self.now,
+            command,
+            is_answered: false,
+        };
+        self.processes[node.index()].commands.push(pending);
+    }
+
+    /// Handles the reply to a command, or the end of its connection.
+    pub(crate) fn command_ended(&mut self, node: NodeNo, args: &Args, has_succeeded: bool) {
+        let process = &mut self.processes[node.index()];
+        let mut unanswered = process.commands.iter_mut().filter(|pending| !pending.is_answered);
+        let Some(pending) = unanswered.find(|pending| *pending.args == *args) else { return };
+        pending.is_answered = true;
+        process.revision += 1;
+
+        if has_succeeded {
+            // A blacklist entry can be as old as the command.
+            let obeyed = RecordPayload::Notice { node, notice: Notice::Obeyed(pending.command) };
+            self.checker.record(&dated(pending.sent_at, obeyed), &self.ids, &[]);
+        }
+    }
+}
+
+/// Returns the rules whose checks rely on a setting that the command changes.
+fn rules_hidden_by(args: &Args) -> Vec<Invariant> {
+    let [name, subcommand, operands @ ..] = &args[..] else { return Vec::new() };
+    if !name.eq_ignore_ascii_case(b"config") || !subcommand.eq_ignore_ascii_case(b"set") {
+        return Vec::new();
+    }
+
+    let mut rules = Vec::new();
+    for pair in operands.chunks_exact(2) {
+        match (&pair[0].to_ascii_lowercase()[..], &pair[1].to_ascii_lowercase()[..]) {
+            (b"loglevel", b"warning" | b"nothing") | (b"cluster-node-timeout", _) => {
+                rules.extend(LOGGED_RULES);
+            }
+            (b"cluster-blacklist-ttl", _) => rules.push(Invariant::ForgottenNodesStayAway),
+            _ => {}
+        }
+    }
+    rules
+}

@@ -1,0 +1,170 @@
+//! Reconstructs elections from vote requests, the votes that a replica has read, and its log.
+
+use crate::virtual_time::events::RoleChange;
+use crate::virtual_time::events::protocol::ProtocolMonitor;
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
+use sim_node::wire::packet::{Epoch, Packet};
+use sim_runner::server_log::event::LogEvent;
+use sim_store::id::NodeIx;
+use sim_store::rules::majority;
+use sim_store::time::{Millis, Time};
+
+#[derive(Default)]
+pub(super) struct Candidacy {
+    scheduled: Option<ScheduledElection>,
+    /// The epoch of the last election in the log, and of the last one that the checks know.
+    logged_epoch: Epoch,
+    epoch: Epoch,
+    /// The masters whose votes a correct server may have counted.
+    voters: Vec<NodeIx>,
+    has_won: bool,
+    pub(super) logged_change: Option<RoleChange>,
+}
+
+#[derive(Clone, Copy)]
+struct ScheduledElection {
+    since: Time,
+    delay: Millis,
+    offset: u64,
+}
+
+impl ProtocolMonitor {
+    /// Handles a log line. Details that neither the checks nor the coverage use are left at zero.
+    pub(super) fn logged_election_event(&mut self, node: NodeNo, event: LogEvent) {
+        let candidacy = &mut self.processes[node.index()].candidacy;
+        match event {
+            LogEvent::ElectionScheduled { delay, rank, offset } => {
+                candidacy.scheduled = Some(ScheduledElection { since: self.now, delay, offset });
+                candidacy.voters.clear();
+                self.decide(node, Notice::Candidate { delay, rank, offset }, &[]);
+            }
+            LogEvent::RankRaised { rank, added } => {
+                let Some(scheduled) = &mut candidacy.scheduled else { return };
+                scheduled.delay.0 = scheduled.delay.0.saturating_add(added.0).max(0);
+                let elapsed = self.now.since(scheduled.since).as_millis() as i64;
+                let delay = Millis((scheduled.delay.0 - elapsed).max(0));
+                let offset = scheduled.offset;
+                self.decide(node, Notice::Candidate { delay, rank, offset }, &[]);
+            }
+            LogEvent::ElectionStarted(epoch) => candidacy.logged_epoch = epoch,
+            LogEvent::ElectionWon => candidacy.logged_change = Some(RoleChange::Elected),
+            LogEvent::TookOver => candidacy.logged_change = Some(RoleChange::TookOver),
+            LogEvent::ElectionExpired => {
+                let epoch = candidacy.epoch;
+                self.decisions.push(Notice::ElectionExpired { epoch, votes: 0, needed: 0 });
+            }
+            LogEvent::DataTooOld => {
+                self.decisions.push(Notice::DataTooOld { age: Millis(0), allowed: Millis(0) });
+            }
+            LogEvent::VoteDenied { to, why } => {
+                let to = self.ids.intern(to);
+                self.decisions.push(Notice::VoteRefused { to, epoch: Epoch(0), why });
+            }
+            LogEvent::Migrating(master) => {
+                let NodeRole::Replica(Some(from)) = self.view(node).role() else { return };
+                self.decisions.push(Notice::Migrated { from, to: self.ids.intern(master) });
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn votes_requested(&mut self, node: NodeNo, request: &Packet) {
+        let delay = match self.processes[node.index()].candidacy.scheduled {
+            Some(scheduled) if !request.force_ack => scheduled.delay,
+            _ => Millis(0),
+        };
+        self.begin_election(node, request.current_epoch, delay, request.offset);
+    }
+
+    /// Reports an election, unless it is already known. Each peer gets a copy of the request.
+    fn begin_election(&mut self, node: NodeNo, epoch: Epoch, delay: Millis, offset: u64) {
+        let candidacy = &mut self.processes[node.index()].candidacy;
+        if epoch <= candidacy.epoch {
+            return;
+        }
+
+        // A server resets its count when it schedules an election, which only its log shows.
+        if candidacy.scheduled.is_none() {
+            candidacy.voters.clear();
+        }
+        candidacy.scheduled = None;
+        candidacy.epoch = epoch;
+        candidacy.has_won = false;
+        self.decide(node, Notice::Election { epoch, rank: 0, delay, offset }, &[]);
+    }
+
+    pub(super) fn vote_read(&mut self, node: NodeNo, vote: &Packet) {
+        let candidacy = &mut self.processes[node.index()].candidacy;
+        let is_from_owner = vote.replica_of.is_none() && !vote.slots.is_empty();
+        if is_from_owner && vote.current_epoch >= candidacy.epoch {
+            candidacy.voters.push(vote.sender);
+        }
+
+        let votes = candidacy.voters.len() as u32;
+        let needed = majority(self.view(node).voters().len() as u32);
+        let epoch = vote.current_epoch;
+        self.notice(node, Notice::VoteReceived { from: vote.sender, epoch, votes, needed }, &[]);
+    }
+
+    /// Handles a replica of `old_master` that now lists itself as a master with `epoch`.
+    pub(super) fn became_master(&mut self, node: NodeNo, old_master: NodeIx, epoch: Epoch) {
+        let by = match self.promotion_cause(node, epoch) {
+            Some(RoleChange::Elected) => self.count_votes(node),
+            Some(RoleChange::TookOver) => PromotionBasis::Nobody,
+            // CLUSTER RESET and some packets also turn a replica into a master.
+            _ => return,
+        };
+
+        let mut uncertain = Vec::new();
+        if !self.has_current_masters(node) {
+            uncertain.push(Invariant::ElectedByMajority);
+        }
+        if self.processes[node.index()].candidacy.epoch == Epoch(0) {
+            // The election began during the warm-up.
+            uncertain.extend([Invariant::ElectedByMajority, Invariant::OneWinnerPerEpoch]);
+        }
+        if !self.processes[node.index()].claims.is_empty() || self.is_known_as_master(node, epoch) {
+            uncertain.extend([Invariant::WinnerIsNewest, Invariant::BestReplicaWins]);
+        }
+        self.decide(node, Notice::Promoted { over: old_master, epoch, by }, &uncertain);
+    }
+
+    fn promotion_cause(&self, node: NodeNo, epoch: Epoch) -> Option<RoleChange> {
+        let process = &self.processes[node.index()];
+        let candidacy = &process.candidacy;
+        if candidacy.logged_change.is_some() {
+            return candidacy.logged_change;
+        }
+
+        // Without a log line, the cause must be the only possible one.
+        if !process.claims.is_empty() {
+            return None;
+        }
+        match process.commands.last().map(|pending| pending.command) {
+            Some(AdminCommand::TakeOver) => Some(RoleChange::TookOver),
+            None if epoch == candidacy.epoch && !candidacy.has_won => Some(RoleChange::Elected),
+            _ => None,
+        }
+    }
+
+    fn count_votes(&mut self, node: NodeNo) -> PromotionBasis {
+        // A faulty server can win before it has sent any request.
+        let logged_epoch = self.processes[node.index()].candidacy.logged_epoch;
+        self.begin_election(node, logged_epoch, Millis(0), 0);
+
+        let candidacy = &mut self.processes[node.index()].candidacy;
+        candidacy.has_won = true;
+        let from = self.ids.intern_group(&candidacy.voters);
+        PromotionBasis::Votes { from, needed: majority(self.view(node).voters().len() as u32) }
+    }
+
+    /// Returns true if a peer's table has shown a promotion before the winner's own table.
+    fn is_known_as_master(&self, node: NodeNo, epoch: Epoch) -> bool {
+        let Some(id) = self.view(node).name() else { return false };
+        let mut views = self.checker.view().nodes();
+        views.any(|(_, view)| view.owns_slots(id) && view.config_epoch_of(id) >= epoch)
+    }
+}

@@ -1,0 +1,57 @@
+//! The redis.conf and nodes.conf with which real servers start.
+
+use crate::process::allowlist::is_set_by_the_run;
+use sim_engine::world::{Setup, World};
+use sim_scenario::plan::{NodePlan, Plan};
+use sim_store::id::NodeId;
+
+/// The initial files of one node.
+#[derive(Debug)]
+pub(crate) struct InitialFiles {
+    /// The redis.conf to write to disk. It omits the directives that are set for each run.
+    pub(crate) config: String,
+    pub(crate) nodes_conf: Option<String>,
+    /// The redis.conf as written in the scenario.
+    scenario_config: String,
+    /// True if nodes.conf is either absent or just a stub that sets the node's ID.
+    pub(crate) has_id_only: bool,
+}
+
+impl InitialFiles {
+    /// Generates the files of all nodes. A simulated cluster with the given setup provides the
+    /// nodes.conf of a pre-formed cluster.
+    pub(crate) fn of(plan: &Plan, setup: Setup) -> Vec<InitialFiles> {
+        let world: World = World::new(setup);
+        let nodes = plan.roster.all().zip(&plan.nodes);
+        nodes.map(|(node, planned)| InitialFiles::new(planned, world.nodes_conf(node))).collect()
+    }
+
+    fn new(node: &NodePlan, nodes_conf: Option<String>) -> InitialFiles {
+        let mut config = String::new();
+        let mut scenario_config = String::new();
+        for line in node.config.lines.iter() {
+            let terminated = format!("{line}\n");
+            scenario_config.push_str(&terminated);
+            if !is_set_by_the_run(line) {
+                config.push_str(&terminated);
+            }
+        }
+
+        InitialFiles {
+            config,
+            scenario_config,
+            has_id_only: nodes_conf.is_none(),
+            nodes_conf: nodes_conf.or_else(|| node.id.map(stub_nodes_conf)),
+        }
+    }
+
+    /// Returns the scenario's version of redis.conf, unless CONFIG REWRITE has changed the file.
+    pub(crate) fn unchanged_config(&self, on_disk: &str) -> Option<String> {
+        (on_disk == self.config).then(|| self.scenario_config.clone())
+    }
+}
+
+/// Returns a nodes.conf that only sets the node's ID.
+fn stub_nodes_conf(id: NodeId) -> String {
+    format!("{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n")
+}

@@ -1,0 +1,145 @@
+//! Replays a [`Trace`] to the consumers of simulated runs, so that measures, timelines and pages
+//! are defined once for real and simulated nodes.
+
+use std::collections::BTreeSet;
+use std::ops::DerefMut;
+
+use crate::virtual_time::events::{self, BUG_REPORT_START, EventSink};
+use crate::virtual_time::{Trace, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::network::message::Kind;
+use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload, ServiceUpdate, Wants};
+use sim_node::effect::{LinkId, Notice};
+use sim_runner::story::Act;
+use sim_runner::story::observed::ObservedStory;
+use sim_scenario::plan::Plan;
+use sim_store::id::Ids;
+use sim_store::time::{EventId, Span, Time, Wall};
+
+impl Trace {
+    /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.
+    pub fn replay(&self, plan: &Plan, observer: &mut dyn Observer) {
+        events::read(plan, self, ObserverRecords::new(plan, observer));
+    }
+
+    /// Adds the events of the run to a story.
+    pub fn add_to(&self, plan: &Plan, story: &mut ObservedStory<'_>) {
+        story.data = self.data_record();
+        events::read(plan, self, StoryEvents { story, is_in_script: false });
+    }
+}
+
+/// Converts events into the records of an observer, which `O` owns or borrows.
+pub(super) struct ObserverRecords<O> {
+    pub(super) observer: O,
+    wants: Wants,
+    start: Wall,
+    now: Time,
+    /// The nodes that have crashed since they last started.
+    crashed: BTreeSet<NodeNo>,
+}
+
+impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
+    pub(super) fn new(plan: &Plan, observer: O) -> Self {
+        ObserverRecords {
+            wants: observer.wants(),
+            observer,
+            start: plan.header.start,
+            now: Time::ZERO,
+            crashed: BTreeSet::new(),
+        }
+    }
+
+    fn record(&mut self, payload: RecordPayload<'_>, ids: &Ids) {
+        // The fault, the bug report and the exit can all announce one crash. Only the first counts.
+        match payload {
+            RecordPayload::Crashed { node } if self.crashed.contains(&node) => return,
+            RecordPayload::Crashed { node } => {
+                self.crashed.insert(node);
+            }
+            RecordPayload::Started { node, .. } => {
+                self.crashed.remove(&node);
+            }
+            _ => {}
+        }
+
+        if self.wants.covers(&payload) {
+            let record = Record {
+                at: self.now,
+                wall: self.start + Span(self.now.0),
+                event: EventId::OUTSIDE,
+                cause: EventId::OUTSIDE,
+                what: payload,
+            };
+            self.observer.record(&record, ids);
+        }
+    }
+}
+
+impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
+    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids) {
+        self.now = at;
+        let what = match *event {
+            TraceEvent::Command(node, ref args) => {
+                RecordPayload::Command { node, client: LinkId(0), kind: Kind::Call, args }
+            }
+            // A measurement starts when the crash does. The exit follows the bug report, and it is
+            // not traced on the wall clock.
+            TraceEvent::Fault(Fault::Crash(node)) => RecordPayload::Crashed { node },
+            TraceEvent::Log(node, ref line) if line.contains(BUG_REPORT_START) => {
+                RecordPayload::Crashed { node }
+            }
+            _ => return,
+        };
+        self.record(what, ids);
+    }
+
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids) {
+        self.record(RecordPayload::Service(node, update), ids);
+    }
+
+    fn push(&mut self, act: Act, _: bool, ids: &Ids) {
+        if let Some(what) = act.payload() {
+            self.record(what, ids);
+        }
+    }
+}
+
+struct StoryEvents<'s, 'p> {
+    story: &'s mut ObservedStory<'p>,
+    is_in_script: bool,
+}
+
+impl EventSink for StoryEvents<'_, '_> {
+    fn begin(&mut self, at: Time, event: &TraceEvent, _: &Ids) {
+        self.is_in_script |= matches!(event, TraceEvent::Step(_));
+        self.story.begin_event(at, matches!(event, TraceEvent::Command(..)));
+    }
+
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, _: &Ids) {
+        self.story.service(node, update);
+    }
+
+    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids) {
+        // A timeline begins with the first action, and setting up the cluster does not count.
+        let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
+        if is_action && !self.is_in_script {
+            return;
+        }
+
+        let is_only_for_checker = matches!(
+            act,
+            Act::Notice(
+                _,
+                Notice::Obeyed(_)
+                    | Notice::MasterLink { .. }
+                    | Notice::Imported { .. }
+                    | Notice::Stalled(_)
+                    | Notice::Serving
+            )
+        );
+        if !is_only_for_checker {
+            self.story.push(act, is_initial_state, ids);
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Connects the interpreter to real servers on virtual time.
+
+use crate::virtual_time::TraceEvent;
+use crate::virtual_time::run::VirtualRun;
+use crate::virtual_time::view::{NodeSource as _, RealView};
+use sim_engine::admin::tools::{ToolTransport, Tools};
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Summary, Transport};
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_runner::runner::interpreter::{
+    Backend, ClusterView, Observed, ScriptEvent, ScriptState, TerminalHost, Terminals, WaitGoal,
+};
+use sim_runner::runner::record::RecordEvent;
+use sim_runner::runner::{Halt, RunResult};
+use sim_scenario::files::NodeFile;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::{RedisCli, Step};
+use sim_store::time::Time;
+
+impl<'a> Backend<'a> for VirtualRun<'a> {
+    fn plan(&self) -> &'a Plan {
+        self.plan
+    }
+
+    fn script(&self) -> &ScriptState {
+        &self.script
+    }
+
+    fn script_mut(&mut self) -> &mut ScriptState {
+        &mut self.script
+    }
+
+    fn emit(&mut self, what: RecordEvent) -> RunResult {
+        if let RecordEvent::Workload(outcome) = &what {
+            self.net.nodes.record(TraceEvent::Workload(outcome.clone()));
+        }
+        let record = self.stamped(what);
+        self.terminals.record(self.sink, &record)
+    }
+
+    fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
+        let record = self.stamped(what);
+        self.terminals.record_between_lines(self.sink, record)
+    }
+
+    fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
+        // Reading nodes.conf does not affect a server, whereas a query could.
+        self.sink.identify_nodes(&|node| self.net.nodes.saved_id(node));
+        match event {
+            ScriptEvent::Reached(index) => {
+                self.net.nodes.refresh();
+                self.net.nodes.record(TraceEvent::Step(index));
+                if let Some(checks) = &mut self.properties {
+                    checks.note_step(&self.plan.steps[index..]);
+                }
+            }
+            ScriptEvent::Starting => self.terminal_host().show_background()?,
+            _ => {}
+        }
+        self.check()
+    }
+
+    fn now(&self) -> Time {
+        self.net.nodes.now()
+    }
+
+    fn has_virtual_time(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, end: Time) -> RunResult<bool> {
+        self.next_event(end)
+    }
+
+    fn advance(&mut self, time: Time) -> RunResult {
+        let horizon = self.script.horizon;
+        while !self.can_end_early() {
+            if !self.next_event(time.min(horizon))? {
+                if time > horizon {
+                    return Err(Halt::TimeUp);
+                }
+                break;
+            }
+        }
+        self.net.nodes.refresh();
+        Ok(())
+    }
+
+    /// Runs until `goal` is reached, and returns false if `deadline` comes first. Halts the run if
+    /// its overall time limit comes before both.
+    fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
+        let run_time_limit = self.script.horizon;
+        let mut evaluated_version = None;
+        loop {
+            self.net.nodes.watch_closely();
+
+            // The goal only needs another look if the state of the nodes may have changed.
+            let version = Some(self.net.nodes.version());
+            if evaluated_version != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
+                self.net.nodes.stop_watching();
+                return Ok(true);
+            }
+            evaluated_version = version;
+
+            let had_event = self.next_event(deadline.min(run_time_limit))?;
+            if !had_event {
+                break;
+            }
+        }
+
+        // The time is up, but the goal may have been reached since the last poll.
+        self.net.nodes.stop_watching();
+        self.net.nodes.refresh();
+        let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
+        if !is_reached && deadline > run_time_limit {
+            return Err(Halt::TimeUp);
+        }
+        Ok(is_reached)
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.net.nodes.status(node)
+    }
+
+    fn view(&self) -> Box<dyn ClusterView + '_> {
+        Box::new(RealView::new(&self.net.nodes))
+    }
+
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
+        self.net.nodes.file(node, file)
+    }
+
+    fn last_log_line(&self, node: NodeNo) -> String {
+        self.net.nodes.last_output(node, 1)
+    }
+
+    fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {
+        self.show_new_lines(nodes)
+    }
+
+    fn expect_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
+        self.expect_properties(which, text)
+    }
+
+    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        self.net.nodes.apply(fault)
+    }
+
+    fn inject(&mut self, faults: &[Fault]) -> RunResult {
+        for fault in faults {
+            if let Fault::ClockJump(node, by) = *fault {
+                let wall = self.net.nodes.with(|cluster| cluster.wall(node));
+                self.script.check_clock_jump(wall, by)?;
+            }
+            let result = self.apply(fault);
+            self.script.accept(self.plan, fault.nodes().first().copied(), result)?;
+        }
+        Ok(())
+    }
+
+    fn start_when_down(&mut self, node: NodeNo) {
+        self.actions.start_when_down(&mut self.net.nodes, node);
+    }
+
+    fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+        self.begin_machine_step(step, stays_down)
+    }
+
+    fn is_shutting_down(&self, node: NodeNo) -> bool {
+        self.actions.is_shutting_down(node)
+    }
+
+    fn transport(&mut self) -> &mut dyn Transport {
+        &mut self.net
+    }
+
+    fn server_version(&self) -> String {
+        self.net.nodes.with(|cluster| format!("{}\n", cluster.program(NodeNo(0)).version_line()))
+    }
+
+    fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.terminal_host().redis_cli(cli)
+    }
+
+    fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.terminal_host().start_detached(cli);
+        Ok(())
+    }
+
+    fn background_is_running(&self) -> Option<bool> {
+        (self as &dyn TerminalHost<'_>).background_tool_is_running()
+    }
+
+    fn describe_background(&self) -> Observed {
+        (self as &dyn TerminalHost<'_>).describe_background_tool()
+    }
+
+    fn end_background(&mut self) -> RunResult {
+        self.terminal_host().conclude_background()
+    }
+
+    fn start_workload(&mut self, name: &str) {
+        let now = self.now();
+        self.workloads.start(name, now);
+    }
+
+    fn workload_is_running(&mut self, name: &str) -> bool {
+        self.workloads.named(name).is_some_and(|workload| workload.is_running())
+    }
+
+    fn stop_workload(&mut self, name: &str) -> RunResult {
+        if let Some(workload) = self.workloads.named(name) {
+            workload.stop();
+        }
+        while self.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
+            if !self.next_event(self.script.horizon)? {
+                return Err(Halt::TimeUp);
+            }
+        }
+        if let Some(workload) = self.workloads.named(name) {
+            workload.close_on(&mut self.net);
+        }
+        Ok(())
+    }
+
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+        self.net.nodes.refresh();
+        self.workloads.record_divergences(&mut self.net.nodes);
+        let summary = self.workloads.audit(name, &self.net.nodes);
+        self.check()?;
+        Ok(summary)
+    }
+}
+
+impl<'a> TerminalHost<'a> for VirtualRun<'a> {
+    fn terminals(&self) -> &Terminals {
+        &self.terminals
+    }
+
+    fn terminals_mut(&mut self) -> &mut Terminals {
+        &mut self.terminals
+    }
+
+    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
+        self.sink.pipe_input(output)
+    }
+
+    fn tools(&self) -> &Tools {
+        &self.tools
+    }
+
+    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport) {
+        (&mut self.tools, &mut self.net)
+    }
+}

@@ -1,0 +1,353 @@
+//! The client connections of steps, redis-cli and workloads.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::process::allowlist::Allowlist;
+use crate::process::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Stepped};
+use crate::virtual_time::run::crashes::Requested;
+use crate::virtual_time::run::nodes::RealNodes;
+use crate::virtual_time::run::written_keys::{WrittenKeys, changes_subscriptions, has_word_at};
+use crate::virtual_time::servers::release;
+use crate::virtual_time::view::NodeSource as _;
+use crate::virtual_time::{ClientNetwork, TraceEvent};
+use sim_engine::admin::tools::{ToolNo, ToolTransport};
+use sim_engine::codec::Replies;
+use sim_engine::network::graph::Paths;
+use sim_engine::network::{NodeNo, Probe, Site};
+use sim_engine::workload::{Cause, Transport};
+use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
+use sim_store::resp::Args;
+use sim_store::resp3::{self, Frame};
+use sim_store::rules::version::Release;
+use sim_store::time::{EventId, Time, Wall};
+
+/// Decodes the byte streams of clients into the events that they get from simulated nodes.
+pub(super) struct Connections {
+    pub(super) nodes: RealNodes,
+    pub(super) written: WrittenKeys,
+    open: BTreeMap<ClientNo, StreamClient>,
+    numbers: BTreeMap<ClientKey, ClientNo>,
+    inbox: ClientInbox,
+    opened: u32,
+    commands: u64,
+    unanswered: Vec<UnansweredCommand>,
+}
+
+/// A CLUSTER command to which the node has not written a reply yet.
+struct UnansweredCommand {
+    client: ClientNo,
+    node: NodeNo,
+    command: Arc<Args>,
+    earlier_writes: u64,
+}
+
+struct StreamClient {
+    id: ClientId,
+    to: SocketAddr,
+    owner: Option<ClientOwner>,
+    is_connected: bool,
+    replies: Replies,
+    /// The number of outstanding confirmations for a SUBSCRIBE or UNSUBSCRIBE. In RESP3, these
+    /// commands get one push message per channel instead of a regular reply.
+    awaited_confirmations: usize,
+}
+
+impl StreamClient {
+    fn take_reply(&mut self) -> Result<Option<resp3::Reply>, LockstepError> {
+        self.replies.take_typed().map_err(|_| LockstepError::InvalidReply(self.to))
+    }
+
+    fn event_for(&mut self, reply: resp3::Reply) -> ClientEvent {
+        // Only redis-cli shows RESP3 types.
+        if !matches!(self.owner, Some(ClientOwner::Tool(_))) {
+            return ClientEvent::Reply(reply.into_resp2());
+        }
+
+        let mut ends_command = !matches!(reply, resp3::Reply::Push(_));
+        if ends_command {
+            self.awaited_confirmations = 0;
+        } else if self.awaited_confirmations > 0 && is_confirmation(&reply) {
+            self.awaited_confirmations -= 1;
+            ends_command = self.awaited_confirmations == 0;
+        }
+        ClientEvent::Frame(Box::new(Frame { reply, is_resp3: true, ends_command }))
+    }
+}
+
+fn is_confirmation(reply: &resp3::Reply) -> bool {
+    let resp3::Reply::Push(fields) = reply else { return false };
+    matches!(fields.first(), Some(resp3::Reply::Bulk(kind)) if changes_subscriptions(kind))
+}
+
+/// The events that clients have not read yet.
+#[derive(Default)]
+struct ClientInbox {
+    /// The events of the connections that have no owner.
+    mailboxes: BTreeMap<ClientNo, VecDeque<ClientEvent>>,
+    notifications: VecDeque<(ClientOwner, ClientNotification)>,
+}
+
+impl ClientInbox {
+    fn deliver(&mut self, client: ClientNo, owner: Option<ClientOwner>, event: ClientEvent) {
+        match owner {
+            None => self.mailboxes.entry(client).or_default().push_back(event),
+            Some(owner) => {
+                let notification = ClientNotification { client, event, during: EventId::OUTSIDE };
+                self.notifications.push_back((owner, notification));
+            }
+        }
+    }
+}
+
+impl Connections {
+    pub(super) fn new(nodes: RealNodes) -> Connections {
+        Connections {
+            nodes,
+            written: WrittenKeys::default(),
+            open: BTreeMap::new(),
+            numbers: BTreeMap::new(),
+            inbox: ClientInbox::default(),
+            opened: 0,
+            commands: 0,
+            unanswered: Vec::new(),
+        }
+    }
+
+    /// Returns the numbers of connections and commands so far.
+    pub(super) fn counts(&self) -> (u64, u64) {
+        (self.opened.into(), self.commands)
+    }
+
+    /// Processes one event of the driver. Returns false if there is none by `until`.
+    pub(super) fn step(&mut self, until: Time) -> bool {
+        let position = self.nodes.trace.events.len();
+        let stepped = self.nodes.step(until);
+        self.record_executions(position);
+        if let Some(Stepped::Client(id)) = stepped
+            && let Some(&client) = self.numbers.get(&id)
+        {
+            self.receive(client);
+        }
+        stepped.is_some()
+    }
+
+    /// Records the commands that have just succeeded. They are inserted at `trace_position`, so
+    /// that they precede their effects.
+    fn record_executions(&mut self, trace_position: usize) {
+        let mut index = 0;
+        while let Some(sent) = self.unanswered.get(index) {
+            // No reply can arrive on a closed connection.
+            let Some(stream) = self.open.get(&sent.client) else {
+                let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
+                self.nodes.monitor().command_ended(node, &command, false);
+                continue;
+            };
+
+            let writes = self.nodes.with(|cluster| cluster.server_writes(sent.node, &stream.id));
+            let has_replied = writes.count > sent.earlier_writes;
+            if !has_replied {
+                index += 1;
+                continue;
+            }
+
+            let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
+            self.nodes.monitor().command_ended(node, &command, !writes.is_error);
+            if !writes.is_error {
+                let event = (self.nodes.now(), TraceEvent::Executed(node, command));
+                self.nodes.trace.events.insert(trace_position, event);
+                self.nodes.refresh_node(node);
+            }
+        }
+    }
+
+    pub(super) fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
+        self.inbox.notifications.pop_front()
+    }
+
+    /// Converts the new state and the new bytes of a connection into events for its client.
+    fn receive(&mut self, client: ClientNo) {
+        let Some(stream) = self.open.get_mut(&client) else { return };
+        let state = self.nodes.cluster().client_state(&stream.id);
+
+        if state == ClientState::Open && !stream.is_connected {
+            stream.is_connected = true;
+            self.inbox.deliver(client, stream.owner, ClientEvent::Connected);
+        }
+
+        stream.replies.push(&self.nodes.cluster().read(&stream.id));
+        // An invalid reply also ends the loop, and `checked` keeps its error for the run.
+        while let Some(reply) = self.nodes.checked(stream.take_reply()).flatten() {
+            self.written.answered(client, &reply);
+            self.inbox.deliver(client, stream.owner, stream.event_for(reply));
+        }
+
+        if matches!(state, ClientState::Failed | ClientState::Closed) {
+            let event =
+                if stream.is_connected { ClientEvent::Closed } else { ClientEvent::Refused };
+            self.inbox.deliver(client, stream.owner, event);
+            self.disconnect(client);
+        }
+    }
+
+    fn dial(&mut self, owner: Option<ClientOwner>, from: Site, to: SocketAddr) -> ClientNo {
+        let client = ClientNo(self.opened);
+        self.opened += 1;
+        let Ok(id) = self.nodes.cluster().connect(to, from.routing_site().node()) else {
+            // The address is IPv6, so no node listens there.
+            self.inbox.deliver(client, owner, ClientEvent::Refused);
+            return client;
+        };
+        self.numbers.insert(id.key(), client);
+        let replies = Replies::default();
+        let stream =
+            StreamClient { id, to, owner, is_connected: false, replies, awaited_confirmations: 0 };
+        self.open.insert(client, stream);
+        client
+    }
+
+    /// Sends a command, and adds it to the trace unless it comes from a workload.
+    fn transmit(&mut self, client: ClientNo, command: Arc<Args>) {
+        let Some(stream) = self.open.get_mut(&client) else { return };
+        if let [name, channels @ ..] = &command[..]
+            && changes_subscriptions(name)
+        {
+            stream.awaited_confirmations = channels.len().max(1);
+        }
+
+        self.commands += 1;
+        if let Err(error) = self.nodes.cluster().send(&stream.id, &command) {
+            self.nodes.keep_error(error);
+        }
+
+        let receiver_slots = || {
+            let node = self.nodes.node_at(stream.to)?;
+            self.nodes.claimed_slots(node)
+        };
+        self.written.sent(client, &command, receiver_slots);
+
+        if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
+            return;
+        }
+        let Some(node) = self.nodes.node_at(stream.to) else { return };
+        self.nodes.expect_effects_of(node, &command);
+
+        // The server's next write to this connection will show whether the command has succeeded.
+        if has_word_at(&command, 0, "cluster") {
+            let writes = self.nodes.with(|cluster| cluster.server_writes(node, &stream.id));
+            self.unanswered.push(UnansweredCommand {
+                client,
+                node,
+                command: Arc::clone(&command),
+                earlier_writes: writes.count,
+            });
+        }
+        self.nodes.monitor().command_sent(node, &command);
+        self.nodes.record(TraceEvent::Command(node, command));
+    }
+
+    fn disconnect(&mut self, client: ClientNo) {
+        if let Some(StreamClient { id, .. }) = self.open.remove(&client) {
+            self.numbers.remove(&id.key());
+            self.written.closed(client);
+            self.nodes.cluster().disconnect(id);
+        }
+    }
+}
+
+impl RealNodes {
+    /// Prepares for the pause, exit, change of state or flush that a command may cause.
+    fn expect_effects_of(&mut self, node: NodeNo, command: &Args) {
+        let now = self.now();
+        let state = &mut self.states[node.index()];
+        state.service.note_command(now, command);
+        state.requested = state.requested.max(Requested::by(command));
+
+        let is_admin_command =
+            command.first().is_some_and(|name| !Allowlist::is_unrestricted(name));
+        if is_admin_command {
+            self.note_activity();
+        }
+        if has_word_at(command, 0, "flushall") || has_word_at(command, 0, "flushdb") {
+            self.data_changes.push(Cause::Flush(node));
+        }
+    }
+}
+
+impl Transport for Connections {
+    fn now(&self) -> Time {
+        self.nodes.now()
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        self.nodes.address(node)
+    }
+
+    fn connect(&mut self, to: SocketAddr) -> ClientNo {
+        self.dial(None, Site::Clients, to)
+    }
+
+    fn connect_for(&mut self, owner: WorkloadClient, from: Site, to: SocketAddr) -> ClientNo {
+        self.dial(Some(ClientOwner::Workload(owner)), from, to)
+    }
+
+    fn send(&mut self, client: ClientNo, command: Arc<Args>) {
+        self.transmit(client, command);
+    }
+
+    fn take(&mut self, client: ClientNo) -> Option<ClientEvent> {
+        self.inbox.mailboxes.get_mut(&client)?.pop_front()
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.inbox.mailboxes.remove(&client);
+        self.disconnect(client);
+    }
+}
+
+impl ClientNetwork for Connections {
+    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo {
+        self.dial(None, from, to)
+    }
+
+    fn current_paths(&self) -> Paths {
+        self.nodes.paths()
+    }
+}
+
+impl ToolTransport for Connections {
+    fn now(&self) -> Time {
+        self.nodes.now()
+    }
+
+    fn wall(&self) -> Wall {
+        self.nodes.wall()
+    }
+
+    fn release_at(&self, address: Option<SocketAddr>) -> Release {
+        let node = address.and_then(|address| self.nodes.node_at(address)).unwrap_or(NodeNo(0));
+        self.nodes.with(|cluster| release(cluster.program(node)))
+    }
+
+    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {
+        self.dial(Some(ClientOwner::Tool(tool)), from, to)
+    }
+
+    fn send(&mut self, client: ClientNo, command: Args) {
+        self.transmit(client, command.into());
+    }
+
+    fn probe(&self, client: ClientNo) -> Probe {
+        let Some(stream) = self.open.get(&client) else { return Probe::Answered };
+        self.nodes.with(|cluster| cluster.probe(&stream.id))
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.disconnect(client);
+    }
+
+    fn abort(&mut self, client: ClientNo) {
+        self.disconnect(client);
+    }
+}

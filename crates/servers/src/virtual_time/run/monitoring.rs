@@ -1,0 +1,71 @@
+//! Passes the driver's evidence to the [`ProtocolMonitor`].
+
+use crate::process::lockstep::{LoggedLine, Tapped, TappedEvent};
+use crate::virtual_time::events::protocol::ProtocolMonitor;
+use crate::virtual_time::run::nodes::RealNodes;
+use crate::virtual_time::servers::nearest_model;
+use crate::virtual_time::view::NodeSource as _;
+use sim_engine::network::NodeNo;
+use sim_engine::world::{Fault, ProcessStatus};
+use sim_store::rules::Version;
+
+impl RealNodes {
+    /// Returns the monitor, for evidence from the current time.
+    pub(super) fn monitor(&mut self) -> &mut ProtocolMonitor {
+        let now = self.now();
+        self.protocol.at(now)
+    }
+
+    /// Starts to collect evidence. The warm-up is not part of the scenario, and is left out.
+    pub(super) fn start_monitoring(&mut self) {
+        self.cluster().start_tapping();
+        self.is_monitored = true;
+        for node in self.all() {
+            if self.status(node) != ProcessStatus::Down {
+                let version = self.modelled_version(node);
+                self.monitor().warmed_up(node, version);
+            }
+        }
+    }
+
+    pub(super) fn monitor_fault(&mut self, fault: &Fault) {
+        if !self.is_monitored {
+            return;
+        }
+        self.monitor().fault(fault);
+        if let Fault::Start(node) = *fault {
+            let version = self.modelled_version(node);
+            let nodes_conf = self.with(|cluster| cluster.read_file(node, "nodes.conf"));
+            self.monitor().started(node, version, nodes_conf.as_deref());
+        }
+    }
+
+    /// Passes on the new packets and syncs, merged with the `lines` of the same turns.
+    pub(super) fn monitor_turns(&mut self, lines: &[LoggedLine]) {
+        let tapped = self.cluster().take_tapped();
+        let monitor = self.monitor();
+
+        let mut position = 0;
+        for TappedEvent { node, log_position, what } in tapped {
+            for line in &lines[position..log_position] {
+                monitor.logged(line.node, &line.text);
+            }
+            position = log_position;
+
+            match what {
+                Tapped::Sent(bytes) => monitor.packet_sent(node, &bytes),
+                Tapped::Read(bytes) => monitor.packet_read(node, &bytes),
+                Tapped::Synced(bytes) => monitor.synced(node, &bytes),
+                Tapped::Ended => monitor.ended(node),
+            }
+        }
+        for line in &lines[position..] {
+            monitor.logged(line.node, &line.text);
+        }
+    }
+
+    fn modelled_version(&self, node: NodeNo) -> Version {
+        let (_name, version) = self.with(|cluster| nearest_model(cluster.program(node)));
+        version
+    }
+}

@@ -1,0 +1,275 @@
+//! Finds out how each server would treat a client, by a dry run of a GET and a SET.
+//!
+//! A dry run does not affect the server, but costs as much as dozens of turns. It is therefore only
+//! repeated when the result may have changed.
+
+use crate::virtual_time::run::nodes::RealNodes;
+use crate::virtual_time::view::NodeSource as _;
+use crate::virtual_time::{NodeSnapshot, ObservedService, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::service::{Access, DownReason, Obstacle, PauseReason};
+use sim_engine::world::ProcessStatus;
+use sim_node::config::Config;
+use sim_scenario::hash_tag::hash_tag;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
+use sim_store::text::log::Level;
+use sim_store::time::{Span, Time};
+
+/// The minimum interval between dry runs of a node whose state can change without a log line.
+const SAMPLE_INTERVAL: Span = Span::millis(90);
+/// Replaces [`SAMPLE_INTERVAL`] during a pause, which is short and leaves the node few turns.
+const PAUSE_INTERVAL: Span = Span::millis(1);
+/// For this long after a relevant command is sent, every turn is followed by a dry run.
+const COMMAND_WINDOW: Span = Span::millis(5);
+/// The prefixes of the directives that decide whether a command is admitted, or a pause logged.
+const DIRECTIVES: [&str; 5] =
+    ["loglevel", "min-replicas-", "min-slaves-", "maxmemory", "cluster-allow-reads-"];
+/// Parts of the log lines that accompany a pause or a load.
+const LOG_WORDS: [&str; 8] =
+    ["manual", "paus", "shut", "migrat", "export", "trim", "load", "state changed"];
+
+/// The state of the observation of one node.
+#[derive(Default)]
+pub(super) struct ServiceWatch {
+    /// True if the node can start to refuse or hold writes without logging it.
+    is_volatile: bool,
+    eager_until: Time,
+    process: WatchedProcess,
+}
+
+#[derive(Default)]
+struct WatchedProcess {
+    /// The node's number of starts.
+    number: u32,
+    /// The iteration of the event loop in which the process is blocked.
+    blocked_in: Option<u64>,
+    is_state_ok: bool,
+    /// A slot for which the node does not redirect commands that follow ASKING.
+    slot: Option<Slot>,
+    /// A key in the last such slot. A node that has lost its slots can still keep their clients.
+    key: Option<String>,
+    last: Option<ObservedService>,
+    /// The time and the iteration of the event loop of the last dry run.
+    sampled_at: Time,
+    sampled_iteration: u64,
+    is_due: bool,
+}
+
+impl ServiceWatch {
+    pub(super) fn new(config: &Config) -> ServiceWatch {
+        let is_volatile = config.min_replicas_to_write != 0
+            || config.maxmemory != 0
+            || config.loglevel > Level::Notice;
+        ServiceWatch { is_volatile, ..ServiceWatch::default() }
+    }
+
+    pub(super) fn note_log(&mut self, line: &str) {
+        let line = line.to_ascii_lowercase();
+        self.process.is_due |=
+            self.needs_samples() || LOG_WORDS.iter().any(|word| line.contains(word));
+    }
+
+    pub(super) fn note_command(&mut self, now: Time, command: &Args) {
+        if can_change_admission(command) {
+            // The network or a transaction can delay the command for any length of time.
+            self.is_volatile = true;
+            self.eager_until = now + COMMAND_WINDOW;
+        }
+    }
+
+    fn needs_samples(&self) -> bool {
+        let is_transient = matches!(
+            self.process.last,
+            Some(ObservedService::Tested { access: Access::Down(Obstacle::Loading), .. })
+        );
+        self.is_volatile || is_transient || self.process.holds_writes()
+    }
+
+    fn is_due(&self, now: Time, polls: u64) -> bool {
+        let process = &self.process;
+        if process.is_due {
+            return true;
+        }
+        if polls == process.sampled_iteration || !self.needs_samples() {
+            return false;
+        }
+        let interval = if process.holds_writes() { PAUSE_INTERVAL } else { SAMPLE_INTERVAL };
+        now < self.eager_until || now >= process.sampled_at + interval
+    }
+}
+
+fn can_change_admission(command: &Args) -> bool {
+    let [name, subcommand, arguments @ ..] = &command[..] else { return false };
+    match (&name.to_ascii_lowercase()[..], &subcommand.to_ascii_lowercase()[..]) {
+        (b"client", b"pause" | b"unpause") => true,
+        (b"config", b"set") => arguments.iter().any(|word| is_admission_directive(word)),
+        _ => false,
+    }
+}
+
+fn is_admission_directive(word: &[u8]) -> bool {
+    let word = word.to_ascii_lowercase();
+    DIRECTIVES.iter().any(|prefix| word.starts_with(prefix.as_bytes()))
+}
+
+impl WatchedProcess {
+    fn holds_writes(&self) -> bool {
+        matches!(self.last, Some(ObservedService::Tested { holds_writes: true, .. }))
+    }
+
+    /// Chooses the slot and key for the dry runs that test whether the node serves clients. A dry
+    /// run becomes due if that slot or the cluster state changes.
+    fn note_snapshot(&mut self, snapshot: &NodeSnapshot) {
+        if self.is_state_ok != snapshot.state_ok() {
+            self.is_due = true;
+        }
+        self.is_state_ok = snapshot.state_ok();
+
+        // Keep the slot for as long as the node owns it and is not migrating it.
+        let Some(myself) = snapshot.myself() else { return };
+        let mut stable = myself.slots.clone();
+        for (slot, _) in snapshot.migrating() {
+            stable.remove(slot);
+        }
+        if self.slot.is_some_and(|slot| stable.contains(slot)) {
+            return;
+        }
+
+        // Slots are usually migrated in ascending order, so the last one stays longest.
+        let last_stable = stable.runs().last().map(|(_, last)| last);
+        let slot = last_stable.or(snapshot.importing().next()).or(myself.slots.first_from(0));
+        if self.slot != slot {
+            self.is_due = true;
+        }
+        self.slot = slot;
+        if let Some(slot) = slot {
+            self.key = Some(format!("trial:{{{}}}:dry-run", hash_tag(slot)));
+        }
+    }
+}
+
+impl RealNodes {
+    /// Notes that a node's cluster state has changed.
+    pub(super) fn note_snapshot(&mut self, node: NodeNo, snapshot: &NodeSnapshot) {
+        self.watched_process(node).note_snapshot(snapshot);
+    }
+
+    fn watched_process(&mut self, node: NodeNo) -> &mut WatchedProcess {
+        let state = &mut self.states[node.index()];
+        if state.service.process.number != state.starts {
+            state.service.process = WatchedProcess { number: state.starts, ..Default::default() };
+        }
+        &mut state.service.process
+    }
+
+    /// Records the changes in a node's treatment of clients.
+    pub(super) fn observe_service(&mut self, node: NodeNo) {
+        let Some(event_loop) = self.with(|cluster| cluster.event_loop(node)) else { return };
+        if matches!(self.status(node), ProcessStatus::Paused | ProcessStatus::Crashing) {
+            return;
+        }
+
+        let blocked_iteration = if event_loop.is_waiting { None } else { Some(event_loop.polls) };
+        self.update_blocked(node, blocked_iteration);
+
+        let now = self.now();
+        let state = &self.states[node.index()];
+        let service = if state.is_loading {
+            // The event loop never waits during a load.
+            ObservedService::Tested { access: Access::Down(Obstacle::Loading), holds_writes: false }
+        } else if event_loop.is_waiting && state.service.is_due(now, event_loop.polls) {
+            self.test_admission(node)
+        } else {
+            return;
+        };
+
+        let is_loading = state.is_loading;
+        let process = self.watched_process(node);
+        // A loading node must be tested as soon as it has finished.
+        process.is_due = is_loading;
+        process.sampled_at = now;
+        process.sampled_iteration = event_loop.polls;
+        if process.last != Some(service) {
+            process.last = Some(service);
+            self.record(TraceEvent::Service(node, service));
+        }
+    }
+
+    /// Records that a node is blocked in another iteration of its event loop, or in none.
+    fn update_blocked(&mut self, node: NodeNo, iteration: Option<u64>) {
+        let previous = std::mem::replace(&mut self.watched_process(node).blocked_in, iteration);
+        if previous == iteration {
+            return;
+        }
+
+        if previous.is_some() {
+            self.record(TraceEvent::Service(node, ObservedService::Unblocked));
+        }
+        if iteration.is_some() {
+            self.record(TraceEvent::Service(node, ObservedService::Blocked));
+        }
+    }
+
+    /// Finds out by a dry run how a node would treat a read and a write.
+    fn test_admission(&self, node: NodeNo) -> ObservedService {
+        let process = &self.states[node.index()].service.process;
+        // There is no test key until the process has owned or imported a slot.
+        let Some(key) = &process.key else { return ObservedService::Redirects };
+
+        // A write pause also holds PUBLISH, which reveals it where the SET gets an error first.
+        let commands = [
+            args(["ASKING"]),
+            args(["GET", key]),
+            args(["ASKING"]),
+            args(["SET", key, "", "XX"]),
+            args(["PUBLISH", key, ""]),
+        ];
+        let Some(replies) = self.dry_run(node, &commands) else { return ObservedService::Unknown };
+
+        // The replies end before the first command that the server holds.
+        let holds_writes = replies.len() < commands.len();
+        let get_reply = replies.get(1);
+        let set_reply = replies.get(3);
+        match access(get_reply, set_reply, holds_writes) {
+            Ok(access) => ObservedService::Tested { access, holds_writes },
+            Err(UnknownError) => ObservedService::Unknown,
+        }
+    }
+}
+
+/// An error, such as NOPERM, that does not show how other clients are treated.
+struct UnknownError;
+
+fn access(
+    read: Option<&Reply>,
+    write: Option<&Reply>,
+    holds_writes: bool,
+) -> Result<Access, UnknownError> {
+    Ok(match (obstacle(read)?, obstacle(write)?) {
+        (Some(to_reads), _) => Access::Down(to_reads),
+        (None, None) if !holds_writes => Access::Served,
+        (None, None | Some(Obstacle::Pause(_))) => {
+            Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown))
+        }
+        (None, Some(to_writes)) => Access::WritesRefused(to_writes),
+    })
+}
+
+fn obstacle(reply: Option<&Reply>) -> Result<Option<Obstacle>, UnknownError> {
+    let Some(reply) = reply else { return Ok(Some(Obstacle::Pause(PauseReason::Unknown))) };
+    let Some(error) = reply.error() else { return Ok(None) };
+    Ok(Some(match error.split(' ').next().unwrap_or_default() {
+        // Routing is read from CLUSTER NODES.
+        "MOVED" | "ASK" => return Ok(None),
+        "CLUSTERDOWN" if error.contains("Hash slot not served") => return Ok(None),
+        "CLUSTERDOWN" => Obstacle::ClusterDown(DownReason::Unknown),
+        "NOREPLICAS" => Obstacle::NoReplicas,
+        "OOM" => Obstacle::OutOfMemory,
+        "READONLY" => Obstacle::ReadOnly,
+        "MASTERDOWN" => Obstacle::MasterDown,
+        "LOADING" => Obstacle::Loading,
+        "BUSY" => Obstacle::BusyScript,
+        _ => return Err(UnknownError),
+    }))
+}

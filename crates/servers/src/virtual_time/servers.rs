@@ -1,0 +1,177 @@
+//! The programs from the command line, and the choice of a program for each node.
+
+use std::path::{Path, PathBuf};
+
+use crate::process::lockstep::{ProbedProgram, has_random_addresses};
+use crate::process::program::{Brand, ServerProgram};
+use crate::virtual_time::RunError;
+use sim_scenario::plan::{NodePlan, Plan, ServerChoice};
+use sim_scenario::step::Step;
+use sim_store::rules::Version;
+use sim_store::rules::version::Release;
+
+/// The programs of a run: a default, and any number with labels. They are checked once and can be
+/// shared by many runs.
+#[derive(Debug, Clone)]
+pub struct Servers {
+    default: ProbedProgram,
+    labelled: Vec<(String, ProbedProgram)>,
+}
+
+impl Servers {
+    /// Uses one program for all nodes.
+    ///
+    /// # Errors
+    /// Fails if the program is not a server that can run on virtual time.
+    pub fn single(path: &Path) -> Result<Servers, RunError> {
+        Servers::new(path, &[])
+    }
+
+    /// Uses `default` for the nodes that do not select one of the labelled programs.
+    ///
+    /// # Errors
+    /// Fails if a program is not a server that can run on virtual time.
+    pub fn new(default: &Path, labelled: &[(String, PathBuf)]) -> Result<Servers, RunError> {
+        let mut servers = Servers { default: ProbedProgram::probe(default)?, labelled: Vec::new() };
+        for (label, path) in labelled {
+            servers.labelled.push((label.clone(), ProbedProgram::probe(path)?));
+        }
+        Ok(servers)
+    }
+
+    /// Returns the name of the modelled version that is nearest to the default program.
+    #[must_use]
+    pub fn version(&self) -> &'static str {
+        nearest_model(&self.default).0
+    }
+
+    /// Like [`Servers::version`], but returns the same name for all patch releases of a series.
+    #[must_use]
+    pub fn series(&self) -> &'static str {
+        nearest_model(&self.default).1.series_name()
+    }
+
+    /// Returns the product and version of the default program, such as `Valkey 9.1.2`.
+    #[must_use]
+    pub fn default_title(&self) -> String {
+        self.default.server().to_string()
+    }
+
+    /// Returns a hash that identifies the build of the default program.
+    #[must_use]
+    pub fn default_hash(&self) -> u64 {
+        self.default.hash()
+    }
+
+    /// Returns true if this machine does not let address randomisation be disabled for the programs.
+    #[must_use]
+    pub fn has_random_addresses(&self) -> bool {
+        has_random_addresses()
+    }
+
+    /// Returns the distinct versions that a plan's nodes start with, such as
+    /// `Redis 7.0.15 and Valkey 9.1.2`.
+    #[must_use]
+    pub fn title(&self, plan: &Plan) -> String {
+        let mut titles: Vec<String> = Vec::new();
+        for title in plan.nodes.iter().map(|node| self.of_node(node).server().to_string()) {
+            if !titles.contains(&title) {
+                titles.push(title);
+            }
+        }
+        titles.join(" and ")
+    }
+
+    /// Identifies the programs that a plan uses, such as `Valkey 9.1.2 (build 1536df31c0395150)`.
+    /// The build ID tells two builds of one version apart without revealing a local path.
+    #[must_use]
+    pub fn builds(&self, plan: &Plan) -> String {
+        let mut builds: Vec<String> = Vec::new();
+        for program in self.used(plan) {
+            let mut words = program.version_line().split_whitespace();
+            let build = match words.find_map(|word| word.strip_prefix("build=")) {
+                Some(id) => format!("{} (build {id})", program.server()),
+                None => program.server().to_string(),
+            };
+            if !builds.contains(&build) {
+                builds.push(build);
+            }
+        }
+        builds.join(" and ")
+    }
+
+    /// Returns the labels of the programs that no node or `upgrade` step selects.
+    #[must_use]
+    pub fn unused_labels(&self, plan: &Plan) -> Vec<&str> {
+        let used = self.used(plan);
+        let is_used = |program| used.iter().any(|other| std::ptr::eq(*other, program));
+        let unused = self.labelled.iter().filter(|(_, program)| !is_used(program));
+        unused.map(|(label, _)| label.as_str()).collect()
+    }
+
+    /// Returns the program of each node and of each `upgrade` step.
+    fn used(&self, plan: &Plan) -> Vec<&ProbedProgram> {
+        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+            Step::Upgrade(_, version) => self.of_version(version),
+            _ => None,
+        });
+        plan.nodes.iter().map(|node| self.of_node(node)).chain(upgrades).collect()
+    }
+
+    /// Returns a node's initial program. Preflight has rejected choices that match no program.
+    pub(super) fn of_node(&self, node: &NodePlan) -> &ProbedProgram {
+        node.server.as_ref().and_then(|choice| self.chosen(&choice.value)).unwrap_or(&self.default)
+    }
+
+    pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&ProbedProgram> {
+        match choice {
+            ServerChoice::Label(label) => self.with_label(label),
+            ServerChoice::Version(version) => self.of_version(*version),
+        }
+    }
+
+    /// Returns the program whose label names a version, or else the first that is nearest to it.
+    /// Another patch release of the series is used only if none matches exactly.
+    pub(super) fn of_version(&self, version: Version) -> Option<&ProbedProgram> {
+        self.with_version(|other| other.release() == version.release())
+            .or_else(|| self.with_version(|other| other.series_name() == version.series_name()))
+    }
+
+    fn with_version(&self, is_wanted: impl Fn(Version) -> bool) -> Option<&ProbedProgram> {
+        for (label, program) in &self.labelled {
+            if Version::resolve(label).is_ok_and(|resolved| is_wanted(resolved.version)) {
+                return Some(program);
+            }
+        }
+
+        let labelled = self.labelled.iter().map(|(_, program)| program);
+        std::iter::once(&self.default).chain(labelled).find(|program| {
+            let (_name, version) = nearest_model(program);
+            is_wanted(version)
+        })
+    }
+
+    fn with_label(&self, wanted: &str) -> Option<&ProbedProgram> {
+        self.labelled.iter().find(|(label, _)| label == wanted).map(|(_, program)| program)
+    }
+}
+
+/// Returns a program's release. Unstable builds call themselves 255.255.255, so a number that
+/// cannot be read also counts as the highest.
+pub(super) fn release(program: &ProbedProgram) -> Release {
+    let ServerProgram { brand, version, .. } = program.server();
+    let mut numbers = [u8::MAX; 3];
+    for (number, text) in numbers.iter_mut().zip(version.split(['.', '-'])) {
+        *number = text.parse().unwrap_or(u8::MAX);
+    }
+
+    let [major, minor, patch] = numbers;
+    match brand {
+        Brand::Redis => Release::Redis(major, minor, patch),
+        Brand::Valkey => Release::Valkey(major, minor, patch),
+    }
+}
+
+pub(super) fn nearest_model(program: &ProbedProgram) -> (&'static str, Version) {
+    Version::nearest(release(program))
+}

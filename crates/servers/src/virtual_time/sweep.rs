@@ -1,0 +1,99 @@
+//! Sweeps on real servers. The measures are computed from each run's [`Trace`](super::Trace).
+
+use std::num::NonZeroUsize;
+
+use crate::virtual_time::{RunError, Servers, run};
+use sim_runner::runner::Options;
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::record::Ending;
+use sim_runner::sweep::event::NodeChange;
+use sim_runner::sweep::{
+    Count, Event, Instruments, Measure, NoThreads, Quantity, Results, Run, Sweep, Total,
+    WriteCounts, in_parallel,
+};
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::text::log::Level;
+
+/// An error that ends a sweep. A failed expectation or a crashed server only ends its own run.
+#[derive(Debug, thiserror::Error)]
+pub enum SweepError {
+    #[error("seed {}: {error}", seed.0)]
+    Run { seed: Seed, error: RunError },
+    #[error(transparent)]
+    Threads(#[from] NoThreads),
+}
+
+/// Returns the reason why a measure cannot be taken on real servers, or `None` if it can.
+#[must_use]
+pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
+    match &measure.quantity {
+        Quantity::Count(Count::Total(Total::Packets | Total::Bytes)) => {
+            Some("the bus traffic of real servers is not counted")
+        }
+        Quantity::Count(_) => None,
+        Quantity::Time(interval) => {
+            let needs_elections = [interval.from, interval.to]
+                .iter()
+                .any(|event| matches!(event, Event::Turn(NodeChange::Election, _)));
+            let is_quiet = plan.nodes.iter().any(|node| node.config.loglevel > Level::Notice);
+            if needs_elections && is_quiet {
+                Some("elections are read from the log, which needs `loglevel notice`")
+            } else {
+                None
+            }
+        }
+    }
+}
+
+/// Like [`Sweep::run_while`], but on real servers. Check the measures with [`unobservable`] first.
+///
+/// # Errors
+/// Returns the error of the lowest seed that cannot be run.
+pub fn sweep(
+    sweep: &Sweep<'_>,
+    servers: &Servers,
+    threads: NonZeroUsize,
+    token: &CancellationToken,
+    done: &(dyn Fn() + Sync),
+) -> Result<Results, SweepError> {
+    let runs = in_parallel(sweep.seeds.count(), threads, &|index| {
+        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token)?;
+        if run.is_some() {
+            done();
+        }
+        Ok::<_, SweepError>(run)
+    })?;
+    Ok(Results { measures: sweep.measures.to_vec(), runs })
+}
+
+/// Runs one seed and takes its measures. Returns `None` if the sweep is cancelled.
+fn measure_seed(
+    sweep: &Sweep<'_>,
+    servers: &Servers,
+    seed: Seed,
+    token: &CancellationToken,
+) -> Result<Option<Run>, SweepError> {
+    if token.is_cancelled() {
+        return Ok(None);
+    }
+
+    let mut writes = WriteCounts::default();
+    let options = Options { seed: Some(seed), ..Options::default() };
+    let finished = token
+        .apply(|| run(sweep.plan, servers, &options, &mut writes))
+        .map_err(|error| SweepError::Run { seed, error })?;
+    let summary = &finished.summary;
+    let was_cancelled = summary.ending == Ending::Unheard;
+    if was_cancelled {
+        return Ok(None);
+    }
+
+    let mut instruments = Instruments::new(sweep.measures);
+    finished.trace.replay(sweep.plan, &mut instruments);
+    instruments.data = finished.trace.data_record();
+    let values = instruments.read(sweep.measures, &writes, &summary.stats);
+
+    let failure = summary.failure.clone().map(Box::new);
+    Ok(Some(Run { seed, ending: summary.ending, failure, values }))
+}

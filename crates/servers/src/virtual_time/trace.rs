@@ -1,0 +1,104 @@
+//! The history of a run on real servers.
+
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use crate::virtual_time::NodeSnapshot;
+use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
+use sim_engine::world::Fault;
+use sim_engine::world::data::DataRecord;
+use sim_runner::runner::record::Outcome;
+use sim_store::resp::Args;
+use sim_store::time::{Span, Time};
+
+/// Everything that was observed during a run, in time order. It includes the cluster's startup,
+/// which precedes the script.
+#[derive(Debug, Clone, Default)]
+pub struct Trace {
+    pub events: Vec<(Time, TraceEvent)>,
+}
+
+#[derive(Debug, Clone)]
+pub enum TraceEvent {
+    /// The script reached the step with this index. The step may still wait for its `at` time.
+    Step(usize),
+    /// A fault was applied, by a step, a timer or a pattern. Every process begins with a
+    /// [`Fault::Start`].
+    Fault(Fault),
+    /// A node's cluster state changed, or the node replied for the first time since it started.
+    Snapshot(NodeNo, Arc<NodeSnapshot>),
+    /// A node wrote this line to its log.
+    Log(NodeNo, String),
+    /// A process ended by itself or through a signal that it handles. [`Fault::Kill`] and
+    /// [`Fault::PowerOff`] end a process at once, and are not followed by this event.
+    Exit(NodeNo, ExitStatus),
+    /// A step or redis-cli sent a command to a node. The commands of workloads are not recorded.
+    Command(NodeNo, Arc<Args>),
+    /// A node has executed a CLUSTER command without an error. The reply may never arrive.
+    Executed(NodeNo, Arc<Args>),
+    /// A replica's link to its master came up, after a sync, or went down.
+    MasterLink { node: NodeNo, up: bool },
+    /// A process has loaded its data.
+    Loaded(NodeNo),
+    /// A node replies again after it was blocked for this long, for example in MIGRATE.
+    Stalled(NodeNo, Span),
+    /// A workload was stopped and audited.
+    Workload(Box<Outcome>),
+    /// A node's treatment of clients has changed. This is only observed on virtual time.
+    Service(NodeNo, ObservedService),
+    /// The keys were read back after the run.
+    Data(Box<DataRecord>),
+}
+
+impl Trace {
+    /// Returns the record of data, which is unobserved unless the keys were read back.
+    #[must_use]
+    pub fn data_record(&self) -> DataRecord {
+        let found = self.events.iter().rev().find_map(|(_, event)| match event {
+            TraceEvent::Data(record) => Some(DataRecord::clone(record)),
+            _ => None,
+        });
+        found.unwrap_or_default()
+    }
+}
+
+/// Evidence on a server's treatment of clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ObservedService {
+    /// The result of a GET and a SET, without the reason for a pause or for CLUSTERDOWN.
+    Tested {
+        access: Access,
+        holds_writes: bool,
+    },
+    /// The process has never owned or imported a slot, so there is nothing to test.
+    Redirects,
+    /// The test failed, so only the cluster state is known.
+    Unknown,
+    /// The server has ended a turn in the middle of an iteration of its event loop.
+    Blocked,
+    Unblocked,
+}
+
+impl TraceEvent {
+    /// Returns the node that an observation is about. Faults and steps have none.
+    #[must_use]
+    pub fn node(&self) -> Option<NodeNo> {
+        match *self {
+            TraceEvent::Snapshot(node, _)
+            | TraceEvent::Log(node, _)
+            | TraceEvent::Exit(node, _)
+            | TraceEvent::Command(node, _)
+            | TraceEvent::Executed(node, _)
+            | TraceEvent::MasterLink { node, .. }
+            | TraceEvent::Service(node, _)
+            | TraceEvent::Loaded(node)
+            | TraceEvent::Stalled(node, _) => Some(node),
+            TraceEvent::Step(_)
+            | TraceEvent::Fault(_)
+            | TraceEvent::Workload(_)
+            | TraceEvent::Data(_) => None,
+        }
+    }
+}

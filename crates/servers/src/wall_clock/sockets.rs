@@ -1,0 +1,146 @@
+//! Client connections to the real servers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::process::POLL_INTERVAL;
+use crate::process::allowlist::{Allowlist, NotAllowed};
+use crate::process::checked::{CheckedConnection, CheckedError};
+use crate::wall_clock::addresses::AddressBook;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::workload::Transport;
+use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
+use sim_store::resp::{Args, args};
+use sim_store::time::{EventId, Time};
+
+/// A [`Transport`] over TCP. Its clock measures the wall-clock time since the start of the script.
+#[derive(Debug)]
+pub(crate) struct Sockets {
+    begun: Instant,
+    addresses: AddressBook,
+    allowlist: Allowlist,
+    /// Whether addresses are translated in connections, commands and replies. Workloads turn this
+    /// off, because a counter value can look like a port.
+    translates: bool,
+    sockets: BTreeMap<ClientNo, Socket>,
+    opened: u32,
+    /// The most recent input that the allow-list rejected.
+    pub(crate) refusal: Option<NotAllowed>,
+}
+
+#[derive(Debug)]
+struct Socket {
+    connection: Option<CheckedConnection>,
+    owner: Option<WorkloadClient>,
+    events: VecDeque<ClientEvent>,
+}
+
+impl Sockets {
+    pub(crate) fn new(
+        begun: Instant,
+        addresses: AddressBook,
+        allowlist: Allowlist,
+        translates: bool,
+    ) -> Sockets {
+        let sockets = BTreeMap::new();
+        Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
+    }
+
+    /// Waits until a socket is ready or `time` is reached, then performs any pending I/O. The wait
+    /// never exceeds [`POLL_INTERVAL`].
+    pub(crate) fn poll(&mut self, time: Time) {
+        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(POLL_INTERVAL);
+        let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
+        CheckedConnection::wait_for_any(open, timeout);
+
+        self.sockets.retain(|_, socket| socket.connection.is_some() || !socket.events.is_empty());
+        for Socket { connection, events, .. } in self.sockets.values_mut() {
+            let Some(open) = connection else { continue };
+            let outcome = open.exchange(|reply| {
+                let reply = if self.translates { self.addresses.reply(reply) } else { reply };
+                events.push_back(ClientEvent::Reply(reply));
+            });
+            if outcome.is_err() {
+                *connection = None;
+                events.push_back(ClientEvent::Closed);
+            }
+        }
+    }
+
+    /// Drains the events of all connections that belong to a workload.
+    pub(crate) fn take_events(&mut self) -> Vec<(WorkloadClient, ClientNotification)> {
+        let mut all = Vec::new();
+        for (&client, socket) in &mut self.sockets {
+            let Some(owner) = socket.owner else { continue };
+            for event in socket.events.drain(..) {
+                all.push((owner, ClientNotification { client, event, during: EventId::OUTSIDE }));
+            }
+        }
+        all
+    }
+
+    fn open(&mut self, to: SocketAddr, owner: Option<WorkloadClient>) -> ClientNo {
+        let connection = self.try_connect(to);
+        let event =
+            if connection.is_some() { ClientEvent::Connected } else { ClientEvent::Refused };
+
+        self.opened += 1;
+        let client = ClientNo(self.opened);
+        self.sockets.insert(client, Socket { connection, owner, events: [event].into() });
+        client
+    }
+
+    fn try_connect(&mut self, to: SocketAddr) -> Option<CheckedConnection> {
+        let address = if self.translates { self.addresses.to_real(to)? } else { to };
+        match CheckedConnection::connect(&self.allowlist, address) {
+            Ok(connection) => Some(connection),
+            Err(CheckedError::NotAllowed(refusal)) => {
+                self.refusal = Some(refusal);
+                None
+            }
+            Err(CheckedError::Io(_)) => None,
+        }
+    }
+}
+
+impl Transport for Sockets {
+    fn now(&self) -> Time {
+        Time(u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX))
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        let roster = if self.translates { &self.addresses.scenario } else { &self.addresses.real };
+        roster.address(node)
+    }
+
+    fn connect(&mut self, to: SocketAddr) -> ClientNo {
+        self.open(to, None)
+    }
+
+    fn connect_for(&mut self, owner: WorkloadClient, _: Site, to: SocketAddr) -> ClientNo {
+        self.open(to, Some(owner))
+    }
+
+    fn send(&mut self, client: ClientNo, mut command: Arc<Args>) {
+        if self.translates {
+            let words = command.iter().map(|word| String::from_utf8_lossy(word).into_owned());
+            command = args(self.addresses.command(&words.collect::<Vec<_>>())).into();
+        }
+
+        let Some(socket) = self.sockets.get_mut(&client) else { return };
+        let Some(connection) = &mut socket.connection else { return };
+        if let Err(refusal) = connection.send(&command) {
+            self.refusal = Some(refusal);
+        }
+    }
+
+    fn take(&mut self, client: ClientNo) -> Option<ClientEvent> {
+        self.sockets.get_mut(&client)?.events.pop_front()
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.sockets.remove(&client);
+    }
+}

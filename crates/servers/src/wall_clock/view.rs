@@ -1,0 +1,69 @@
+//! Reads the state of servers on the wall clock over TCP.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::process::checked::CheckedClient;
+pub(crate) use crate::virtual_time::NodeSnapshot;
+pub(crate) use crate::virtual_time::view::RealView;
+use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
+use crate::wall_clock::cluster::RealCluster;
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::ProcessStatus;
+use sim_scenario::files::NodeFile;
+use sim_scenario::listing::NodeLine;
+use sim_store::id::NodeId;
+use sim_store::resp::{Args, Reply};
+use sim_store::time::Span;
+
+impl NodeSnapshot {
+    pub(crate) fn take(client: &mut CheckedClient) -> Option<NodeSnapshot> {
+        let [info, nodes] = NodeSnapshot::commands();
+        NodeSnapshot::from_replies(&client.call(&info).ok()?, &client.call(&nodes).ok()?)
+    }
+}
+
+impl NodeSource for RealCluster<'_> {
+    fn node_count(&self) -> usize {
+        self.plan.nodes.len()
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        RealCluster::status(self, node)
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        self.plan.roster.address(node)
+    }
+
+    fn listed_address(&self, line: &NodeLine) -> Option<SocketAddr> {
+        self.addresses.scenario_address(line.port).map(SocketAddr::from)
+    }
+
+    fn node_timeout(&self, node: NodeNo) -> Option<Span> {
+        cluster_node_timeout(&self.plan.nodes[node.index()].config)
+    }
+
+    fn paths(&self) -> Paths {
+        RealCluster::paths(self)
+    }
+
+    fn snapshot(&self, node: NodeNo) -> Option<Arc<NodeSnapshot>> {
+        RealCluster::snapshot(self, node).map(Arc::new)
+    }
+
+    fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
+        let mut client = self.connect(node)?;
+        commands.iter().map(|command| client.call(command).ok()).collect()
+    }
+
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
+        RealCluster::file(self, node, file)
+    }
+
+    fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
+        own_id(&fs::read_to_string(self.path(node, NodeFile::Nodes)).ok()?)
+    }
+}
