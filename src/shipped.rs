@@ -12,7 +12,7 @@ static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/teaching/lessons");
 /// The glossary of the lessons, with one `term = "definition"` per line.
 pub const GLOSSARY: &str = include_str!("../teaching/lessons/words.toml");
 
-/// The statistics of each built-in lesson, by name. A test in `tests/all/lessons.rs` writes them.
+/// The statistics of each built-in lesson, by name. A test in `tests/all/teaching/lessons.rs` writes them.
 const STATISTICS: &str = include_str!("../teaching/lessons/statistics.json");
 
 /// The stored results of a lesson's figures.

@@ -49,7 +49,7 @@ fn every_collected_weakness_has_a_known_cause() {
     }
 }
 
-/// The weakness that each scenario in `tests/data/causes` shows. In most of them, the fix for some
+/// The weakness that each scenario in `tests/data/finding_triggers` shows. In most of them, the fix for some
 /// other weakness also ends the violation.
 const CAUSES: &[(&str, &str)] = &[
     ("all_nodes_move", "all-addresses-change"),
@@ -112,10 +112,13 @@ const CAUSES: &[(&str, &str)] = &[
 #[test]
 #[ignore = "slow"]
 fn competing_causes_are_told_apart() {
-    assert_eq!(Vec::from_iter(CAUSES.iter().map(|it| it.0)), scenarios("tests/data/causes"));
+    assert_eq!(
+        Vec::from_iter(CAUSES.iter().map(|it| it.0)),
+        scenarios("tests/data/finding_triggers")
+    );
     let named = CAUSES
         .iter()
-        .map(|&(file, id)| (file, id, name(&format!("tests/data/causes/{file}"), &[])));
+        .map(|&(file, id)| (file, id, name(&format!("tests/data/finding_triggers/{file}"), &[])));
     let wrong: Vec<_> = named.filter(|(_, expected, actual)| expected != actual).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
@@ -146,7 +149,7 @@ fn unrelated_defect_does_not_change_a_name() {
 fn shrinking_keeps_the_harm() {
     // Rounding the restart down to an earlier time would lose only a few writes.
     let steps = r#"script.steps=["after 30s kill 7000 for 100ms", "wait 50s", "expect invariant durability holds"]"#;
-    let file = parse("tests/data/causes/force_without_data", &[steps]);
+    let file = parse("tests/data/finding_triggers/force_without_data", &[steps]);
     let verdict = trial::judge(&trial::load(&file).unwrap());
     let shrunk = shrink::shrink(&file, verdict.broken.first().unwrap()).unwrap();
     assert!(

@@ -18,10 +18,10 @@ fn header(name: &str, id: &str) -> String {
 #[ignore = "slow"]
 fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
     for (name, because) in [
-        ("explanations/old_election", "its data was"),
-        ("explanations/cleared_fail", "it has cleared FAIL for 7006"),
-        ("causes/restarted_replica_is_too_old", "it had not synced since it started"),
-        ("explanations/follows_a_replica", "it follows 7000, which has no slots"),
+        ("explained_findings/old_election", "its data was"),
+        ("explained_findings/cleared_fail", "it has cleared FAIL for 7006"),
+        ("finding_triggers/restarted_replica_is_too_old", "it had not synced since it started"),
+        ("explained_findings/follows_a_replica", "it follows 7000, which has no slots"),
     ] {
         let text = header(name, "master-not-replaced");
         assert!(text.contains(&format!("does not take over, because {because}")), "{text}");
@@ -30,7 +30,7 @@ fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
 
 #[test]
 fn lost_write_is_traced_to_the_resync() {
-    let text = header("explanations/wrong_sync", "dropped-by-winner");
+    let text = header("explained_findings/wrong_sync", "dropped-by-winner");
     assert!(text.contains("loads an empty dataset in a full resync from 7002"), "{text}");
     assert_eq!(text.matches("full resync").count(), 1, "{text}");
     assert!(!text.contains("report from 7002"), "{text}");
@@ -38,19 +38,19 @@ fn lost_write_is_traced_to_the_resync() {
 
 #[test]
 fn data_behind_a_partition_is_not_called_discarded() {
-    let text = header("explanations/empty_winner_is_cut_off", "empty-replica-cut-off");
+    let text = header("explained_findings/empty_winner_is_cut_off", "empty-replica-cut-off");
     assert!(!text.contains("discarded"), "{text}");
 }
 
 #[test]
 fn peer_from_nodes_conf_is_not_blamed_on_the_blacklist() {
-    let text = header("causes/power_loss_undoes_a_forget", "forgotten-node-reloaded");
+    let text = header("finding_triggers/power_loss_undoes_a_forget", "forgotten-node-reloaded");
     assert!(!text.contains("lost its blacklist"), "{text}");
 }
 
 #[test]
 fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
-    let file = parse("tests/data/explanations/lost_id", &[]);
+    let file = parse("tests/data/explained_findings/lost_id", &[]);
     let report = trial::judge(&trial::load(&file).unwrap()).report;
     let violation = report.violations().find(|it| Signature::of(it).id() == "never-pfail").unwrap();
     assert!(report.harm_of(violation).is_down);
@@ -59,7 +59,7 @@ fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
 #[test]
 #[ignore = "slow"]
 fn new_finding_lists_the_unconfirmed_weaknesses() {
-    let file = parse("tests/data/explanations/two_weaknesses", &[]);
+    let file = parse("tests/data/explained_findings/two_weaknesses", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
     let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
     assert!(text.contains("# New") && text.contains("node-receives-own-message"), "{text}");
@@ -82,7 +82,7 @@ fn lasting_states_are_explained_by_the_views() {
         ("new_spare_misses_a_replica", "no-replica-migrates", "that is 7006"),
         ("meet_is_ignored", "one-sided-membership", "7000 has never added the current ID of 7003"),
     ] {
-        let text = header(&format!("explanations/{name}"), id);
+        let text = header(&format!("explained_findings/{name}"), id);
         assert!(text.contains(expected) && !text.contains("cause is unknown"), "{name}: {text}");
     }
 }
@@ -96,7 +96,7 @@ fn harm_and_name_describe_the_replay() {
         ("flapping_beside_a_cut_replica", "# Known: Several healthy masters"),
         ("quorum_after_healing", "# Known: During or just after a partition"),
     ] {
-        let file = parse(&format!("tests/data/explanations/{name}"), &[]);
+        let file = parse(&format!("tests/data/explained_findings/{name}"), &[]);
         let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
         let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
         assert!(text.contains(expected), "{name}: {text}");
@@ -105,15 +105,15 @@ fn harm_and_name_describe_the_replay() {
 
 #[test]
 fn offset_from_before_a_resync_does_not_count() {
-    let file = parse("tests/data/explanations/resync_during_an_election", &[]);
+    let file = parse("tests/data/explained_findings/resync_during_an_election", &[]);
     let broken = trial::judge(&trial::load(&file).unwrap()).broken;
     assert!(broken.iter().all(|signature| signature.id() != "better-replica-waiting"));
 }
 
 #[test]
 fn master_without_slots_does_not_count_itself_in_valkey() {
-    let file = parse("tests/data/explanations/slotless_master_decides", &[]);
+    let file = parse("tests/data/explained_findings/slotless_master_decides", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-    let text = header("explanations/slotless_master_decides", target.id());
+    let text = header("explained_findings/slotless_master_decides", target.id());
     assert!(text.contains("(1 of 1)"), "{text}");
 }

@@ -5,8 +5,8 @@ use sim_runner::runner::record::{Silence, Summary};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, Servers};
 
-use crate::assertions::{table, timing};
 use crate::real_nodes::servers;
+use crate::scenario::assertions::{table, timing};
 
 fn run(servers: &Servers, plan: &Plan) -> Summary {
     virtual_time::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary

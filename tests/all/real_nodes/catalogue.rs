@@ -2,7 +2,7 @@
 
 use redis_cluster_sim::catalogue::Measurement;
 
-use crate::catalogue::{SERVERS, measurements};
+use crate::fuzz::catalogue::{SERVERS, measurements};
 use crate::support::project::Project;
 
 /// Findings whose result does not depend on the seed or the patch release. Together they cover a

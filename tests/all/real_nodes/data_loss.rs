@@ -11,10 +11,10 @@ use sim_runner::runner::record::Ending;
 use sim_servers::virtual_time::{self, RealFinished};
 use sim_store::resp::{Args, Reply};
 
-use crate::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
-use crate::data_loss::{DETACH, STEAL_SLOT, WRITE};
 use crate::real_nodes::run::{scenario, with_real_servers};
 use crate::real_nodes::servers;
+use crate::run::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
+use crate::run::data_loss::{DETACH, STEAL_SLOT, WRITE};
 use crate::support::project::{Finished, Project};
 
 const CLUSTER: &str = "\

@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::logs::collected::Grades;
-use crate::logs::incidents::stage;
+use crate::diagnose::logs::collected::Grades;
+use crate::diagnose::logs::incidents::stage;
 use crate::real_nodes::servers;
 use crate::support::project::{Finished, Project};
 

@@ -8,10 +8,10 @@ use sim_runner::runner::record::Silence;
 use sim_servers::virtual_time::{Servers, run_with_clients};
 
 use crate::real_nodes::servers;
-use crate::service_probes::clients::ProbingClients;
-use crate::service_probes::compare::Comparison;
-use crate::service_probes::scenario::ProbedScenario;
-use crate::service_probes::{scripted, seeds};
+use crate::run::service_probes::clients::ProbingClients;
+use crate::run::service_probes::compare::Comparison;
+use crate::run::service_probes::scenario::ProbedScenario;
+use crate::run::service_probes::{scripted, seeds};
 
 fn probe(
     scenario: &ProbedScenario,

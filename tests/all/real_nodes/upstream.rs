@@ -1,4 +1,4 @@
-//! Runs the scenarios in `tests/data/upstream` on real servers, which confirms that they describe
+//! Runs the scenarios in `tests/data/version_rules` on real servers, which confirms that they describe
 //! the real behaviour.
 
 use sim_runner::runner::Options;
@@ -7,8 +7,8 @@ use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, Servers};
 use sim_store::rules::Version;
 
+use crate::model::upstream::{Case, cases};
 use crate::real_nodes::servers;
-use crate::upstream::{Case, cases};
 
 /// Returns the versions that the nodes of a case start with or are upgraded to.
 fn versions(case: &Case) -> impl Iterator<Item = Version> {

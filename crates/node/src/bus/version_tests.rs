@@ -1,5 +1,5 @@
 //! Tests for version rules that no scenario exercises in isolation. Each test runs with the rule
-//! off and on. The remaining rules are tested in `tests/all/versions.rs`.
+//! off and on. The remaining rules are tested in `tests/all/model/versions.rs`.
 
 use std::sync::Arc;
 

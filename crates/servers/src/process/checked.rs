@@ -2,7 +2,7 @@
 //!
 //! *Architecture invariant:* outside this module and its tests, real processes are only accessed
 //! through these types, which check all input against an [`Allowlist`] first. This is enforced by
-//! `tests/all/allowlist.rs`.
+//! `tests/all/verify/allowlist.rs`.
 
 use std::fs;
 use std::io::{self, ErrorKind, Read as _, Write as _};

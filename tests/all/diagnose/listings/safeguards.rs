@@ -1,0 +1,163 @@
+//! Tests the warnings, checks and values in printed advice.
+
+use sim_advice::diagnosis::{Diagnosis, Staleness};
+use sim_advice::report::diagnosis::DiagnosisReport;
+use sim_scenario::file::{Directive, Directives};
+
+use crate::support::project::Project;
+
+const STALE: &str = include_str!("../../../data/diagnose/stale-replica.txt");
+const OPEN: &str = include_str!("../../../data/diagnose/open-slot-after-failover.txt");
+const CHECK: &str = include_str!("../../../data/diagnose/invented-id.txt");
+const BUS_PORT: &str = include_str!("../../../data/diagnose/bus-port.txt");
+const SECOND_MASTER: &str = "f7efe0b21244a0c92f644b52d3f3fca69caa2c58";
+
+fn diagnosis(text: &str) -> Diagnosis {
+    let mut diagnosis = Diagnosis::read(&[(0, text)]).unwrap();
+    // A short timeout makes the trials cheaper.
+    diagnosis.set_directives(Directives(vec![Directive::new("cluster-node-timeout", "2000")]));
+    diagnosis
+}
+
+/// Asserts that the report has the `expected` phrases in order, and none of the `absent` ones.
+fn assert_report(diagnosis: &Diagnosis, expected: &[&str], absent: &[&str]) {
+    let mut out = Vec::new();
+    DiagnosisReport { diagnosis, findings: &diagnosis.findings() }.text(&mut out).unwrap();
+    let text = String::from_utf8(out).unwrap() + &diagnosis.cluster().notes.join("\n");
+    let line = text.replace('\\', "").split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut remaining = line.as_str();
+    for phrase in expected {
+        remaining = remaining.split_once(phrase).unwrap_or_else(|| panic!("{phrase}:\n{text}")).1;
+    }
+    assert!(absent.iter().all(|phrase| !line.contains(phrase)), "{text}");
+}
+
+fn without_info() -> &'static str {
+    STALE.rsplit_once("$ redis-cli").unwrap().0
+}
+
+#[test]
+fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
+    let expected = [
+        "10.6.0.15:6379 is stale",
+        "bgsave",
+        "10.6.0.12:6379 has the most recent copy, start it",
+        "Writes since the replica lost its link are LOST",
+        "failover force",
+    ];
+    assert_report(
+        &diagnosis(STALE),
+        &expected,
+        &["Wait a minute", "a current replica", "an empty replica"],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_history_that_fails_over_by_itself_only_justifies_waiting() {
+    let mut stuck = diagnosis(without_info());
+    assert_report(&stuck, &["Wait a minute", "start it", "failover force"], &["a current replica"]);
+    stuck.add_staleness(SECOND_MASTER.parse().unwrap(), Staleness::DataTooOld);
+    assert_report(&stuck, &["data is too old", "start it"], &["Wait a minute"]);
+
+    // Without a limit on the age of its data, any replica is elected.
+    let mut unlimited = diagnosis(without_info());
+    unlimited
+        .set_directives(Directives(vec![Directive::new("cluster-replica-validity-factor", "0")]));
+    assert_report(&unlimited, &["Wait a minute"], &["failover force"]);
+}
+
+#[test]
+fn a_migration_is_reopened_towards_the_successor_of_its_target() {
+    let expected = [
+        "10.6.0.15 -p 6379 cluster setslot 3300 importing d17fab4a",
+        "10.6.0.11 -p 6379 cluster setslot 3300 migrating f161dda0",
+        "countkeysinslot 3300",
+        "--cluster fix",
+    ];
+    assert_report(&diagnosis(OPEN), &expected, &[]);
+}
+
+#[test]
+fn commands_contain_no_generated_id() {
+    let request = ["full output of CLUSTER NODES", "-p 6379 cluster nodes"];
+    assert_report(&diagnosis(CHECK), &request, &["forget", "addslots", "tested in simulation"]);
+    assert_report(
+        &diagnosis(&BUS_PORT.replace(SECOND_MASTER, "f7efe0b2...")),
+        &request,
+        &["f7efe0b20000"],
+    );
+}
+
+#[test]
+fn commands_come_with_the_bus_port_and_a_reminder_but_no_password() {
+    let meet = "cluster meet 10.6.0.11 6379 7379";
+    assert_report(&diagnosis(BUS_PORT), &[meet], &["REDISCLI_AUTH", "TLS", "LOST"]);
+    let secured = BUS_PORT.replace("redis-cli", "redis-cli --tls -a hunter2");
+    assert_report(&diagnosis(&secured), &["REDISCLI_AUTH", "--cacert", meet], &["hunter2"]);
+    let exported = format!("export REDISCLI_AUTH=hunter2\n{BUS_PORT}");
+    assert_report(&diagnosis(&exported), &["require authentication", meet], &["hunter2"]);
+}
+
+#[test]
+fn a_restart_has_no_warning_if_the_master_has_been_running_all_along() {
+    let listing = without_info()
+        .replace("master,fail", "master")
+        .replace("disconnected", "connected")
+        .replace(
+            "slave f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1790000000000",
+            "slave,fail f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1789999700000",
+        );
+    let with_uptime = |listing: &str, seconds: u32| {
+        diagnosis(&format!(
+            "{listing}$ redis-cli -h 10.6.0.13 info\nrole:master\nuptime_in_seconds:{seconds}\n"
+        ))
+    };
+    assert_report(
+        &with_uptime(&listing, 86_400),
+        &["Restart 10.6.0.16:6379", "cluster forget 2ad54015"],
+        &["LOS"],
+    );
+
+    let guarded = ["info server", "LOST", "data directory", "Restart 10.6.0.16:6379"];
+    assert_report(&with_uptime(&listing, 60), &guarded, &[]);
+    let resharded = listing.replace("0-5460", "0-5460 16383").replace("10922-16383", "10922-16382");
+    assert_report(&with_uptime(&resharded, 86_400), &guarded, &[]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_log_beside_the_listing_narrows_the_histories() {
+    let log = format!(
+        "1:S 03 Mar 2026 08:00:00.000 * FAIL message received from \
+         d17fab4ac7877f5bf2f1e5a5deda51367978e6bb about {SECOND_MASTER}\n\
+         1:S 03 Mar 2026 08:00:21.000 # Currently unable to failover: Disconnected from master for \
+         longer than allowed. Please check the 'cluster-replica-validity-factor' configuration option.\n"
+    );
+    let project = Project::with(&[("nodes.txt", without_info()), ("replica.log", &log)]);
+    project
+        .sim("diagnose nodes.txt replica.log --format json")
+        .assert(1, &["The logs show that a replica's data is too old"])
+        .assert_lacks("Wait a minute");
+}
+
+#[test]
+#[ignore = "slow"]
+fn reconnection_is_tested_with_stale_and_empty_copies() {
+    let listing = without_info().replace("myself,", "").replace("master,fail", "master");
+    let lines: Vec<&str> = listing.lines().skip(1).collect();
+    let mut input = String::new();
+    for (own, own_line) in lines.iter().enumerate() {
+        input += &format!("$ redis-cli -h 10.7.0.1{} cluster nodes\n", own + 1);
+        for line in &lines {
+            input += &if line == own_line {
+                line.replace("10.6.", "10.7.").replace("@16379 ", "@16379 myself,")
+            } else {
+                line.replace(" master ", " master,fail? ").replace(" slave ", " slave,fail? ")
+            };
+            input += "\n";
+        }
+    }
+    let expected = ["LOST", "cluster meet 10.7.0.12", "a stale replica", "an empty master"];
+    assert_report(&diagnosis(&input), &expected, &[]);
+}

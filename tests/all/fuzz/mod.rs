@@ -1,0 +1,131 @@
+//! Tests that fuzzing results depend only on the seeds, and that findings can be replayed.
+
+mod campaigns;
+pub mod catalogue;
+mod causes;
+mod cuts;
+mod defects;
+mod exhaustive;
+mod explanations;
+mod first_new;
+mod generation;
+mod own_cluster;
+mod remedies;
+mod removed_rules;
+mod report;
+mod shrinking;
+mod stored;
+
+use std::collections::BTreeSet;
+
+use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay;
+use sim_fuzz::trial;
+use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_store::rng::Seed;
+
+use crate::common;
+
+fn campaign() -> Campaign {
+    Campaign { profile: Profile::default(), ground: None }
+}
+
+fn tally(seeds: impl Iterator<Item = u64>) -> Tally {
+    campaign().run(seeds.map(Seed).collect::<Vec<_>>()).unwrap()
+}
+
+/// Runs `work` in a thread pool with a single thread.
+fn single_threaded<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap().install(work)
+}
+
+#[test]
+#[ignore = "slow"]
+fn results_do_not_depend_on_how_seeds_are_split() {
+    let all = tally(0..16);
+    assert_eq!(all.plans, 16);
+    assert_eq!(single_threaded(|| tally(0..16)), all);
+    let mut parts = tally((0..16).skip(1).step_by(2));
+    parts.merge(&tally((0..16).step_by(2)));
+    assert_eq!(parts, all);
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_finding_reproduces_its_violation() {
+    let tally = tally(0..40);
+    let findings: Vec<Finding> = campaign().findings(&tally, &mut ShrinkCache::new(), || true);
+    assert!(findings.len() > 2, "{findings:?}");
+    let again = single_threaded(|| campaign().findings(&tally, &mut ShrinkCache::new(), || true));
+    assert_eq!(again, findings);
+    for finding in &findings {
+        let plan = trial::load(&finding.shrunk.file).unwrap();
+        let summary = runner::run(&plan, &Options::default(), &mut Silence).summary;
+        assert_eq!(summary.ending, Ending::Unexpected, "{finding:?}");
+        assert!(
+            summary.failure.unwrap().message.contains(finding.signature.invariant.display_name())
+        );
+    }
+    let different: BTreeSet<_> =
+        findings.iter().map(|finding| (&finding.signature, finding.kinds)).collect();
+    assert_eq!(different.len(), findings.len(), "findings should be unique");
+}
+
+#[test]
+#[ignore = "slow"]
+fn findings_are_stable_when_more_seeds_are_run() {
+    let mut cut = ShrinkCache::new();
+    let before = campaign().findings(&tally(0..30), &mut cut, || true);
+    assert!(before.len() > 2, "{before:?}");
+    let without_time = campaign().findings(&tally(0..60), &mut cut, || false);
+    let plans = |findings: &[Finding]| -> Vec<_> {
+        findings.iter().map(|finding| (finding.signature.clone(), finding.seed)).collect()
+    };
+    assert_eq!(plans(&without_time), plans(&before));
+}
+
+#[test]
+fn finding_includes_its_causal_timeline() {
+    let bytes =
+        std::fs::read(common::path("scenarios/found/replica_follows_replica.toml")).unwrap();
+    let file = sim_scenario::parse("found.toml", &bytes, &[]).unwrap();
+    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    let annotated = replay::annotated(&file, broken.first().unwrap());
+    let before = annotated.lines().map_while(|line| line.strip_prefix('#'));
+    let words: Vec<&str> = before.flat_map(str::split_whitespace).collect();
+    let before = words.join(" ");
+    for part in
+        ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"]
+    {
+        assert!(before.contains(part), "{annotated}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stopping_at_convergence_finds_the_same_violations() {
+    for seed in (0..30).map(Seed) {
+        let plan = trial::load(&campaign().plan(seed)).unwrap();
+        assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken, "{seed:?}");
+    }
+}
+
+#[test]
+fn cancelled_shrinking_caches_nothing() {
+    // This seed generates a short case that has a violation.
+    let campaign = Campaign { profile: Profile::default(), ground: None };
+    let tally = campaign.run_one(Seed(19)).unwrap();
+    assert!(!tally.broken.is_empty());
+
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+    let token = CancellationToken::default();
+    token.cancel();
+    let mut cache = ShrinkCache::new();
+    let findings = token.apply_in(&pool, || campaign.findings(&tally, &mut cache, || true));
+    assert!(findings.is_empty());
+    assert_eq!(cache, ShrinkCache::new());
+}

@@ -1,0 +1,14 @@
+//! The behaviour of simulated servers and redis-cli, mostly compared with real ones.
+
+mod databases;
+mod golden_logs;
+mod notifications;
+mod random_commands;
+mod real_redis;
+mod replies;
+mod resp3;
+mod slot_migration;
+mod streams;
+mod transcripts;
+pub mod upstream;
+mod versions;

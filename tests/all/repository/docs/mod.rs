@@ -1,0 +1,298 @@
+//! Checks the examples, links and coverage of the manual, and the topics of `sim man`.
+
+#[cfg(unix)]
+mod console;
+
+use std::path::PathBuf;
+
+use sim_runner::report::sweep::SweepReport;
+use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::{self, Options};
+use sim_runner::sweep;
+use sim_scenario::{condition, schema, step};
+use sim_store::rng::Seed;
+
+use crate::common;
+use crate::support::process::sim_command;
+use crate::support::project::Project;
+use crate::support::size::sample;
+
+const README: &str = include_str!("../../../../README.md");
+const INDEX: &str = include_str!("../../../../docs/README.md");
+const CLIENTS: &str = include_str!("../../../../docs/clients.md");
+const ANALYSIS: &str = include_str!("../../../../docs/analysis.md");
+const TEACHING: &str = include_str!("../../../../docs/teaching.md");
+const TESTING: &str = include_str!("../../../../docs/testing.md");
+const SCENARIO: &str = include_str!("../../../../docs/scenario.md");
+const CLI: &str = include_str!("../../../../docs/cli.md");
+
+/// Returns the path and text of every page of the manual except the index.
+fn pages() -> Vec<(PathBuf, String)> {
+    let mut pages = common::files_below("docs", "md");
+    pages.retain(|(path, _)| !path.ends_with("README.md"));
+    pages
+}
+
+#[test]
+fn the_index_links_to_every_page() {
+    for (path, _) in pages() {
+        let relative = path.strip_prefix(common::path("docs")).unwrap();
+        let link = format!("]({})", relative.display()).replace('\\', "/");
+        assert!(INDEX.contains(&link), "{link}");
+    }
+}
+
+#[test]
+fn sim_man_serves_every_page() {
+    let project = Project::with(&[]);
+    let pages = pages();
+    let names: Vec<&str> =
+        pages.iter().map(|(path, _)| path.file_stem().unwrap().to_str().unwrap()).collect();
+    project.sim("man no-such-page").assert(2, &names);
+    // `versions` is also a command, so its page is only shown on a terminal.
+    for (name, (_, text)) in
+        sample(3, names.iter().zip(&pages).filter(|(name, _)| **name != "versions"))
+    {
+        let title = text.lines().next().unwrap().trim_start_matches("# ");
+        let printed = man(name);
+        assert_eq!(printed.lines().nth(1), Some(title), "{name}");
+        assert!(!printed.contains("\n<!--"), "{name}");
+    }
+}
+
+#[test]
+fn released_topics_show_the_matching_section() {
+    let cases = [
+        ("install installation", "cargo install"),
+        ("scenario", "Crash points"),
+        ("timing", "abort after"),
+        ("names", "let victim"),
+        ("environment", "sync-takes"),
+        ("terminal", "not run by a real shell"),
+        ("testing snapshots", "Snapshot files"),
+        ("safety", "--deny-outside-files"),
+        ("workloads workload", "lost-by-failover"),
+        ("listings", "CLUSTER SHARDS"),
+        ("what-if", "sim whatif"),
+        ("lessons", "[lesson]"),
+        ("challenges", "[challenge]"),
+        ("fuzzing", "Profiles"),
+        ("weaknesses", "Findings"),
+        ("invariants", "one-vote-per-epoch"),
+        ("defects", "half-is-a-majority"),
+        ("json", "fingerprint"),
+        ("steps", "repeat = 3"),
+        ("conditions", "nodes agree"),
+        ("faults", "before fsync"),
+        ("start", "start 7000 7001"),
+    ];
+    for (topics, expected) in sample(4, cases) {
+        for topic in topics.split(' ') {
+            assert!(man(topic).contains(expected), "`sim man {topic}` lacks `{expected}`");
+        }
+    }
+    for verb in sample(4, step::verbs()) {
+        assert!(man(verb).contains(verb), "{verb}");
+    }
+}
+
+/// Returns the output of `sim man TOPIC`.
+fn man(topic: &str) -> String {
+    let output = sim_command().args(["man", topic]).output().unwrap();
+    assert!(output.status.success(), "`sim man {topic}` failed");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn every_step_and_condition_is_described() {
+    for verb in step::verbs().filter(|verb| *verb != "#") {
+        let forms = [format!("`{verb} "), format!("`{verb}`")];
+        assert!(forms.iter().any(|form| SCENARIO.contains(form)), "{verb}");
+    }
+    for word in condition::CONDITION_KEYWORDS.iter().chain(&condition::PREDICATES) {
+        assert!(
+            SCENARIO.contains(&format!(" {word}")) || SCENARIO.contains(&format!("`{word}")),
+            "{word}"
+        );
+    }
+    for (view, _) in condition::PEER_STATUSES {
+        assert!(SCENARIO.contains(&format!("`{view}`")), "{view}");
+    }
+}
+
+#[test]
+fn every_key_is_described() {
+    let schema = schema::schema();
+    let tables = schema["$defs"].as_object().unwrap().values().chain([&schema]);
+    for key in
+        tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
+    {
+        let shown = ["`{}", "[{}", "[[{}"].map(|form| form.replace("{}", key));
+        let pages = [SCENARIO, CLIENTS, TEACHING, TESTING];
+        let is_in = |page: &str| shown.iter().any(|form| page.contains(form));
+        assert!(pages.into_iter().any(is_in), "{key}");
+    }
+}
+
+#[test]
+fn every_example_scenario_runs_to_completion() {
+    for document in [SCENARIO, CLIENTS, TEACHING, TESTING] {
+        let examples = blocks(document, "toml");
+        assert!(!examples.is_empty());
+        for example in sample(2, examples) {
+            let plan = match sim_scenario::load("example", example.as_bytes(), &[]) {
+                Ok(plan) => plan,
+                Err(rejected) => panic!("{}", rejected.render()),
+            };
+            let summary = runner::run(&plan, &Options::default(), &mut Silence).summary;
+            assert_eq!(summary.ending, Ending::Done, "{example}\n{:?}", summary.failure);
+        }
+    }
+}
+
+#[test]
+fn example_scenarios_have_no_warnings() {
+    for (path, page) in pages() {
+        for example in blocks(&page, "toml").into_iter().filter(|block| block.contains("script")) {
+            let plan = sim_scenario::load("example", example.as_bytes(), &[]).unwrap();
+            assert_eq!([plan.warnings(), plan.model_warnings()].concat(), [], "{}", path.display());
+        }
+    }
+}
+
+/// Returns the contents of the fenced code blocks in the given language.
+fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
+    let fence = format!("```{language}\n");
+    document.split(fence.as_str()).skip(1).filter_map(|rest| rest.split("```").next()).collect()
+}
+
+#[test]
+fn quoted_scenarios_match_their_files() {
+    assert_eq!(blocks(README, "toml"), [include_str!("../../../../scenarios/node_down.toml")]);
+
+    let guide = include_str!("../../../../docs/guides/fuzz-cluster.md");
+    assert_eq!(blocks(guide, "toml"), [include_str!("../../../../examples/shop.toml")]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_readme_steps_for_a_first_scenario_work() {
+    let steps =
+        blocks(README, "sh").into_iter().find(|block| block.starts_with("sim new")).unwrap();
+    let project = Project::with(&[]);
+    for line in steps.lines() {
+        let command = line.split('#').next().unwrap().strip_prefix("sim ").unwrap();
+        project.sim(command).assert(0, &[]);
+    }
+    let snapshot = project.read("snapshots/first.snap");
+    assert!(
+        snapshot.contains("cluster_state:ok") && snapshot.contains("master,fail"),
+        "{snapshot}"
+    );
+}
+
+#[test]
+fn the_picture_in_the_readme_is_current() {
+    let mut sim = sim_command();
+    let drawn = sim.args(["timeline", "@segfault", "--format", "svg"]).output().unwrap().stdout;
+    let stored = include_str!("../../../../docs/failover.svg").replace("\r\n", "\n");
+    let update = "cargo run -- timeline @segfault --format svg > docs/failover.svg";
+    assert!(drawn == stored.as_bytes(), "the picture is out of date: {update}");
+}
+
+/// Returns the anchor that GitHub generates for a heading.
+fn anchor(heading: &str) -> String {
+    let heading = heading.trim_start_matches('#').trim().to_lowercase();
+    let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+    kept.map(|c| if c == ' ' { '-' } else { c }).collect()
+}
+
+/// Returns the headings of a page, ignoring `#` lines in code blocks.
+fn headings(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines).filter(|line| line.starts_with('#'))
+}
+
+#[test]
+fn every_link_resolves() {
+    let pages = common::files_below("docs", "md").into_iter().map(|(path, _)| path);
+    let more = ["README.md", "CONTRIBUTING.md", "benches/peer/README.md", "web/README.md"]
+        .map(common::path);
+    for page in pages.chain(more) {
+        let text = std::fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next());
+        for link in links.filter(|link| !link.starts_with("http")) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            assert!(target.exists(), "{}: broken link {link}", page.display());
+            if !heading.is_empty() {
+                let text = std::fs::read_to_string(&target).unwrap();
+                let exists = headings(&text).any(|line| anchor(line) == heading);
+                assert!(exists, "{}: broken link {link}", page.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_sweep_json_example_is_current() {
+    let text = include_bytes!("../../../../scenarios/master_dies.toml");
+    let plan = sim_scenario::load("master_dies.toml", text, &["seed=0".to_owned()]).unwrap();
+    let measures = [sweep::Measure::parse("pfail", &plan).unwrap()];
+    let seeds: sweep::Seeds = "0".parse().unwrap();
+    let sweep = sweep::Sweep { plan: &plan, measures: &measures, seeds };
+    let run = sweep.run_one(Seed(0));
+    let results = sweep::Results { measures: measures.to_vec(), runs: vec![run] };
+    let report = SweepReport { title: &plan.header.title, seeds, results: &results };
+    let mut printed = Vec::new();
+    report.json(&mut printed).unwrap();
+    assert_eq!(blocks(CLI, "json")[1], String::from_utf8(printed).unwrap());
+}
+
+#[test]
+fn the_example_steps_in_the_schema_are_valid() {
+    let shown = schema::schema()["$defs"]["ScriptTable"]["properties"]["steps"]["examples"].take();
+    let steps = shown[0].to_string();
+    assert!(steps.contains("abort after") && steps.contains("in background"), "{steps}");
+    let tables = "[cluster]\nmasters = 3\n[[workload]]\nname = \"shop\"\n";
+    let text = format!("{tables}[script]\nsteps = {steps}\n");
+    if let Err(rejected) = sim_scenario::load("schema.toml", text.as_bytes(), &[]) {
+        panic!("{}", rejected.render());
+    }
+}
+
+#[test]
+fn json_examples_have_the_current_version() {
+    for line in blocks(CLI, "json").into_iter().flat_map(str::lines) {
+        let value: serde_json::Value = serde_json::from_str(line).unwrap();
+        assert_eq!(value["v"], sim_runner::report::json::VERSION);
+    }
+}
+
+#[test]
+fn every_measure_and_event_is_described() {
+    for (name, _) in sweep::TOTALS {
+        assert!(ANALYSIS.contains(&format!("`{name}`")), "{name}");
+    }
+    for word in sweep::event::words() {
+        assert!(ANALYSIS.contains(&format!("`{word}`")), "{word}");
+    }
+}
+
+#[test]
+fn the_front_page_of_the_manual_has_the_contents() {
+    let project = Project::with(&[]);
+    let parts = ["Getting started", "Guides", "testing     Snapshot tests", "Internals"];
+    project.sim("help manual").assert(0, &parts).assert_lacks(".TH");
+    project.sim("man").assert(0, &parts);
+    project.sim("help guides").assert(0, &["teach-class"]).assert_lacks("Internals");
+}
+
+#[test]
+fn only_an_unoptimised_build_adds_a_note_before_many_runs() {
+    let scenario = "cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1ms']";
+    let project = Project::with(&[("a.toml", scenario)]);
+    let few = project.sim("sweep a.toml --measure packets --seeds 0..1");
+    few.assert(0, &[]).assert_lacks("unoptimised");
+    let many = project.sim("sweep a.toml --measure packets --seeds 0..49");
+    assert_eq!(many.assert(0, &[]).stderr.contains("unoptimised"), cfg!(debug_assertions));
+}

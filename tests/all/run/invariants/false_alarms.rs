@@ -1,0 +1,82 @@
+//! Tests of correct behaviour that resembles a violation, and of the preconditions of checks.
+
+use sim_engine::invariants::Invariant;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::trial;
+use sim_store::rng::Seed;
+
+use super::check_invariants;
+use super::properties::{ids, three_shards};
+use crate::common;
+
+#[test]
+fn correct_behaviour_is_tested_and_passes() {
+    let mut wrong = Vec::new();
+    for (name, invariant) in [
+        ("demotion_is_read_late", Invariant::FailNeedsAMajority),
+        ("empty_master_is_replaced", Invariant::BestReplicaWins),
+        ("granted_slots_ignore_epochs", Invariant::NewerClaimsWin),
+        ("late_message_frees_a_slot", Invariant::NewerClaimsWin),
+        ("old_master_keeps_its_writes", Invariant::Durability),
+        ("promotion_is_late", Invariant::ClustersComeBack),
+        ("replica_is_briefly_down", Invariant::ClustersComeBack),
+        ("replicas_outside_the_core", Invariant::Convergence),
+        ("reply_arrives_after_migration", Invariant::Durability),
+        ("report_is_read_late", Invariant::FailNeedsAMajority),
+        ("spares_reach_the_replicas", Invariant::Convergence),
+        ("winner_catches_up", Invariant::BestReplicaWins),
+    ] {
+        let path = common::path(&format!("tests/data/invariant_exemptions/{name}.toml"));
+        let report = check_invariants(&std::fs::read_to_string(path).unwrap());
+        let violations = ids(&report, invariant);
+        if !violations.is_empty() || report.count(invariant) == 0 {
+            wrong.push((name, violations));
+        }
+    }
+    assert_eq!(wrong, []);
+}
+
+#[test]
+fn deleting_a_key_excuses_only_its_earlier_writes() {
+    // The key is in a slot of 7000.
+    let workload = "[[workload]]\nname = 'w'\nprefix = '{b}'\nrate = 10\nkeys = 1\nstarted = true";
+    let delete = "redis-cli -p 7000 del {b}:0:0";
+    let stop = "stop workload w";
+    let failover = "redis-cli -p 7003 cluster failover";
+    for (steps, expected) in [
+        ([delete, "wait 1s", "wait 1s", stop], None),
+        ([stop, delete, "wait 1s", failover], None),
+        ([delete, "wait 1s", stop, "kill 7000 for 100ms"], Some("master-restarted-without-write")),
+    ] {
+        let steps = [&["wait 1s"], &steps[..], &["wait 15s"]].concat();
+        let report = check_invariants(&three_shards(1, workload, &steps));
+        assert!(report.harm().lost_writes > 0 && report.count(Invariant::Durability) > 0);
+        assert_eq!(ids(&report, Invariant::Durability), Vec::from_iter(expected), "{steps:?}");
+    }
+}
+
+#[test]
+fn fsync_at_startup_is_not_a_fault() {
+    let steps = [
+        "after 3800ms redis-cli -p 7008 cluster failover",
+        "after 4s redis-cli -p 7005 cluster failover",
+        "wait 30s",
+    ];
+    for rules in ["", "rules = ['+moved-slots-are-synced']"] {
+        let report = check_invariants(&three_shards(2, rules, &steps).replace("1000", "2000"));
+        assert_eq!(
+            ids(&report, Invariant::MovedSlotsStayMoved),
+            ["accepted-failover-missing"],
+            "{rules}"
+        );
+    }
+}
+
+#[test]
+fn run_does_not_end_early_on_a_disagreement_that_heals() {
+    // A clock jump delays the pings that clear a FAIL flag until after the deadline.
+    let campaign = Campaign { profile: Profile::default(), ground: None };
+    let plan = trial::load(&campaign.plan(Seed(70_203))).unwrap();
+    assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken);
+}

@@ -1,0 +1,12 @@
+//! `sim run`: the bundled scenarios, workloads, invariants and the records of a run.
+
+mod budgets;
+mod bundled;
+pub mod data_loss;
+mod determinism;
+mod failure_causes;
+mod invariants;
+mod outcomes;
+pub mod service_probes;
+mod tutorial;
+mod workloads;

@@ -1,0 +1,12 @@
+//! The scenario format: steps, assertions, settings and their diagnostics.
+
+pub mod assertions;
+mod directives;
+mod errors;
+mod faults;
+mod interrupted_cli;
+mod pasted;
+mod phrasings;
+mod reply_checks;
+pub mod sequences;
+mod warnings;

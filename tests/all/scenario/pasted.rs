@@ -1,0 +1,35 @@
+//! Tests of scenarios pasted from word processors, web pages and runbooks, in various encodings.
+
+use crate::common;
+
+/// Runs a scenario from `tests/data/pasted` and returns its transcript.
+fn printed(name: &str) -> String {
+    common::run(&common::load(&format!("tests/data/pasted/{name}.toml"), &[])).0
+}
+
+fn assert_matches_snapshot(name: &str) {
+    let mut settings = insta::Settings::clone_current();
+    settings.set_snapshot_path("../../../snapshots/pasted");
+    settings.set_prepend_module_to_snapshot(false);
+    settings.set_omit_expression(true);
+    settings.bind(|| insta::assert_snapshot!(name, printed(name)));
+}
+
+#[test]
+fn encoding_and_line_endings_do_not_matter() {
+    assert_matches_snapshot("word_processor");
+    for name in ["utf_16", "utf_16_big_endian", "old_mac", "code_block"] {
+        assert_eq!(printed(name), printed("word_processor"), "{name}");
+    }
+}
+
+#[test]
+fn runbook_lines_behave_as_in_a_shell() {
+    assert_matches_snapshot("runbook");
+}
+
+#[test]
+fn control_characters_are_escaped_in_the_transcript() {
+    assert_matches_snapshot("escapes");
+    assert!(printed("escapes").chars().all(|c| !c.is_control() || c == '\n'));
+}

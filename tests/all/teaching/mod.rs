@@ -1,0 +1,7 @@
+//! `sim lesson`, `sim challenge`, `sim tradeoff` and `sim playground`.
+
+mod challenges;
+mod exercises;
+pub mod lessons;
+mod playground;
+mod tradeoff;
